@@ -7,8 +7,9 @@
 # - Every integer has "format": "int64". Without it, generators use 32 bits.
 # - In a request schema, `required` lists only what the server requires. In a response schema, it lists every field that is always
 #   present, also if it may be null (`nullable`).
-# - An object X that is both sent and returned has two schemas: X, and StoredX, which is `allOf` X with a longer `required`.
-#   X itself is not `nullable`; the property that refers to it may be.
+# - An object X that is both sent and returned has two schemas: X, and StoredX, which has a longer `required`.
+# - `nullable` beside a reference has no effect in OpenAPI 3.0.3, so the referenced schema has it. If only some references to X
+#   may be null, they refer to the copy XOrNull.
 # - The default of a property is written `x-default`: generators make a property with `default` mandatory, or send it unasked.
 #   Query parameters use `default`.
 # - There is no `oneOf`. A value with several types has no `type`, and lists them in `x-one-of`. If a query parameter selects another
@@ -3028,6 +3029,33 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/session:
+    post:
+      operationId: createSession
+      tags: ["tokens"]
+      summary: "Sign a browser in"
+      description: "Sets a cookie for 12 hours, which holds the caller’s token in encrypted form. A request with both that cookie and `Authorization: Session KEY` counts as one with the token. The status is 409 unless the caller has sent a user’s token itself."
+      responses:
+        "201":
+          description: "Signed in"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/BrowserSession"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+    delete:
+      operationId: deleteSession
+      tags: ["tokens"]
+      summary: "Sign a browser out"
+      description: "Tells the browser to delete the cookie of the caller’s session, if any. The token stays valid."
+      responses:
+        "204":
+          description: "Signed out"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/routes:
     get:
       operationId: listRoutes
@@ -3613,6 +3641,37 @@ paths:
           description: "The events after that index are no longer retained; `oldest_index` says where the history starts"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1:
+    get:
+      operationId: getApiIndex
+      tags: ["health"]
+      summary: "List the main paths"
+      security: []
+      parameters:
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The paths"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ApiIndex"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        default: {"$ref": "#/components/responses/Other"}
+  /healthz:
+    get:
+      operationId: getHealth
+      tags: ["health"]
+      summary: "The same as /readyz"
+      security: []
+      parameters:
+        - {"name": "noleader", "in": "query", "description": "Report ready even without a leader, or while catching up", "schema": {"type": "boolean"}}
+      responses:
+        "200":
+          description: "Ready"
+          content: {"text/plain": {"schema": {"type": "string"}}}
+        "503":
+          description: "Not ready; a line says why"
+          content: {"text/plain": {"schema": {"type": "string"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        default: {"$ref": "#/components/responses/Other"}
   /livez:
     get:
       operationId: getLiveness
@@ -3939,6 +3998,13 @@ components:
         leaving: {"type": "boolean", "description": "All children have exited. The node becomes `left`."}
         shutting_down: {"type": "boolean", "description": "The agent is about to stop all children. The node becomes `leaving`, and its children `stopping`."}
         sequence: {"type": "integer", "format": "int64", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored."}
+    ApiIndex:
+      type: "object"
+      description: "Where to begin with the API."
+      required: ["openapi", "paths"]
+      properties:
+        openapi: {"type": "string", "description": "The path of the OpenAPI description."}
+        paths: {"type": "array", "items": {"type": "string"}, "description": "The paths that can be read without naming an object."}
     Artifact:
       type: "object"
       description: "A file that the node fetches before it starts the child: either url and sha256, or blob, or text."
@@ -4035,6 +4101,12 @@ components:
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
         used: {"type": "boolean", "description": "The blob is used by a revision that is running, or that a rollback may return to."}
+    BrowserSession:
+      type: "object"
+      description: "The part of a browser's session that scripts may read. The other part is a cookie."
+      required: ["key"]
+      properties:
+        key: {"type": "string", "description": "Send it as `Authorization: Session KEY`, together with the cookie."}
     CertificateRequest:
       type: "object"
       required: ["csr"]
@@ -4119,8 +4191,8 @@ components:
             waits: {"type": "boolean", "description": "The child should run, but that node or a state directory is unavailable; see reason."}
             rebind: {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement."}
           nullable: true
-        run: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Run"}], "nullable": true, "description": "The newest run that was not skipped or missed."}
-        failed_run: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Run"}], "nullable": true, "description": "The newest failed run of a job, until a later one succeeds or it is dismissed."}
+        run: {"$ref": "#/components/schemas/RunOrNull"}
+        failed_run: {"$ref": "#/components/schemas/RunOrNull"}
         succeeded_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When a run last succeeded."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
@@ -4172,21 +4244,21 @@ components:
         stop_delay_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a ready child keeps running after it is removed from discovery, so that clients can switch to other replicas. The stop hooks and the signal follow. There is no delay after a failed check or when the lease expires, and a drain's deadline shortens it."}
         stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. When its node is drained or shuts down, those on the same node are stopped after it. In a manifest, the default is derived from `after`."}
         ready: {"$ref": "#/components/schemas/ReadyCheck"}
-        health: {"type": "object", "allOf": [{"$ref": "#/components/schemas/HealthCheck"}], "nullable": true, "description": "A periodic check that begins when the child is ready."}
+        health: {"$ref": "#/components/schemas/HealthCheck"}
         time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "A job's attempt that runs longer is stopped and fails."}
         keep_runs: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 10, "description": "The number of finished runs to keep."}
         retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. A manifest entry without `initial_state` ignores this field. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
-        schedule: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Schedule"}], "nullable": true, "description": "Makes the child a scheduled job. Requires `cron` or `every_ms`, and excludes `count` and `retain_ms`."}
-        on_demand: {"type": "object", "allOf": [{"$ref": "#/components/schemas/OnDemand"}], "nullable": true, "description": "The limits of a service whose workers are started by their first call. It requires `count: on_demand`."}
+        schedule: {"$ref": "#/components/schemas/Schedule"}
+        on_demand: {"$ref": "#/components/schemas/OnDemand"}
         placement: {"$ref": "#/components/schemas/Placement"}
         partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "x-default": "auto", "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data or on the only node, and fences others."}
-        limits: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Limits"}], "nullable": true, "description": "Resource limits. Without cgroups, they are weaker; see `limits_in_force` in the child's status."}
+        limits: {"$ref": "#/components/schemas/Limits"}
         logs: {"$ref": "#/components/schemas/LogLimits"}
         directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
-        process: {"type": "object", "allOf": [{"$ref": "#/components/schemas/ProcessSpec"}], "nullable": true, "description": "Attributes of the child's processes."}
-        sandbox: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Sandbox"}], "nullable": true, "description": "Restrictions on the child's processes."}
-        hooks: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Hooks"}], "nullable": true, "description": "Commands that run when the child starts and stops, in the child's environment."}
-        reload: {"type": "object", "allOf": [{"$ref": "#/components/schemas/ReloadSpec"}], "nullable": true, "description": "How `brood reload` makes the running child read its configuration again."}
+        process: {"$ref": "#/components/schemas/ProcessSpec"}
+        sandbox: {"$ref": "#/components/schemas/Sandbox"}
+        hooks: {"$ref": "#/components/schemas/Hooks"}
+        reload: {"$ref": "#/components/schemas/ReloadSpec"}
     ChildState:
       type: "string"
       description: "pending: no node fits, or none has been chosen yet; completed: exited successfully; backoff: crashed, see restart_at; failed: brood has given up; lost: its node's lease has expired; unknown: its node is silent; scheduled: it has a schedule, and has not run since it was created or started. Every state other than running has a reason."
@@ -4587,6 +4659,7 @@ components:
         next_cursor: {"type": "string", "nullable": true}
     HealthCheck:
       type: "object"
+      nullable: true
       description: "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures."
       additionalProperties: false
       properties:
@@ -4612,6 +4685,7 @@ components:
         privileges: {"type": "string", "enum": ["user", "root", "full"], "x-default": "user", "description": "As `process.privileges`."}
     Hooks:
       type: "object"
+      nullable: true
       description: "Each list runs in order, and stops at the first failure."
       additionalProperties: false
       properties:
@@ -4749,6 +4823,7 @@ components:
         fence_suspended: {"type": "boolean", "nullable": true, "description": "Whether that node is to keep them running. If not, it has yet to confirm that it fences them again."}
     Limits:
       type: "object"
+      nullable: true
       description: "Each limit is enforced by the best mechanism that the node has; see the child's limits_in_force."
       additionalProperties: false
       properties:
@@ -4971,6 +5046,7 @@ components:
         history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`."}
     OnDemand:
       type: "object"
+      nullable: true
       description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
       additionalProperties: false
       properties:
@@ -5096,6 +5172,7 @@ components:
         delivered: {"type": "string", "enum": ["no", "unknown"], "description": "Only for messages and calls. With `no`, the child has not received it, so it is safe to repeat."}
     ProcessSpec:
       type: "object"
+      nullable: true
       description: "Attributes of the child's processes."
       additionalProperties: false
       properties:
@@ -5155,6 +5232,7 @@ components:
         discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/handoff.md)."}
     ReloadSpec:
       type: "object"
+      nullable: true
       description: "How the child is reloaded."
       additionalProperties: false
       properties:
@@ -5279,8 +5357,40 @@ components:
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Run"}}
         next_cursor: {"type": "string", "nullable": true}
+    RunOrNull:
+      type: "object"
+      nullable: true
+      description: "One execution of a non-permanent child, or due times that did not start one."
+      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "revision", "node", "epoch", "exit", "failure", "started_at", "ended_at", "withdrawn", "start_by_at"]
+      properties:
+        number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each child."}
+        state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
+        reason: {"type": "string"}
+        due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "null if the run was started by a request."}
+        due_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a skipped or missed run: the number of due times that it stands for."}
+        last_due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The last of those due times."}
+        create_index: {"type": "integer", "format": "int64"}
+        attempts: {"type": "integer", "format": "int64", "description": "How many times the run was assigned to a node."}
+        revision: {"type": "integer", "format": "int64", "nullable": true, "description": "The revision of the last attempt. node, epoch and exit also refer to the last attempt."}
+        node: {"type": "string", "nullable": true}
+        epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Selects its output in the child's logs."}
+        exit:
+          type: "object"
+          required: ["code", "signal", "oom", "at"]
+          properties:
+            code: {"type": "integer", "format": "int64", "nullable": true}
+            signal: {"type": "string", "nullable": true}
+            oom: {"type": "boolean"}
+            at: {"type": "string", "format": "date-time", "nullable": true}
+          nullable: true
+        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook", null], "nullable": true, "description": "The failure class, as that of a child."}
+        started_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the run's first process started. The time is from the node's clock."}
+        ended_at: {"type": "string", "format": "date-time", "nullable": true}
+        withdrawn: {"type": "boolean", "description": "Its release was rolled back or aborted, so it gets no further attempt."}
+        start_by_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The run is missed unless it gets a node by this time. null if it has no due time, or is being retried."}
     Sandbox:
       type: "object"
+      nullable: true
       description: "Confinement of the child's processes."
       additionalProperties: false
       properties:
@@ -5298,6 +5408,7 @@ components:
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
     Schedule:
       type: "object"
+      nullable: true
       description: "Makes the child a job that runs at these times (docs/guides/schedules.md). It has either cron or every_ms."
       additionalProperties: false
       properties:
@@ -5452,126 +5563,279 @@ components:
         result: {"$ref": "#/components/schemas/Deployment"}
         plan: {"$ref": "#/components/schemas/PlanSteps"}
     StoredArtifact:
+      type: "object"
+      description: "A file that the node fetches before it starts the child: either url and sha256, or blob, or text."
       required: ["url", "sha256", "blob", "text", "unpack", "to"]
-      allOf: [{"$ref": "#/components/schemas/Artifact"}]
+      properties:
+        url: {"type": "string", "nullable": true, "description": "An `http` or `https` URL without a password."}
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The checksum, required with `url`."}
+        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The checksum of an uploaded file."}
+        text: {"type": "string", "maxLength": 65536, "nullable": true, "description": "The file's content. Requires `to`."}
+        unpack: {"type": "boolean", "description": "Unpacks a zip or tar archive (plain, gzip, xz or zstd)."}
+        to: {"type": "string", "nullable": true, "description": "The relative path to write or unpack to. A file's default is the URL's last part."}
     StoredBackoff:
+      type: "object"
       required: ["initial_ms", "factor", "max_ms", "jitter", "reset_after_ms", "min_ms"]
-      allOf: [{"$ref": "#/components/schemas/Backoff"}]
+      properties:
+        initial_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The delay before the second restart."}
+        factor: {"type": "number", "minimum": 1, "maximum": 100, "description": "The factor for each further delay."}
+        max_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The longest delay."}
+        jitter: {"type": "number", "minimum": 0, "maximum": 1, "description": "The fraction by which a delay varies randomly."}
+        reset_after_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Running this long resets the delay."}
+        min_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The minimum delay before every restart, including the first."}
     StoredChildSpec:
+      type: "object"
+      description: "How to run a child. `name` is required, unless it is in the path."
       required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "hooks", "reload"]
-      allOf:
-        - $ref: "#/components/schemas/ChildSpec"
-        - type: "object"
-          properties:
-            secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`."}
-            artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
-            backoff: {"$ref": "#/components/schemas/StoredBackoff"}
-            restart_limit: {"$ref": "#/components/schemas/StoredRestartLimit"}
-            ready: {"$ref": "#/components/schemas/StoredReadyCheck"}
-            health: {"$ref": "#/components/schemas/StoredHealthCheck"}
-            schedule: {"$ref": "#/components/schemas/StoredSchedule"}
-            on_demand: {"$ref": "#/components/schemas/StoredOnDemand"}
-            placement: {"$ref": "#/components/schemas/StoredPlacement"}
-            limits: {"$ref": "#/components/schemas/StoredLimits"}
-            logs: {"$ref": "#/components/schemas/StoredLogLimits"}
-            directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
-            process: {"$ref": "#/components/schemas/StoredProcessSpec"}
-            sandbox: {"$ref": "#/components/schemas/StoredSandbox"}
-            hooks: {"$ref": "#/components/schemas/StoredHooks"}
-            reload: {"$ref": "#/components/schemas/StoredReloadSpec"}
+      properties:
+        name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
+        supervisor: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
+        description: {"type": "string", "maxLength": 1024, "description": "Free text."}
+        groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
+        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
+        owner: {"type": "string", "nullable": true, "description": "The child's source, normally the manifest's `owner`."}
+        service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
+        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
+        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the agent's user."}
+        umask: {"type": "string", "description": "The file mode creation mask, in octal."}
+        env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
+        env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
+        secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`."}
+        ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
+        may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
+        channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
+        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The time for calls to finish in a planned stop, and then again for the hand-off. 0 disables hand-offs."}
+        artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
+        restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job."}
+        success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Successful exit codes besides 0."}
+        success_signals: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "Fatal signals that count as success."}
+        retries: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 100, "nullable": true, "description": "How often a failing child is retried before it is `failed`. The default is 0 for jobs, and otherwise unlimited."}
+        backoff: {"$ref": "#/components/schemas/StoredBackoff"}
+        restart_limit: {"$ref": "#/components/schemas/StoredRestartLimit"}
+        stop_signal: {"type": "string", "description": "The signal that stops the child."}
+        stop_mode: {"type": "string", "enum": ["main", "all"], "description": "With `main`, the main process gets the signal first, and the other processes get it after the main process has exited. With `all`, all processes get it at once."}
+        shutdown_ms: {"type": "integer", "format": "int64", "minimum": -1, "maximum": 2592000000, "description": "How long the processes have to exit before they are killed. `shutdown_ms: -1` waits without a limit. A change also applies to a stop in progress."}
+        stop_delay_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long a ready child keeps running after it is removed from discovery, so that clients can switch to other replicas. The stop hooks and the signal follow. There is no delay after a failed check or when the lease expires, and a drain's deadline shortens it."}
+        stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. When its node is drained or shuts down, those on the same node are stopped after it. In a manifest, the default is derived from `after`."}
+        ready: {"$ref": "#/components/schemas/StoredReadyCheck"}
+        health: {"$ref": "#/components/schemas/StoredHealthCheck"}
+        time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "A job's attempt that runs longer is stopped and fails."}
+        keep_runs: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "The number of finished runs to keep."}
+        retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. A manifest entry without `initial_state` ignores this field. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
+        schedule: {"$ref": "#/components/schemas/StoredSchedule"}
+        on_demand: {"$ref": "#/components/schemas/StoredOnDemand"}
+        placement: {"$ref": "#/components/schemas/StoredPlacement"}
+        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data or on the only node, and fences others."}
+        limits: {"$ref": "#/components/schemas/StoredLimits"}
+        logs: {"$ref": "#/components/schemas/StoredLogLimits"}
+        directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
+        process: {"$ref": "#/components/schemas/StoredProcessSpec"}
+        sandbox: {"$ref": "#/components/schemas/StoredSandbox"}
+        hooks: {"$ref": "#/components/schemas/StoredHooks"}
+        reload: {"$ref": "#/components/schemas/StoredReloadSpec"}
     StoredHealthCheck:
       type: "object"
       nullable: true
+      description: "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures."
       required: ["type", "port", "path", "host", "command", "interval_ms", "timeout_ms", "failures", "on_failure", "start_period_ms"]
-      allOf: [{"$ref": "#/components/schemas/HealthCheck"}]
+      properties:
+        type: {"type": "string", "enum": ["http", "tcp", "command", "notify"], "description": "As in `ready`, except that `notify` expects `WATCHDOG=1` at least every `interval_ms` times `failures`."}
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "For `http` and `tcp`: a label from `ports`, or a number. The listener must belong to the child."}
+        path: {"type": "string", "description": "The path of the HTTP request."}
+        host: {"type": "string", "nullable": true, "description": "The `Host` header, by default `localhost:PORT`."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
+        interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "description": "The time between checks."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The timeout of one check."}
+        failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "After this many consecutive failures, `on_failure` applies."}
+        on_failure: {"type": "string", "enum": ["stop", "unready"], "description": "`stop` stops the child, and its restart policy applies. `unready` marks it not ready until a check passes."}
+        start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Failures are ignored for this long after the start, or until a check passes. Not allowed with `notify`."}
     StoredHook:
+      type: "object"
+      description: "A command that runs beside the program, with its environment, attributes and cgroup. See docs/guides/daemons.md."
       required: ["command", "timeout_ms", "ignore_failure", "privileges"]
-      allOf: [{"$ref": "#/components/schemas/Hook"}]
+      properties:
+        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The command, which may use `${MAINPID}`. Required."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "A hook that runs longer is killed and fails."}
+        ignore_failure: {"type": "boolean", "description": "Continues even if the hook fails."}
+        privileges: {"type": "string", "enum": ["user", "root", "full"], "description": "As `process.privileges`."}
     StoredHooks:
       type: "object"
       nullable: true
+      description: "Each list runs in order, and stops at the first failure."
       required: ["before_start", "after_start", "stop", "after_stop"]
-      allOf:
-        - $ref: "#/components/schemas/Hooks"
-        - type: "object"
-          properties:
-            before_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks before each start. A failure fails the start."}
-            after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after the readiness check. A failure fails the start."}
-            stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
-            after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after all processes have exited, even in a crash."}
+      properties:
+        before_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks before each start. A failure fails the start."}
+        after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after the readiness check. A failure fails the start."}
+        stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
+        after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after all processes have exited, even in a crash."}
     StoredLimits:
       type: "object"
       nullable: true
+      description: "Each limit is enforced by the best mechanism that the node has; see the child's limits_in_force."
       required: ["memory_bytes", "cpu_millis", "pids", "nofile"]
-      allOf: [{"$ref": "#/components/schemas/Limits"}]
+      properties:
+        memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The memory limit. The child is placed only on a node that has this much memory uncommitted."}
+        cpu_millis: {"type": "integer", "format": "int64", "minimum": 10, "maximum": 1000000, "nullable": true, "description": "The CPU limit, in thousandths of a CPU."}
+        pids: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4194304, "nullable": true, "description": "The maximum number of processes and threads."}
+        nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
     StoredLogLimits:
+      type: "object"
       required: ["max_bytes", "keep"]
-      allOf: [{"$ref": "#/components/schemas/LogLimits"}]
+      properties:
+        max_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 1099511627776, "description": "A log file is rotated at this size."}
+        keep: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 100, "description": "The number of rotated files to keep."}
     StoredMachineResources:
       type: "object"
       nullable: true
+      description: "What a machine has left. Bytes and inodes are those of the data directory's file system. Pids are those of the machine or of the cgroup, whichever has fewer left. A total of 0 means that no limit is known."
       required: ["free_bytes", "total_bytes", "free_inodes", "total_inodes", "free_pids", "total_pids", "read_only"]
-      allOf: [{"$ref": "#/components/schemas/MachineResources"}]
+      properties:
+        free_bytes: {"type": "integer", "format": "int64"}
+        total_bytes: {"type": "integer", "format": "int64"}
+        free_inodes: {"type": "integer", "format": "int64"}
+        total_inodes: {"type": "integer", "format": "int64"}
+        free_pids: {"type": "integer", "format": "int64"}
+        total_pids: {"type": "integer", "format": "int64"}
+        read_only: {"type": "boolean", "description": "The file system is read-only, or has failed."}
     StoredManagedDirectory:
+      type: "object"
+      description: "Created before each start, for the child's user, like systemd's RuntimeDirectory= etc. and their variables."
       required: ["type", "path", "mode", "preserve"]
-      allOf: [{"$ref": "#/components/schemas/ManagedDirectory"}]
+      properties:
+        type: {"type": "string", "enum": ["runtime", "state", "cache", "logs", "configuration"], "description": "Selects the parent directory: `/run`, `/var/lib`, `/var/cache`, `/var/log` or `/etc`."}
+        path: {"type": "string", "description": "A relative path, such as `db-${BROOD_REPLICA}`. Required."}
+        mode: {"type": "string", "description": "The permissions, in octal."}
+        preserve: {"type": "boolean", "description": "Keeps a `runtime` directory after a stop. Other types are never deleted."}
     StoredOnDemand:
       type: "object"
       nullable: true
+      description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
       required: ["idle_ms", "max_running", "max_workers", "max_state_bytes"]
-      allOf: [{"$ref": "#/components/schemas/OnDemand"}]
+      properties:
+        idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "A worker with a channel sleeps after this time without a message. 0 disables this."}
+        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake."}
+        max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "description": "The limit on all workers."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, new keys are refused and idle workers keep running."}
     StoredPace:
       type: "object"
       nullable: true
+      description: "Overrides these fields of the update policy for one deployment."
       required: ["max_parallel", "stable_ms"]
-      allOf: [{"$ref": "#/components/schemas/Pace"}]
+      properties:
+        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "0: all at once, regardless of the availability budget."}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "nullable": true}
     StoredPlacement:
+      type: "object"
       required: ["require", "prefer", "apart_from", "same_node_as", "bind_to_data", "strategy"]
-      allOf: [{"$ref": "#/components/schemas/Placement"}]
+      properties:
+        require: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints that the node's labels must meet, such as `zone == a`, `cores >= 4`, `zone in (a, b)`, `ssd` or `!ssd`. The label `node` is the name of the node."}
+        prefer: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints that preferred nodes meet."}
+        apart_from: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Children, or `group:NAME`, whose nodes are excluded."}
+        same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on the same node, and moves with the other child. It is pending while the other child has no node. The name of a service is rejected, and so is a cycle. It requires the right `operate` for that name."}
+        bind_to_data: {"type": "boolean", "nullable": true, "description": "Starts the child only on the node that has its data. It is true by default with a `state` directory."}
+        strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "description": "`spread` chooses the least loaded node, and `binpack` the fullest. `ring` chooses by a hash of the name."}
     StoredProcessSpec:
       type: "object"
       nullable: true
+      description: "Attributes of the child's processes."
       required: ["expand_variables", "forking", "pid_file", "accept_main_pid", "privileges", "supplementary_groups", "ambient_capabilities", "nice", "oom_score_adjust", "rlimits"]
-      allOf: [{"$ref": "#/components/schemas/ProcessSpec"}]
+      properties:
+        expand_variables: {"type": "boolean", "description": "Expands `$X` and `${X}` (in a manifest, `$${X}`) in the command and hooks, as systemd does."}
+        forking: {"type": "boolean", "description": "The command exits and leaves a daemon running."}
+        pid_file: {"type": "string", "nullable": true, "description": "The PID file's absolute path. Requires `forking`."}
+        accept_main_pid: {"type": "boolean", "description": "Accepts `MAINPID=` on `NOTIFY_SOCKET`. Excludes `forking`."}
+        privileges: {"type": "string", "enum": ["user", "root", "full"], "description": "`root` runs the command as the agent's user; `full` also disables the sandbox."}
+        supplementary_groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Additional Unix groups, by name or ID."}
+        ambient_capabilities: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Ambient capabilities, such as `CAP_NET_BIND_SERVICE`."}
+        nice: {"type": "integer", "format": "int64", "minimum": -20, "maximum": 19, "description": "The nice value."}
+        oom_score_adjust: {"type": "integer", "format": "int64", "minimum": -1000, "maximum": 1000, "description": "The adjustment of the OOM score."}
+        rlimits: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Maps a resource of prlimit(1) to `LIMIT` or `SOFT:HARD`: numbers or `infinity`, lowered to what the node allows."}
     StoredReadyCheck:
+      type: "object"
+      description: "When the child counts as running. none: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies."
       required: ["type", "port", "path", "host", "command", "timeout_ms", "stable_ms"]
-      allOf: [{"$ref": "#/components/schemas/ReadyCheck"}]
+      properties:
+        type: {"type": "string", "enum": ["none", "notify", "http", "tcp", "command"], "description": "The child is ready when it has started (`none`), sends `READY=1` (`notify`), returns a status from 200 to 399 (`http`), accepts a connection (`tcp`) or passes a `command`. The default becomes `command` if a command is given, and `http` if a port is."}
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "For `http` and `tcp`: a label from `ports`, or a number. The listener must belong to the child."}
+        path: {"type": "string", "description": "The path of the HTTP request."}
+        host: {"type": "string", "nullable": true, "description": "The `Host` header, by default `localhost:PORT`."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The start fails if the child is not ready by then."}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long the child must run after passing the check."}
     StoredReloadSpec:
       type: "object"
       nullable: true
+      description: "How the child is reloaded."
       required: ["commands", "signal", "config_version"]
-      allOf:
-        - $ref: "#/components/schemas/ReloadSpec"
-        - type: "object"
-          properties:
-            commands: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that `brood reload` runs first."}
+      properties:
+        commands: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that `brood reload` runs first."}
+        signal: {"type": "string", "nullable": true, "description": "A signal that is then sent to the main process."}
+        config_version: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Any text; changing it reloads the child. Requires `commands` or `signal`."}
     StoredRestartLimit:
+      type: "object"
+      description: "The child moves to another node after more restarts than this within the window."
       required: ["max", "within_ms"]
-      allOf: [{"$ref": "#/components/schemas/RestartLimit"}]
+      properties:
+        max: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 10000, "description": "The restarts allowed per period."}
+        within_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "description": "The period."}
     StoredRule:
+      type: "object"
       required: ["right", "scope", "users"]
-      allOf: [{"$ref": "#/components/schemas/Rule"}]
+      properties:
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`. `call` is part of `operate`."}
+        scope: {"type": "string", "pattern": "^(all|(supervisor|group|prefix):[a-z0-9._-]+)$"}
+        users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `root` allows any spec."}
     StoredSandbox:
       type: "object"
       nullable: true
+      description: "Confinement of the child's processes."
       required: ["no_new_privileges", "private_tmp", "read_only", "writable"]
-      allOf: [{"$ref": "#/components/schemas/Sandbox"}]
+      properties:
+        no_new_privileges: {"type": "boolean", "description": "Ignores set-user-ID bits and file capabilities."}
+        private_tmp: {"type": "boolean", "description": "Gives the child its own empty `/tmp` and `/var/tmp`."}
+        read_only: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of read-only trees."}
+        writable: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Exceptions to `read_only`. The child's `directories` and `BROOD_DATA_DIR` are always writable."}
     StoredSchedule:
       type: "object"
       nullable: true
+      description: "Makes the child a job that runs at these times (docs/guides/schedules.md). It has either cron or every_ms."
       required: ["cron", "time_zone", "every_ms", "overlap", "missed", "missed_deadline_ms"]
-      allOf: [{"$ref": "#/components/schemas/Schedule"}]
+      properties:
+        cron: {"type": "string", "maxLength": 1024, "nullable": true, "description": "A five-field cron expression, or a name such as `@daily`."}
+        time_zone: {"type": "string", "description": "The time zone of `cron`, such as `Europe/Berlin`."}
+        every_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "nullable": true, "description": "The interval between due times, counted from 1970."}
+        overlap: {"type": "string", "enum": ["skip", "queue", "replace"], "description": "What happens if the previous run is still in progress: the new run is skipped, waits for the previous run, or stops it."}
+        missed: {"type": "string", "enum": ["run_once", "skip"], "description": "What happens to runs that were due while the cluster had no leader. At most one of these runs is started, the most recent. With `run_once`, that run may be up to `missed_deadline_ms` late. With `skip`, it must also be no more than a minute late."}
+        missed_deadline_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "description": "A run is not started if more than this time has passed since it was due, including the wait for a node."}
     StoredSecretState:
+      type: "object"
+      description: "A variable whose value is never shown. In a request, the JSON is a string (the value), null (remove it) or this object (keep it)."
       required: ["set", "set_at", "sealed_with"]
-      allOf: [{"$ref": "#/components/schemas/SecretState"}]
+      properties:
+        set: {"type": "boolean"}
+        set_at: {"type": "string", "format": "date-time", "nullable": true}
+        sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null: the secret is stored unencrypted."}
     StoredSweep:
+      type: "object"
+      description: "In a request, the children whose empty data directory or old output an agent wants to remove. In the response, those for which it may."
       required: ["names", "sent_at"]
-      allOf: [{"$ref": "#/components/schemas/Sweep"}]
+      properties:
+        names: {"type": "array", "items": {"type": "string"}}
+        sent_at: {"type": "string", "format": "date-time", "nullable": true, "description": "In a request, the node's time. Nothing may be removed while that is wrong by more than an hour."}
     StoredUpdatePolicy:
       type: "object"
       nullable: true
+      description: "The `update` of a manifest."
       required: ["max_parallel", "stable_ms", "deadline_ms", "max_failures", "on_failure", "start_first", "canary"]
-      allOf: [{"$ref": "#/components/schemas/UpdatePolicy"}]
+      properties:
+        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "How many children are replaced at a time; 0 means all."}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "How long a new process must stay ready."}
+        deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The longest time that the deployment waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
+        max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "A new child fails after this many crashes or failed checks. A first release defaults to 3."}
+        on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "description": "What follows when a child fails. A first release defaults to `continue`."}
+        start_first: {"type": "boolean", "description": "A temporary copy with the new spec, `NAME.next`, serves while a child is replaced. Jobs are exempt."}
+        canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "Pauses for promotion after this many replicas of each service. Excludes `on_failure: continue`."}
     Supervisor:
       type: "object"
       required: ["name", "strategy", "max_children", "counts", "create_index", "modify_index", "max_restarts", "max_seconds", "on_limit", "plan", "reason", "order"]

@@ -189,8 +189,9 @@ static GPtrArray *headers_for_leader(struct request *request, bool as_server)
     }
     for (size_t i = 0; i < G_N_ELEMENTS(request_headers); i++) {
         const char *value = request_header(request, request_headers[i]);
+        if (strcmp(request_headers[i], "Authorization") == 0)
+            value = as_server ? NULL : request->caller.authorization;
         if (value == NULL) continue;
-        if (as_server && strcmp(request_headers[i], "Authorization") == 0) continue;
         /* The leader trusts this connection's headers, so a client must not add a line. */
         g_ptr_array_add(
             headers, g_strdelimit(g_strconcat(request_headers[i], ": ", value, NULL), "\r\n", ' '));

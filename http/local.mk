@@ -45,6 +45,7 @@ http_libhttp_a_SOURCES = \
 	http/api/secrets.c \
 	http/api/services.c http/api/services.h \
 	http/api/workers.c http/api/workers.h \
+	http/api/session.c \
 	http/api/snapshot.c \
 	http/api/supervisors.c \
 	http/api/targets.c \

@@ -120,6 +120,9 @@ static bool check_body_headers(struct request *request, struct fault *fault)
         return fault_set(fault, FAULT_TOO_LARGE, "",
                          "the request body exceeds the limit of %zu bytes", request->body_max);
     }
+    if (type != NULL && request->method == HTTP_PATCH &&
+        is_type(type, "application/merge-patch+json"))
+        return true;
     if (type != NULL && !is_type(type, "application/json") && !is_type(type, CURL_DEFAULT_TYPE) &&
         !(request->route->takes_yaml && is_yaml(type))) {
         return fault_set(fault, FAULT_UNSUPPORTED, "",
@@ -141,7 +144,8 @@ static bool find_route(struct request *request, const char *method, struct fault
     switch (routes_find(request->method, &request->target, &request->route, request->arguments,
                         allow)) {
     case ROUTE_UNKNOWN:
-        return fault_set(fault, FAULT_NOT_FOUND, "", "route '%s' not found", request->raw);
+        return fault_set(fault, FAULT_NOT_FOUND, "", "route '%.100s' not found; " ROUTES_ADVICE,
+                         request->raw);
     case ROUTE_WRONG_METHOD:
         return fault_set(fault, FAULT_NOT_ALLOWED, "", "%s is not allowed here; use %s", method,
                          allow);

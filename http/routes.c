@@ -233,6 +233,8 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/tokens/{id}", ADMIN, EACH, tokens_get, .interest = tokens_interest),
     ROUTE(DELETE, "/v1/tokens/{id}", ADMIN, EACH, tokens_delete),
     ROUTE_AT(HERE, GET, "/v1/routes", KNOWN, NONE, routes_list),
+    ROUTE_AT(HERE, POST, "/v1/session", KNOWN, NONE, session_create),
+    ROUTE_AT(HERE, DELETE, "/v1/session", KNOWN, NONE, session_delete),
 
     ROUTE(POST, "/v1/join", JOIN, NONE, join_post),
     ROUTE(PUT, "/v1/agents/{name}", AGENT, NONE, agents_register, .body_max = REGISTRATION_BYTES),
@@ -248,7 +250,9 @@ const struct route routes[] = {
 
     ROUTE_AT(HERE, GET, "/livez", PUBLIC, NONE, health_live),
     ROUTE_AT(HERE, GET, "/readyz", PUBLIC, NONE, health_ready, .parameters = {"noleader"}),
+    ROUTE_AT(HERE, GET, "/healthz", PUBLIC, NONE, health_ready, .parameters = {"noleader"}),
     ROUTE_AT(HERE, GET, "/metrics", METRICS, ALL, metrics_get, .parameters = {"children"}),
+    ROUTE_AT(HERE, GET, "/v1", PUBLIC, NONE, dashboard_api_index),
     ROUTE_AT(HERE, GET, "/openapi.json", PUBLIC, NONE, dashboard_openapi),
     ROUTE_AT(HERE, GET, "/", PUBLIC, NONE, dashboard_file),
     ROUTE_AT(HERE, GET, FILES, PUBLIC, NONE, dashboard_file),

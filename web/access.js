@@ -1,5 +1,5 @@
-// access.js — the token, and what it allows. Only this module holds it: no cookie, no storage.
-// A reload forgets it, together with all that it has shown.
+// access.js — signing in and out, and what the token allows. The token is exchanged for a session
+// and then forgotten: see docs/decisions/0079-browser-sessions.md.
 
 import {element, setText} from './format.js';
 
@@ -8,6 +8,26 @@ import {element, setText} from './format.js';
 const rights = ['read', 'operate', 'deploy', 'admin'];
 let rules = [];
 let signedIn = null;
+// A reverse proxy may serve several clusters under different paths.
+const key_item = `brood-session:${new URL('.', location).pathname}`;
+
+// Null if the browser's settings forbid it.
+function storage() {
+  try {
+    return localStorage;
+  } catch {
+    return null;
+  }
+}
+
+// Another tab has signed in or out.
+addEventListener('storage', ({key}) => {
+  if (key === key_item || key === null) location.reload();
+});
+
+const sessionHeaders = (key) => key ? {Authorization: `Session ${key}`} : {};
+const ask = (method, path, headers) =>
+    fetch(path, {method, headers, cache: 'no-store', signal: AbortSignal.timeout(10000)});
 
 // The headers for a request. The first call asks the user for a token, if the server wants one.
 export function credentials() {
@@ -18,9 +38,17 @@ export function credentials() {
   return signedIn;
 }
 
-export function signOut(why = '') {
+// Reloads the page, which discards all that it has shown and checks the session again.
+export function signInAgain(why = '') {
   history.replaceState({why}, '');
   location.reload();
+}
+
+// Without its key the cookie is useless, so this also works while the server is unreachable.
+async function signOut() {
+  storage()?.removeItem(key_item);
+  await ask('DELETE', 'v1/session', await signedIn).catch(() => {});
+  signInAgain();
 }
 
 // Whether to offer an action on `child` (or a service), or else on the cluster. The server decides
@@ -39,20 +67,31 @@ function covers(scope, child) {
 }
 
 async function signIn() {
-  const headers = {};
-  for (;;) {
-    const response = await fetch(
-        'v1/tokens/self', {headers, cache: 'no-store', signal: AbortSignal.timeout(10000)});
+  let headers = sessionHeaders(storage()?.getItem(key_item));
+  for (let typed = false;; typed = true) {
+    const response = await ask('GET', 'v1/tokens/self', headers);
     const body = await response.json();
     if (response.ok && body.rules.some((rule) => rights.includes(rule.right))) {
+      if (typed) headers = await openSession(headers) ?? headers;
       show(body);
       return headers;
     }
-    if (!headers.Authorization && response.status >= 500) throw new Error(body.detail);
+    if (!typed && response.status >= 500) throw new Error(body.detail);
     const why = headers.Authorization ? body.detail ?? 'This token lacks the “read” right.'
                                       : history.state?.why;
-    headers.Authorization = `Bearer ${await promptForToken(why ?? '')}`;
+    headers = {Authorization: `Bearer ${await promptForToken(why ?? '')}`};
   }
+}
+
+// Returns the headers that replace those with the token, or null if the browser does not keep the
+// cookie, as behind a proxy without TLS. The token then stays in memory until the next reload.
+async function openSession(tokenHeaders) {
+  const response = await ask('POST', 'v1/session', tokenHeaders);
+  if (!response.ok) return null;
+  const {key} = await response.json();
+  if (!(await ask('GET', 'v1/tokens/self', sessionHeaders(key))).ok) return null;
+  storage()?.setItem(key_item, key);
+  return sessionHeaders(key);
 }
 
 function promptForToken(why) {
@@ -62,7 +101,7 @@ function promptForToken(why) {
   const form = element('form', {method: 'dialog'},
       element('h2', {id: 'dialog-title'}, 'This cluster requires a token'),
       element('p', {id: 'dialog-text'},
-          'The token is kept until you close or reload this tab. An admin can create one with ',
+          'You stay signed in for up to 12 hours. An admin can create a token with ',
           element('code', {}, 'brood token create'), '.'),
       element('label', {class: 'dialog-choice'}, element('span', {}, 'Token'), input),
       element('p', {class: 'dialog-refusal', role: 'alert'}, why),
@@ -85,5 +124,5 @@ function show(token) {
   const reader = rules.every((rule) => rule.right === 'read');
   document.getElementById('account').hidden = !token.enforced;
   setText(document.getElementById('account-name'), token.name + (reader ? ' (read-only)' : ''));
-  document.getElementById('sign-out').onclick = () => signOut();
+  document.getElementById('sign-out').onclick = signOut;
 }

@@ -1,7 +1,7 @@
 // api.js — requests to /v1. A failure is an ApiError that carries the server's problem document.
 // Every URL is relative to the page, so that a reverse proxy can serve it under a sub-path.
 
-import {credentials, signOut} from './access.js';
+import {credentials, signInAgain} from './access.js';
 import {syncClock} from './format.js';
 
 export class ApiError extends Error {
@@ -34,12 +34,12 @@ export async function errorOf(response) {
   return new ApiError(message, {status: response.status, code: problem?.code ?? '', problem});
 }
 
-// fetch, with the token. `timeoutMs` does not count while the user is asked for one.
+// fetch, with credentials. `timeoutMs` does not count while the user is asked for a token.
 export async function send(path, {timeoutMs, ...options}) {
   const headers = {...await credentials(), ...options.headers};
   const signal = timeoutMs ? AbortSignal.timeout(timeoutMs) : options.signal;
   const response = await fetch(path, {...options, headers, signal, cache: 'no-store'});
-  if (response.status === 401) signOut((await errorOf(response.clone())).message);
+  if (response.status === 401) signInAgain((await errorOf(response.clone())).message);
   return response;
 }
 

@@ -373,7 +373,6 @@ function drawConnection() {
   const labels = {
     live: 'Live',
     connecting: 'Connecting…',
-    paused: 'Paused',
     reconnecting: wait > 0 ? `Reconnecting in ${wait} s` : 'Reconnecting…'
   };
   setText(document.getElementById('live-text'), labels[state]);

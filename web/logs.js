@@ -1,19 +1,25 @@
-// logs.js — a child's output: its last lines, then what follows, over one streamed response.
+// logs.js — the output of a child or of a whole workload: its last lines, then what follows, over
+// one streamed response.
 
-import {childPath, errorOf, read, send} from './api.js';
+import {childPath, errorOf, read, send, servicePath} from './api.js';
 import {absoluteTime, clockTime, element, formatNumber, setText} from './format.js';
+import {mayStream, watchStreaming} from './tabs.js';
 
 const lines_max = 5000;
 const line_max = 65536; // longer lines are split
 const tail = 1000;
+const merged_tail = 100; // of each replica
 const retry_ms = 2000;
 // Colours and cursor movements of terminals mean nothing here.
 const escapes = /\u001b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\u0007\u001b]*(?:\u0007|\u001b\\)|[@-Z\\-_])/g;
-// What `incarnations` and `timestamps` put before a line. An older agent sends only the time.
-const prefix = /^(?:(\d+)\.(\d+) )?(\d{4}-\S+Z) /;
+// Before a line: the replica's name in a merged log or else the process, and then the time.
+const prefix = /^(?:(\S+ +\| )|(\d+)\.(\d+) )?(\d{4}-\S+Z) /;
 
 export class LogView {
-  #name;
+  #path;
+  #merged;
+  #closed = new AbortController();
+  #paused = false; // this tab has had to give up its stream
   #abort = null;
   #timer = 0;
   #query = ''; // of the lines that are shown
@@ -28,7 +34,7 @@ export class LogView {
   });
   #status = element('span', {class: 'log-status'});
   #found = element('span', {class: 'log-found'});
-  #follow = element('input', {type: 'checkbox', checked: true, onchange: () => this.#stick()});
+  #follow = element('input', {type: 'checkbox', checked: true, onchange: () => this.#resume()});
   #search = element('input', {
     type: 'search',
     placeholder: 'Search these lines',
@@ -47,8 +53,10 @@ export class LogView {
   #unreachable = false; // the child's node
   #process = ''; // the epoch and incarnation of the last line
 
-  constructor(name) {
-    this.#name = name;
+  // With `merged`, `name` is that of a workload.
+  constructor(name, {merged = false} = {}) {
+    this.#path = merged ? servicePath(name) : childPath(name);
+    this.#merged = merged;
     const toggle = (label, attribute) => element('label', {class: 'check'}, element('input', {
       type: 'checkbox',
       checked: true,
@@ -59,7 +67,9 @@ export class LogView {
     this.#output.addEventListener('scroll', () => {
       const atEnd =
           this.#output.scrollHeight - this.#output.scrollTop - this.#output.clientHeight < 24;
-      if (this.#follow.checked !== atEnd) this.#follow.checked = atEnd;
+      if (this.#follow.checked === atEnd) return;
+      this.#follow.checked = atEnd;
+      if (this.#paused) this.#resume();
     }, {passive: true});
     this.node = element('div', {class: 'log-view'},
         element('div', {class: 'log-tools'}, this.#search, this.#stream, this.#epoch),
@@ -68,12 +78,34 @@ export class LogView {
             toggle('Times', 'times'), this.#found, this.#status),
         this.#output);
     this.#open();
-    this.loadEpochs();
+    if (!merged) this.loadEpochs();
+    watchStreaming(() => mayStream() ? this.#resume() : this.#pause(), this.#closed.signal);
   }
 
   close() {
+    this.#closed.abort();
+    this.#stop();
+  }
+
+  #stop() {
     clearTimeout(this.#timer);
     this.#abort?.abort();
+    this.#following = false;
+  }
+
+  #pause() {
+    if (this.#epoch.value) return; // that response ends by itself
+    this.#stop();
+    this.#paused = true;
+    setText(this.#status, 'Paused until you use this window');
+  }
+
+  // Resuming replaces the lines, so it waits while the user reads older ones.
+  #resume() {
+    this.#stick();
+    if (!this.#paused) return;
+    if (this.#follow.checked) this.#open();
+    else setText(this.#status, 'Paused; select Follow to resume');
   }
 
   // The server keeps the response open while the child's node is silent or lost.
@@ -88,7 +120,7 @@ export class LogView {
 
   // The latest output comes from one node. The events tell where the earlier output is.
   async loadEpochs() {
-    const page = await read(`${childPath(this.#name)}/events?limit=1000`).catch(() => null);
+    const page = await read(`${this.#path}/events?limit=1000`).catch(() => null);
     for (const {epoch, node} of page?.body.items ?? []) {
       if (!epoch || !node || this.#epochs.has(epoch)) continue;
       this.#epochs.add(epoch);
@@ -99,18 +131,23 @@ export class LogView {
 
   // Reads from the tail, and again after the response has broken off.
   async #open() {
-    this.close();
+    this.#stop();
+    this.#paused = false;
     const abort = new AbortController();
     this.#abort = abort;
     const epoch = this.#epoch.value;
-    const query = `stream=${this.#stream.value}&tail=${tail}&timestamps&incarnations&` +
+    const query = `stream=${this.#stream.value}&timestamps&` +
+        (this.#merged ? `tail=${merged_tail}&` : `tail=${tail}&incarnations&`) +
         (epoch ? `epoch=${epoch}` : 'follow');
     if (this.#query !== query) this.#clear();
     this.#query = query;
-    this.#following = false;
+    if (!epoch && !mayStream()) {
+      this.#pause();
+      return;
+    }
     setText(this.#status, 'Loading…');
     try {
-      const response = await send(`${childPath(this.#name)}/logs?${query}`,
+      const response = await send(`${this.#path}/logs?${query}`,
           {headers: {Accept: 'text/plain', 'X-Brood-Keep-Alive': '1'}, signal: abort.signal});
       if (!response.ok) throw await errorOf(response);
       this.#clear();
@@ -162,7 +199,7 @@ export class LogView {
 
   // With a mark before it, if another process has written the line before.
   #addLine(line) {
-    const [head = '', epoch, incarnation, time] = prefix.exec(line) ?? [];
+    const [head = '', replica = '', epoch, incarnation, time] = prefix.exec(line) ?? [];
     const process = epoch ? `epoch ${epoch}, start ${incarnation}` : this.#process;
     if (process !== this.#process) {
       this.#output.append(element('span', {class: 'log-mark'}, process));
@@ -171,7 +208,7 @@ export class LogView {
     const row = element('span', {class: 'log-line'},
         time && element('time', {datetime: time, title: absoluteTime(time)}, `${clockTime(time)} `),
         element('span'));
-    row.text = line.slice(head.length).replace(escapes, '');
+    row.text = replica + line.slice(head.length).replace(escapes, '');
     this.#showText(row);
     this.#output.append(row);
     return row;

@@ -3,6 +3,7 @@
 
 import {childPath, read, readEvents, readPages, send, servicePath} from './api.js';
 import {serverNow} from './format.js';
+import {mayStream, watchStreaming} from './tabs.js';
 
 const events_max = 2000; // kept for the list of recent events
 const history_span = 1000; // revisions before the first load whose events are requested
@@ -14,12 +15,13 @@ const large_nodes = 100;
 const large_lists_ms = 60000;
 const large_children = 1000; // with more, the list of problems can be costly
 const large_problems_ms = 10000;
-const hidden_ms = 5 * 60000; // a tab hidden for this long closes its connection
 const batch_max = 64; // more changed children than this are read as a list
 const retry_min_ms = 1000;
 const retry_max_ms = 10000;
 const removals = new Set(['removed']);
 const placements = new Set(['assigned', 'released', 'removed']);
+
+const pollInterval = () => document.hidden ? poll_hidden_ms : poll_ms;
 
 export class Store extends EventTarget {
   children = new Map();
@@ -63,7 +65,10 @@ export class Store extends EventTarget {
   start() {
     this.#reload();
     this.#pollLater(poll_ms);
-    document.addEventListener('visibilitychange', () => this.#visibilityChanged());
+    watchStreaming(() => {
+      if (this.#source) this.#openStream();
+      if (!document.hidden) this.#pollLater(0);
+    });
   }
 
   // Try again at once rather than when the wait is over.
@@ -183,8 +188,7 @@ export class Store extends EventTarget {
       if (error.status === 0) this.#failed(error.message);
     }
     this.#polling = false;
-    const usual = document.hidden ? poll_hidden_ms : poll_ms;
-    this.#pollLater(this.#pollAgain ? Math.min(usual, poll_soon_ms) : usual);
+    this.#pollLater(this.#pollAgain ? poll_soon_ms : pollInterval());
   }
 
   async #poll() {
@@ -199,7 +203,7 @@ export class Store extends EventTarget {
     // Without a stream the services and children are read again whenever the state has moved on.
     const moved = cluster.index > this.#polledIndex;
     this.#polledIndex = cluster.index;
-    const offline = this.connection.state !== 'live' && this.connection.state !== 'paused';
+    const offline = this.connection.state !== 'live';
     if (this.#servicesStale || (moved && offline)) await this.#loadServices();
     if (Date.now() >= this.#problemsDue) await this.#loadProblems();
     this.#changed('cluster');
@@ -264,33 +268,42 @@ export class Store extends EventTarget {
 
   // ---- the event stream
 
+  // A tab that may not stream reads the events that there are, and asks again after a while.
   async #openStream() {
+    const follow = mayStream();
     this.#closeStream();
     const source = new AbortController();
     this.#source = source;
     const late = setTimeout(() => source.abort(), 8000); // a server that may be behind takes 5 s
     let status = 0;
     try {
-      const response = await send(`v1/events?after=${this.#index}`,
+      const response = await send(`v1/events?after=${this.#index}&follow=${follow}`,
           {headers: {Accept: 'text/event-stream'}, signal: source.signal});
       clearTimeout(late);
       status = response.status;
       if (response.ok) {
         this.#retryMs = retry_min_ms;
+        if (this.connection.state !== 'live' || this.#gone) {
+          this.#connectionIs('live');
+          this.#changed('deployments');
+        }
         this.#gone = false;
-        this.#connectionIs('live');
-        this.#changed('deployments');
         await readEvents(response, (message) => this.#receive(message));
       }
     } catch {
       status = 0;
     }
     if (this.#source !== source) return;
+    if (!follow && status === 200) {
+      this.#timers.events = setTimeout(() => this.#openStream(), pollInterval());
+      return;
+    }
     this.#closeStream();
     this.#streamLost(status);
   }
 
   #closeStream() {
+    clearTimeout(this.#timers.events);
     this.#source?.abort();
     this.#source = null;
   }
@@ -441,21 +454,5 @@ export class Store extends EventTarget {
       if (error.status !== 404) throw error;
       this.children.delete(name);
     }
-  }
-
-  // ---- hidden tabs
-
-  #visibilityChanged() {
-    clearTimeout(this.#timers.hidden);
-    if (document.hidden) {
-      this.#timers.hidden = setTimeout(() => {
-        if (this.connection.state !== 'live') return;
-        this.#closeStream();
-        this.#connectionIs('paused');
-      }, hidden_ms);
-      return;
-    }
-    if (this.connection.state === 'paused') this.#retry();
-    this.#pollLater(0);
   }
 }

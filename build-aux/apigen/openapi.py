@@ -134,17 +134,20 @@ class Components:
         may_be_unset = field.is_optional and field.default is None and not field.is_mandatory
         return may_be_unset and not field.is_json and field.parent in self.returned
 
-    def has_twin(self, message):
-        return (message, PARTIAL) in self.uses and (message, COMPLETE) in self.uses
+    def is_stored(self, message, form):
+        """Whether this is the returned form of a message that is also sent. Its examples show
+        requests, so they do not apply."""
+        return form == COMPLETE and (message, PARTIAL) in self.uses
 
-    def includes_null(self, message, form):
-        """Whether the named schema is nullable itself, instead of each reference to it."""
-        if form == PARTIAL and self.has_twin(message):
-            return False  # see findings/openapi-typescript-required-on-nullable.sh
-        return all(field and self.is_nullable(field) for field in self.uses[message, form])
+    def nullabilities(self, message, form):
+        """For the uses of a message, whether they allow null: {False}, {True} or both."""
+        return {bool(user and self.is_nullable(user)) for user in self.uses[message, form]}
 
-    def name(self, message, form):
-        return ("Stored" if form == COMPLETE and self.has_twin(message) else "") + name_of(message)
+    def name(self, message, form, nullable=False):
+        """StoredX does not extend X: see findings/openapi-typescript-required-on-nullable.sh."""
+        prefix = "Stored" if self.is_stored(message, form) else ""
+        suffix = "OrNull" if nullable and False in self.nullabilities(message, form) else ""
+        return prefix + name_of(message) + suffix
 
     def value(self, field, form):
         if field.options.holds:
@@ -155,7 +158,7 @@ class Components:
             return plain_value(field)
         if field.message.options.anonymous:
             return self.object([field.message], form)
-        named = reference(self.name(field.message, form))
+        named = reference(self.name(field.message, form, self.is_nullable(field)))
         is_secret = field.message.name == "Secret" and form == PARTIAL
         return {"x-one-of": [STRING_OR_NULL, named]} if is_secret else named
 
@@ -164,8 +167,8 @@ class Components:
         schema = collection(field, self.value(field, inner))
         if "$ref" in schema:
             # OpenAPI 3.0 ignores the siblings of $ref, and generators make a new class for allOf.
-            if nullable and not (field.message and self.includes_null(field.message, inner)):
-                schema = {"type": field.type, "allOf": [schema]}
+            if nullable and field.enum:
+                schema = plain_value(field)
             elif field.enum and field.text:
                 schema = {"allOf": [schema]}
             else:
@@ -179,7 +182,9 @@ class Components:
                 "readOnly": field.options.read_only,
                 "x-default": field.default if form == PARTIAL else None,
                 "description": without_links(field.text),
-                "example": load(field.options.example),
+                "example": None
+                if self.is_stored(field.parent, form)
+                else load(field.options.example),
             }
         )
 
@@ -203,7 +208,9 @@ class Components:
             {
                 "type": "object",
                 "description": without_links(first.text),
-                "example": load(first.options.schema_example),
+                "example": None
+                if self.is_stored(first, form)
+                else load(first.options.schema_example),
                 "required": [name for name in required if required[name] == len(messages)],
                 "additionalProperties": self.allows_unknown(first) if form == PARTIAL else None,
                 "properties": properties,
@@ -212,25 +219,14 @@ class Components:
         base = first.options.extends
         return {"allOf": [reference(base), schema]} if base else schema
 
-    def twin(self, message):
-        """StoredX: X with all fields required, also in the messages within it."""
-        complete = self.object([message], COMPLETE)
-        nested = {f.name: complete["properties"][f.name] for f in message.fields if f.message}
-        for schema in nested.values():
-            schema.pop("example", None)  # it shows a request
-        parts = [{"type": "object", "properties": nested}] if nested else []
-        return {"required": complete["required"], "allOf": [reference(name_of(message)), *parts]}
-
     def schemas(self):
         """Yields (name, schema)."""
-        for name, messages in self.messages.items():
+        for messages in self.messages.values():
             message = messages[0]
             for form in (form for form in (PARTIAL, COMPLETE) if (message, form) in self.uses):
-                is_twin = self.name(message, form) != name
-                schema = self.twin(message) if is_twin else self.object(messages, form)
-                if self.includes_null(message, form):
-                    schema = {"type": "object", "nullable": True} | schema
-                yield self.name(message, form), schema
+                for nullable in self.nullabilities(message, form):
+                    null = {"type": "object", "nullable": True} if nullable else {}
+                    yield self.name(message, form, nullable), null | self.object(messages, form)
         for name, enum in self.enums.items():
             yield name, present({"type": "string", "description": enum.text, "enum": enum.values})
         for name, item in self.lists.items():

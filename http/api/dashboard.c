@@ -30,7 +30,21 @@ void dashboard_file(struct request *request)
     const struct web_file *file = web_file_find(name);
 
     if (file != NULL) respond_file(request, file);
-    else response_problem(request, FAULT_NOT_FOUND, "", "route '/%s' not found", name);
+    else
+        response_problem(request, FAULT_NOT_FOUND, "", "route '/%s' not found; " ROUTES_ADVICE,
+                         name);
+}
+
+void dashboard_api_index(struct request *request)
+{
+    char *paths[ROUTES_MAX];
+    Brood__ApiIndex index = BROOD__API_INDEX__INIT;
+    index.openapi = (char *)"/openapi.json";
+    index.paths = paths;
+    for (size_t i = 0; i < route_count; i++)
+        if (routes[i].method == HTTP_GET && strchr(routes[i].pattern, '{') == NULL)
+            paths[index.n_paths++] = (char *)routes[i].pattern;
+    response_message(request, MHD_HTTP_OK, &index.base);
 }
 
 void dashboard_openapi(struct request *request)

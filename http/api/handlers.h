@@ -85,7 +85,11 @@ route_handler export_get;
 /* logs.c */
 route_handler logs_get, logs_get_merged;
 /* health.c, metrics.c, dashboard.c */
-route_handler health_live, health_ready, metrics_get, dashboard_file, dashboard_openapi;
+route_handler health_live, health_ready, metrics_get, dashboard_file, dashboard_openapi,
+    dashboard_api_index;
+
+/* session.c */
+route_handler session_create, session_delete;
 /* waiting.c */
 route_handler outcome_of_name, outcome_of_deployment, outcome_of_server, outcome_of_rebalance;
 

@@ -9,6 +9,7 @@
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/workload.h"
@@ -194,8 +195,31 @@ void services_restart(struct request *request)
     if (body != NULL) submit(request, KIND(RESTART), &body->base, deployment_made);
 }
 
+/* Refuses a patch of the count or the spec, and names the request that changes them. False after
+ * responding with a problem. */
+static bool check_patchable(struct request *request)
+{
+    if (request->body == NULL) return true;
+    g_autoptr(cJSON) body = request_parse_body(request);
+    if (!cJSON_IsObject(body)) return body != NULL;
+    for (const cJSON *member = body->child; member != NULL; member = member->next) {
+        const char *key = member->string;
+        bool scales = strcmp(key, "count") == 0;
+        bool in_spec = protobuf_c_message_descriptor_get_field_by_name(
+                           &brood__child_spec__descriptor, key) != NULL;
+        if (strcmp(key, "secrets") == 0 || !(scales || in_spec)) continue;
+        g_autofree char *field = g_strconcat("/", key, NULL);
+        return response_problem(
+            request, FAULT_INVALID, field,
+            "PATCH changes only secrets; to change '%s', use %s /v1/services/%s%s", key,
+            scales ? "POST" : "PUT", request->arguments[0], scales ? "/scale" : "");
+    }
+    return true;
+}
+
 void services_patch(struct request *request)
 {
+    if (!check_patchable(request)) return;
     message_autofree Brood__ServicePatch *body =
         request_decode(request, &brood__service_patch__descriptor);
     if (body == NULL) return;

@@ -9,6 +9,7 @@
 #include "lib/base/message.h"
 #include "lib/base/proxy.h"
 #include "lib/httpd/connections.h"
+#include "lib/model/auth/session_cookie.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/deployments.h"
 
@@ -97,6 +98,23 @@ static enum MHD_Result count_authorizations(void *count, enum MHD_ValueKind kind
     return MHD_YES;
 }
 
+/* Sets caller.authorization. From here on, a browser's session is treated as its token. */
+static bool resolve_session(struct request *request, const char *header, struct fault *fault)
+{
+    static const char scheme[] = "Session ";
+    struct caller *caller = &request->caller;
+    if (g_ascii_strncasecmp(header, scheme, strlen(scheme)) != 0) {
+        caller->authorization = g_strdup(header);
+        return true;
+    }
+    caller->session_key = header + strlen(scheme);
+    g_autofree char *name = session_cookie_name(caller->session_key);
+    const char *cookie = MHD_lookup_connection_value(request->connection, MHD_COOKIE_KIND, name);
+    if (cookie != NULL) caller->authorization = session_cookie_open(caller->session_key, cookie);
+    return caller->authorization != NULL ||
+           fault_set(fault, FAULT_UNAUTHORIZED, "", "the session has ended; sign in again");
+}
+
 static bool parse_authorization(struct request *request, struct fault *fault)
 {
     struct caller *caller = &request->caller;
@@ -107,7 +125,8 @@ static bool parse_authorization(struct request *request, struct fault *fault)
     if (count > 1)
         return fault_set(fault, FAULT_UNAUTHORIZED, "",
                          "only one Authorization header is allowed, but the request has %u", count);
-    if (!token_hash_header(header, caller->hash, fault)) return false;
+    if (!resolve_session(request, header, fault)) return false;
+    if (!token_hash_header(caller->authorization, caller->hash, fault)) return false;
     if (g_strcmp0(caller->hash, options_of(request)->local_token_hash) != 0 ||
         !connections_is_local(request->connection))
         return true;
@@ -311,6 +330,7 @@ void gate_leave(struct request *request)
         gate_audit(request, unknown ? "unknown_outcome" : status < 300 ? "done" : "failed", 0);
     }
     token_unref(request->caller.record);
+    g_free(request->caller.authorization);
     g_free(request->caller.denial);
 }
 

@@ -22,6 +22,8 @@ struct caller {
     struct token_record *record; /* NULL: it has no valid token */
     const Brood__Token *rules;   /* for raft_fsm/store/access.h: the token, if it is a user's */
     bool by_local_token;         /* which no other server knows */
+    char *authorization; /* the Authorization header, or what its session stands for; may be NULL */
+    const char *session_key; /* NULL: it does not use a browser's session */
 
     bool admitted;
     bool confirmed;       /* the leader knows its token */

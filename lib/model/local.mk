@@ -17,6 +17,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/auth/secret_sealing.c lib/model/auth/secret_sealing.h \
 	lib/model/auth/secrets.c lib/model/auth/secrets.h \
 	lib/model/auth/secrets_merge.c \
+	lib/model/auth/session_cookie.c lib/model/auth/session_cookie.h \
 	lib/model/auth/token_rules.c lib/model/auth/token_rules.h \
 	lib/model/json/json.h \
 	lib/model/json/json_decode.c \

@@ -1,6 +1,7 @@
-/* fuzz_token.c — any bytes as an Authorization header, and as a request for a token. What the admin
- * of a scope may make of them allows nothing that it may not do itself. */
+/* fuzz_token.c — any bytes as an Authorization header, as a session, and as a request for a token.
+ * What the admin of a scope may make of them allows nothing that it may not do itself. */
 #include "lib/base/message.h"
+#include "lib/model/auth/session_cookie.h"
 #include "lib/model/auth/token_rules.h"
 #include "lib/model/json/json.h"
 #include "tests/fuzz/fuzz.h"
@@ -24,6 +25,14 @@ static void check_within(const Brood__Token *given, const Brood__Token *lead, ch
     }
 }
 
+static void check_session(const char *text)
+{
+    g_autofree char *forged = session_cookie_open(HASH, text);
+    g_autofree char *sealed = session_cookie_seal(text, text);
+    g_autofree char *opened = session_cookie_open(text, sealed);
+    g_assert(forged == NULL && g_strcmp0(opened, text) == 0);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     g_autofree char *text = g_strndup(size > 0 ? (const char *)data : "", size);
@@ -32,6 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (token_hash_header(text, hash, &fault))
         g_assert(token_hash_is_valid(hash) && strpbrk(text, "\r\n,") == NULL);
     else g_assert(fault.code == FAULT_UNAUTHORIZED);
+    check_session(text);
 
     message_autofree Brood__TokenRequest *asked =
         (void *)json_decode_text(&brood__token_request__descriptor, text, size, &fault);

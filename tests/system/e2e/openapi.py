@@ -31,6 +31,8 @@ def resolve(item, document, resolved):
             "properties": part.get("properties", {}) | item.get("properties", {}),
             "required": part.get("required", []) + item.get("required", []),
         }
+        if "type" in part and not part.get("nullable"):  # null must satisfy every part
+            item["nullable"] = False
         item = part | item | {key: value for key, value in both.items() if value}
     return item
 
@@ -64,13 +66,17 @@ def mismatches(media, value):
         yield f"{error.json_path}: {error.message[-200:]}"
 
 
-def selected(media, request):
-    """The Media Type Object, or the one that a query parameter selects by `x-schema-with`."""
+def selector(media, request):
+    """The query parameter, if any, that selects another schema by `x-schema-with`."""
     query = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(request.target).query))
-    for name, schema in media.get("x-schema-with", {}).items():
-        if query.get(name, "false") != "false":
-            return {"schema": schema}
-    return media
+    names = media.get("x-schema-with", {})
+    return next((name for name in names if query.get(name, "false") != "false"), None)
+
+
+def selected(media, request):
+    """The Media Type Object that applies to the request."""
+    name = selector(media, request)
+    return {"schema": media["x-schema-with"][name]} if name else media
 
 
 class Operation:
@@ -141,17 +147,18 @@ class Operation:
 
 class Api:
     """Collects faults until the end of its `with`, so that one run shows all of them. `seen` has
-    each (operationId, status) that was answered."""
+    each (operationId, status) that was answered, and `exchanges` each (operation, request,
+    answer)."""
 
     def __init__(self, cluster, server):
-        document = cluster.api("GET", "/openapi.json")
+        self.document = document = cluster.api("GET", "/openapi.json")
         self.operations = {
             described["operationId"]: Operation(method, path, described)
             for path, methods in resolve(document["paths"], document, {}).items()
             for method, described in methods.items()
         }
         self.connection = connect(cluster.address(server), 30 * cluster.slow)
-        self.seen, self.faults = set(), {}
+        self.seen, self.faults, self.exchanges = set(), {}, []
 
     def come_from(self, address):
         """Many 401s and 403s to one address would be slowed down."""
@@ -164,6 +171,7 @@ class Api:
     def send(self, operation, request, statuses):
         answer = send_request(self.connection, *request)
         self.seen.add((operation.id, answer.status))
+        self.exchanges.append((operation, request, answer))
         for what in operation.faults_of(request, answer):
             self.fault(operation, f"{answer.status}: {what}", request.target[:100])
         if answer.status not in statuses:

@@ -1,11 +1,13 @@
 """docs/openapi.yaml in other people's tools: Redocly lints it, a client that oazapfts generates
 from it deploys (deploy.ts), and the types of openapi-typescript are usable (types.ts).
+Ajv accepts the responses (ajv/validate.js).
 A client of OpenAPI Generator deploys too (java/Deploy.java). The tools of package-lock.json are
 installed below the build directory."""
 
 import filecmp
 import getpass
 import glob
+import json
 import os
 import shutil
 import subprocess
@@ -14,8 +16,10 @@ import pytest
 import yaml
 
 from tests.lib import harness
-from tests.lib.cluster import Cluster
-from tests.lib.harness import call, expect
+from tests.lib.cluster import STEADY_LEADER, Cluster
+from tests.lib.harness import call, expect, remark
+from tests.system.e2e.api.test_openapi_conformance import exercise_everything
+from tests.system.e2e.openapi import selector
 
 pytestmark = pytest.mark.needs("node", "npm")
 
@@ -91,6 +95,37 @@ def test_a_generated_typescript_client_deploys(typescript_client, cluster):
         env=dict(os.environ, BROOD_TOKEN=token, NODE_EXTRA_CA_CERTS=cluster.authority.ca),
         timeout=120 * cluster.slow,
     )
+
+
+def json_responses(api):
+    """Yields each JSON value that the server has sent, after the path of its schema."""
+    for operation, request, answer in api.exchanges:
+        kind, method = answer.headers.get_content_type(), operation.method.lower()
+        if not kind.endswith("json") or not answer.body:
+            continue
+        status = str(answer.status) if str(answer.status) in operation.responses else "default"
+        path = ["paths", operation.path, method, "responses", status]
+        if shared := api.document["paths"][operation.path][method]["responses"][status].get("$ref"):
+            path = shared.split("/")[1:]
+        name = selector(operation.responses[status]["content"][kind], request)
+        path += ["content", kind, *(["x-schema-with", name] if name else ["schema"])]
+        for text in answer.body.splitlines() if kind.endswith("ndjson") else [answer.body]:
+            yield path, json.loads(text)
+
+
+@pytest.fixture
+def ajv(options):
+    install(f"{HERE}/ajv", f"{options.build}/npm-ajv")
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.cluster(kind=Cluster, agents=1, server_flags=STEADY_LEADER)
+@pytest.mark.extended
+def test_ajv_accepts_every_response(ajv, cluster):
+    api = exercise_everything(cluster)
+    with open("responses.json", "w", encoding="ascii") as file:
+        json.dump({"document": api.document, "responses": list(json_responses(api))}, file)
+    remark(call("node", "validate.js", "responses.json", timeout=120 * cluster.slow))
 
 
 def restore(cluster):

@@ -168,6 +168,8 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
             browser.screenshot(f"{screenshots}/token.png")
         sign_in(reader)
         shows("#account", "ann (read-only)")
+        browser.reload()
+        shows("#account", "ann (read-only)")
         shows("#live", "Live")
         put("mail")
         shows("#event-list", "mail")
@@ -177,10 +179,9 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
             "location, "
             "document.documentElement.outerHTML, performance.getEntries()]);"
         )
-        expect(
-            reader not in kept and not browser.devtools("Storage.getCookies")["cookies"],
-            "the token is kept outside of memory",
-        )
+        (cookie,) = browser.devtools("Storage.getCookies")["cookies"]
+        expect(reader not in kept + cookie["value"], "the token is stored")
+        expect(cookie["value"] not in kept, "scripts can read the cookie")
 
         expect_equal(
             cluster.run("token", "revoke", "ann").returncode, 0, "exit code of token revoke"
@@ -200,6 +201,9 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
         shows("#event-list", "by token:bob")
         browser.press("Escape")
         browser.run("document.getElementById('sign-out').click();")
+        shows("#dialog[open]", "requires a token")
+        left = [each["name"] for each in browser.devtools("Storage.getCookies")["cookies"]]
+        expect_equal(left, [cookie["name"]], "cookies: only that of the revoked token is left")
         sign_in(cluster.token)
         shows("#live", "Live")
         expect_equal(

@@ -133,6 +133,18 @@ class Browser:
     def open(self, url):
         self._command("POST", "/url", {"url": url})
 
+    def new_window(self, kind):
+        """Opens a "tab" or a "window", switches to it, and returns its handle."""
+        handle = self._command("POST", "/window/new", {"type": kind})["handle"]
+        self.switch_to(handle)
+        return handle
+
+    def switch_to(self, handle):
+        self._command("POST", "/window", {"handle": handle})
+
+    def reload(self):
+        self._command("POST", "/refresh", {})
+
     def run(self, script, *arguments):
         """Runs JavaScript in the page and answers what it returns."""
         return self._command("POST", "/execute/sync", {"script": script, "args": list(arguments)})

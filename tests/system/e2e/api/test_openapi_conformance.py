@@ -440,6 +440,16 @@ def tokens(api):
     api("bootstrapToken", 409)
     exercise(api, "recoverToken", 201)
     api("recoverToken", 409, taken)
+    secret = api("recoverToken", 201).json["secret"]
+    wait_until(
+        "the follower knows the token",
+        lambda: api(
+            "createSession", (201, 409), headers={"Authorization": f"Bearer {secret}"}
+        ).status
+        == 201,
+    )
+    api("createSession", 409)
+    api("deleteSession", 204)
     exercise(api, "revokeToken", 204)
     exercise(api, "createToken", 201)
     api("createToken", 409, api.operations["createToken"].example | taken)
@@ -493,7 +503,7 @@ def outages(api, cluster, own):
     wait_until("it leads", lambda: api("streamEvents", (503, 409), after=99999).status == 409)
     cluster.server(leader).end(signal.SIGKILL)
     wait_until("it has no leader", lambda: api("getReadiness", (200, 503)).status == 503)
-    for name in ("pushBlob", "getSnapshot"):
+    for name in ("pushBlob", "getSnapshot", "getHealth"):
         api(name, 503)
     api("copyBlob", 503, sha256=ABSENT["sha256"])
 
@@ -501,7 +511,11 @@ def outages(api, cluster, own):
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(kind=Cluster, agents=1, server_flags=STEADY_LEADER)
 def test_every_operation_parameter_example_and_error_of_openapi_is_as_described(cluster):
-    """Through a follower, so that each answer has also been forwarded."""
+    exercise_everything(cluster)
+
+
+def exercise_everything(cluster):
+    """Through a follower, so that each answer has also been forwarded. Returns the Api."""
     # So that a transfer must pass over the dead server.
     follower = max(set(cluster.numbers()) - {cluster.wait_leader()})
     with Api(cluster, follower) as api:
@@ -543,6 +557,7 @@ def test_every_operation_parameter_example_and_error_of_openapi_is_as_described(
         f"{len(api.operations)} operations, {len(described & api.seen)} of {len(described)} "
         "described answers seen"
     )
+    return api
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0)

@@ -23,8 +23,9 @@ CALLERS = "none call metrics backup read operate elsewhere here admin own other"
 # Written apart from http/routes.c, so that a wrong row there shows. `elsewhere` and `here` deploy;
 # `own` and `other` are nodes.
 ALLOWED = {
-    " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}, GET ca",
-    " ".join(CALLERS[1:]): "GET tokens/self, GET routes",
+    " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}, GET ca, "
+    "GET /v1, GET /healthz",
+    " ".join(CALLERS[1:]): "GET tokens/self, GET routes, POST session, DELETE session",
     "read operate elsewhere here admin": """
         GET usage, GET export, GET names,
         GET children, GET supervisors, GET groups, GET events, GET nodes,
