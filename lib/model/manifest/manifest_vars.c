@@ -1,8 +1,8 @@
 #include "lib/model/manifest/manifest_vars.h"
 #include "lib/base/error.h"
-#include "lib/model/json/yaml.h"
 #include "lib/model/json/json_path.h"
 #include "lib/model/json/json_tree.h"
+#include "lib/model/json/yaml.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/reader.h"
 #include "lib/model/nearest.h"
@@ -97,7 +97,8 @@ bool manifest_vars_load(cJSON *vars, const char *text, size_t size, GError **err
     if (documents == NULL) return false;
     const cJSON *map = documents->child;
     if (map != NULL && (!cJSON_IsObject(map) || map->next != NULL))
-        return error_set(error, ERROR_INVALID, "expected one map, with lines such as 'NAME: VALUE'");
+        return error_set(error, ERROR_INVALID,
+                         "expected one map, with lines such as 'NAME: VALUE'");
     JSON_EACH (item, map) {
         struct fault fault;
         if (json_source_text(item) == NULL)

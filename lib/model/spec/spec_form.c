@@ -127,11 +127,11 @@ static void write_check_types(Brood__ChildSpec *spec)
 {
     if (spec->ready != NULL) {
         spec->ready->type = spec_ready_type(spec->ready);
-        spec->ready->has_type = true;
+        spec->ready->has_type = spec->ready->type != BROOD__READY__TYPE__NONE;
     }
     if (spec->health != NULL) {
         spec->health->type = spec_health_type(spec->health);
-        spec->health->has_type = true;
+        spec->health->has_type = spec->health->type != BROOD__HEALTH__TYPE__HTTP;
     }
 }
 
@@ -142,12 +142,12 @@ void spec_canonicalise(Brood__ChildSpec *spec)
     sort_names(spec->stop_before, &spec->n_stop_before);
     sort_names(spec->success_signals, &spec->n_success_signals);
     sort_exit_codes(spec);
-    write_check_types(spec);
     write_umask(spec);
     write_directory(spec);
     if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY && spec->retries == 0)
         spec->has_retries = false; /* the default of a job */
     canonicalise(&spec->base);
+    write_check_types(spec);
 }
 
 Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *spec)

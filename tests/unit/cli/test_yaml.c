@@ -56,7 +56,7 @@ END_TEST
 static char *random_text(GRand *random)
 {
     static const char *const pieces[] = {
-        "a", "a", "\n", "\n", " ",  "\t", "\r", "#",    ": ", "-",      "---",    "\"",
+        "a",  "a", "\n", "\n", " ", "\t", "\r", "#",    ": ",   "-",      "---",    "\"",
         "\\", "0", "1",  "s",  "e", ",",  "<<", "null", "\033", "\u2028", "\ufeff", "\u00e9"};
     GString *text = g_string_new(NULL);
     int count = g_rand_int_range(random, 0, 100) == 0 ? 1000 : g_rand_int_range(random, 0, 6);
