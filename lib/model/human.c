@@ -1,4 +1,5 @@
 #include "lib/model/human.h"
+#include "lib/model/json/json_internal.h"
 #include <glib.h>
 #include <inttypes.h>
 #include <math.h>
@@ -98,8 +99,8 @@ char *human_format_duration(int64_t ms)
 
 bool human_parse_time(const char *text, int64_t *at_ms)
 {
-    g_autoptr(GDateTime) time = g_date_time_new_from_iso8601(text, NULL);
-    if (time == NULL) return false;
-    *at_ms = g_date_time_to_unix(time) * 1000 + g_date_time_get_microsecond(time) / 1000;
+    uint64_t parsed;
+    if (!json_parse_time(text, &parsed)) return false;
+    *at_ms = (int64_t)parsed;
     return true;
 }

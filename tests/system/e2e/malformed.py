@@ -84,6 +84,8 @@ def bad_bodies(top, example, readable=False):
         wrong = [True, []] if "x-one-of" in schema else OTHER_TYPES.get(schema.get("type"), [])
         if readable and schema.get("type") == "string":
             wrong = [["x"], {}]
+        if readable and pointer.endswith("/schedule"):  # a string is a cron expression
+            wrong = [7, [1]]
         for bad in wrong + ([] if tolerant and "enum" in schema else out_of_bounds(schema)):
             yield pointer, whole(bad)
         for name in schema.get("required", []):

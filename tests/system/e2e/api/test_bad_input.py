@@ -298,7 +298,7 @@ BODIES = [
         None,
     ),
     ("a channel that is a word", with_fields(channel="yes"), "/channel", "invalid", None),
-    ("a boolean for a text", with_fields(description=True), "/description", "invalid", None),
+    ("an object for a text", with_fields(description={}), "/description", "invalid", None),
 ]
 
 ROUTES = [
