@@ -37,7 +37,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/manifest/manifest_vars.c lib/model/manifest/manifest_vars.h \
 	lib/model/manifest/mistakes.c lib/model/manifest/mistakes.h \
 	lib/model/manifest/readable.c lib/model/manifest/readable.h \
-	lib/model/manifest/reader.c lib/model/manifest/reader.h \
+	lib/model/manifest/manifest_reader.c lib/model/manifest/manifest_reader.h \
 	lib/model/manifest/replica.c lib/model/manifest/replica.h \
 	lib/model/schedule/cron.c lib/model/schedule/cron.h \
 	lib/model/schedule/cron_next.c \

@@ -4,7 +4,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/json/yaml.h"
 #include "lib/model/manifest/manifest.h"
-#include "lib/model/manifest/reader.h"
+#include "lib/model/manifest/manifest_reader.h"
 #include "tests/fuzz/fuzz.h"
 #include <glob.h>
 #include <string.h>

@@ -3,7 +3,7 @@
 #ifndef BROOD_MODEL_MANIFEST_DOCUMENTS_H
 #define BROOD_MODEL_MANIFEST_DOCUMENTS_H
 
-#include "lib/model/manifest/reader.h"
+#include "lib/model/manifest/manifest_reader.h"
 
 /* Whether an object is meant as a single entry, a manifest, or a list of manifests. */
 const struct reader_shape *document_shape(const cJSON *document);

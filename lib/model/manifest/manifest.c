@@ -3,8 +3,8 @@
 #include "lib/model/json/json_internal.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/manifest_reader.h"
 #include "lib/model/manifest/manifest_rollout.h"
-#include "lib/model/manifest/reader.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/spec.h"
 

@@ -4,7 +4,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/json/yaml.h"
 #include "lib/model/limits.h"
-#include "lib/model/manifest/reader.h"
+#include "lib/model/manifest/manifest_reader.h"
 #include "lib/model/nearest.h"
 #include "lib/model/spec/expansion.h"
 #include <string.h>

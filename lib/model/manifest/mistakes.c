@@ -1,5 +1,5 @@
 #include "lib/model/manifest/mistakes.h"
-#include "lib/model/manifest/reader.h"
+#include "lib/model/manifest/manifest_reader.h"
 #include "lib/model/spec/spec.h"
 #include <string.h>
 

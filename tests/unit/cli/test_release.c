@@ -2,8 +2,8 @@
 #include "cli/manifest/plan_text.h"
 #include "cli/wait/rollout_wait.h"
 #include "lib/model/json/json.h"
+#include "lib/model/manifest/manifest_reader.h"
 #include "lib/model/manifest/manifest_vars.h"
-#include "lib/model/manifest/reader.h"
 #include "tests/unit/cli/suites.h"
 #include <string.h>
 

@@ -1,13 +1,13 @@
-/* reader.h — converts a manifest or spec from the form that people write to the wire form that
- * json_decode and manifest_from_json read. Pure; any thread.
+/* manifest_reader.h — converts a manifest or spec from the form that people write to the wire form
+ * that json_decode and manifest_from_json read. Pure; any thread.
  *
  * The rules follow from the schema, so they apply to a new field too:
  *   - a field X_ms or X_bytes can be written as X with a unit;
  *   - where text is expected, a number or a boolean stands for its source text;
  *   - a field whose name begins with "x-" is ignored;
  *   - a schedule can be a cron expression, and the name of a signal needs no "SIG". */
-#ifndef BROOD_MODEL_MANIFEST_READER_H
-#define BROOD_MODEL_MANIFEST_READER_H
+#ifndef BROOD_MODEL_MANIFEST_MANIFEST_READER_H
+#define BROOD_MODEL_MANIFEST_MANIFEST_READER_H
 
 #include "lib/model/manifest/mistakes.h"
 #include <protobuf-c/protobuf-c.h>

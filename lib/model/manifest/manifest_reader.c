@@ -1,4 +1,4 @@
-#include "lib/model/manifest/reader.h"
+#include "lib/model/manifest/manifest_reader.h"
 #include "lib/model/human.h"
 #include "lib/model/json/json_internal.h"
 #include "lib/model/manifest/foreign_terms.h"
