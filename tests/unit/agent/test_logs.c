@@ -107,10 +107,10 @@ static void expect_tail(struct log_filter filter, uint64_t tail, const char *exp
     log_reader_free(reader);
 }
 
-static const struct log_filter both = {true, true, 0, 0, 0};
-static const struct log_filter only_out = {true, false, 0, 0, 0};
-static const struct log_filter only_err = {false, true, 0, 0, 0};
-static const struct log_reader_options following = {.filter = {true, true, 0, 0, 0},
+static const struct log_filter both = {true, true, 0, 0, 0, 0};
+static const struct log_filter only_out = {true, false, 0, 0, 0, 0};
+static const struct log_filter only_err = {false, true, 0, 0, 0, 0};
+static const struct log_reader_options following = {.filter = {true, true, 0, 0, 0, 0},
                                                     .follow = true};
 
 START_TEST(streams_are_kept_in_the_order_of_arrival)
@@ -413,10 +413,10 @@ START_TEST(output_can_be_filtered_by_epoch)
     write_text(out_fd, "old\n");
     attach("web", 6);
     write_text(out_fd, "new\n");
-    expect_tail((struct log_filter){true, true, 5, 0, 0}, 100, "old\n");
-    expect_tail((struct log_filter){true, true, 6, 0, 0}, 100, "new\n");
-    expect_tail((struct log_filter){true, true, 0, 6, 0}, 100, "new\n");
-    expect_tail((struct log_filter){true, true, 0, 0, 5}, 100, "old\n");
+    expect_tail((struct log_filter){true, true, 5, 0, 0, 0}, 100, "old\n");
+    expect_tail((struct log_filter){true, true, 6, 0, 0, 0}, 100, "new\n");
+    expect_tail((struct log_filter){true, true, 0, 6, 0, 0}, 100, "new\n");
+    expect_tail((struct log_filter){true, true, 0, 0, 5, 0}, 100, "old\n");
 }
 END_TEST
 

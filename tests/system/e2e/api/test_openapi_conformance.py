@@ -194,15 +194,19 @@ def reads(api):
         if operation.method == "GET" and operation.id not in (
             "getLogs",
             "getServiceLogs",
+            "getMergedLogs",
             "getSnapshot",
             "exportManifests",
             "getAuthority",
         ):
             exercise(api, operation.id, 200)
-    exercise(api, "getLogs", 200, follow=False, epoch=None)
+    exercise(api, "getLogs", 200, follow=False, epoch=None, previous=False)
     api("getLogs", 200, epoch=child["epoch"])
     api("getLogs", 409, name="unplaced")
-    exercise(api, "getServiceLogs", 200, follow=False, **{"from": "api-0:1.1,api-1:1.1"})
+    for name in ("getServiceLogs", "getMergedLogs"):
+        exercise(api, name, 200, follow=False, previous=False, **{"from": "api-0:1.1,api-1:1.1"})
+    for name in ("getMergedLogs", "resolveName", "getStatus", "getUsage"):
+        api(name, 404, about="nobody")
     exercise(api, "getSnapshot", 200, plain_secrets=True)
     api("getSnapshot", 409)
     exercise(api, "exportManifests", 200, name="api", revision=1, supervisor=None)
@@ -213,7 +217,7 @@ def reads(api):
     for name in ("listChildren", "listServices"):
         api(name, 404, supervisor="nobody")
     api("lookUpName", 504, **TOO_SOON)
-    for name in ("getLogs", "getServiceLogs", "streamEvents"):
+    for name in ("getLogs", "getServiceLogs", "getMergedLogs", "streamEvents"):
         api(name, 200, headers={"Accept": "text/event-stream"})
     for name in ("getBlobContent", "getAgentBlob"):
         api(name, 206, headers={"Range": "bytes=3-"})
