@@ -3,6 +3,7 @@
 #include "lib/base/error.h"
 #include "lib/model/human.h"
 #include "lib/model/json/json.h"
+#include "lib/model/json/yaml.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,15 +24,15 @@ static bool parse_output(const struct cli_option *option, const char *text, GErr
                                         [OUTPUT_NAME] = "name"};
     struct global_options *options = option->value.target;
     options->markdown = strcmp(text, "markdown") == 0;
+    options->yaml = strcmp(text, "yaml") == 0;
+    const char *name = options->markdown ? "table" : options->yaml ? "json" : text;
     for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {
-        if (strcmp(options->markdown ? "table" : text, names[i]) != 0) continue;
+        if (strcmp(name, names[i]) != 0) continue;
         options->output = (enum output_format)i;
         return true;
     }
     return error_set(error, ERROR_INVALID,
-                     "invalid output format '%s': must be table, wide, json or name; for YAML, run "
-                     "'brood export'",
-                     text);
+                     "invalid output format '%s': must be table, wide, json, yaml or name", text);
 }
 
 const struct cli_option global_option_table[] = {
@@ -50,7 +51,7 @@ const struct cli_option global_option_table[] = {
     {"key", 0, OPTION_TEXT(&global_options.key, "FILE"),
      "Private key for --cert (default: $BROOD_CERT_KEY)"},
     {"output", 'o', OPTION(parse_output, &global_options, "FORMAT"),
-     "Output format: table (default), wide, json or name"},
+     "Output format: table (default), wide, json, yaml or name"},
     {0},
 };
 
@@ -121,7 +122,8 @@ int command_fail(enum exit_code exit_code, const char *format, ...)
 
 int command_fail_usage(const struct invocation *call)
 {
-    return command_fail(EXIT_USAGE, "usage: brood %s %s", call->name, call->command->usage);
+    return command_fail(EXIT_USAGE, "usage: brood %s %s", call->command->name,
+                        call->command->usage);
 }
 
 void command_note_problem(const cJSON *problem)
@@ -136,7 +138,8 @@ int command_finish(int exit_code)
     if (exit_code != EXIT_DONE && global_options.output == OUTPUT_JSON && silent &&
         first_problem != NULL) {
         cJSON_ReplaceItemInObject(first_problem, "exit_code", cJSON_CreateNumber(exit_code));
-        g_autofree char *text = cJSON_PrintUnformatted(first_problem);
+        g_autofree char *json = cJSON_PrintUnformatted(first_problem),
+                        *text = output_document(json);
         puts(text);
     }
     g_clear_pointer(&first_problem, cJSON_Delete);
@@ -160,6 +163,15 @@ char *command_since_time(const char *text)
     int64_t at_ms = api_server_time_ms() - ms;
     json_format_time((uint64_t)MAX(at_ms, 0), time);
     return g_strdup(time);
+}
+
+char *output_document(const char *json)
+{
+    g_autoptr(cJSON) tree = global_options.yaml ? cJSON_Parse(json) : NULL;
+    if (tree == NULL) return g_strdup(json);
+    char *yaml = yaml_write(tree);
+    yaml[strlen(yaml) - 1] = '\0'; /* only one newline: others may belong to a block scalar */
+    return yaml;
 }
 
 bool output_is_for_people(void)

@@ -13,7 +13,6 @@
 /* One run of a command. Everything is borrowed until `run` returns. */
 struct invocation {
     const struct command *command;
-    const char *name; /* as the user wrote it: the command's name or its alias */
     char **arguments; /* the words that are not options; NULL-terminated */
     int count;
     char **rest;     /* what follows the first "--", NULL-terminated; NULL if there is no "--" */
@@ -29,9 +28,8 @@ enum command_api {
 #define UNLIMITED G_MAXINT
 
 struct command {
-    const char *name;        /* one or two words: "ps", "server check" */
-    const char *alias;       /* another name, which no list shows; may be NULL */
-    const char *summary;     /* its line in `brood --help`; NULL: hidden */
+    const char *name;        /* "ps", "node data rm" */
+    const char *summary;     /* its line in the help of its noun; NULL: hidden */
     const char *usage;       /* what follows the name: "NODE [OPTION...]" */
     const char *description; /* lines that begin with a space are examples */
     struct {
@@ -45,18 +43,15 @@ struct command {
     bool is_unparsed;     /* all words are arguments, even those that look like options */
     int (*run)(const struct invocation *call); /* returns the exit code */
     const void *data;                          /* for a `run` that several commands share */
+
+    /* A row without `run` has one of these, or else it is a noun. */
+    const struct command *same_as; /* the command that runs instead */
+    const char *heading;           /* in `brood --help`; the row has no other field */
 };
 
 #define COMMAND(row) extern const struct command row;
+#define ENTRY(...)
 #include "cli/command_list.h"
-#undef COMMAND
-
-/* The rows of command_list.h in their order, followed by NULL. Defined in main.c, as is the next.
- */
-extern const struct command *const commands[];
-/* Sets `call->command` and `call->name` from the first words of `argv`, which is NULL-terminated.
- * Returns the number of words in the name, or 0 if there is no such command. */
-int command_find(char *const *argv, struct invocation *call);
 
 /* The command's own options as one table, for g_free. */
 struct cli_option *command_options(const struct command *command);
@@ -71,6 +66,7 @@ struct global_options {
     enum output_format output;
     char *context, *cacert, *cert, *key, *token, *token_file; /* NULL: not given */
     bool markdown; /* -o markdown: OUTPUT_TABLE in another notation */
+    bool yaml;     /* -o yaml: OUTPUT_JSON in another notation */
 };
 extern struct global_options global_options;
 extern const struct cli_option global_option_table[];
@@ -104,6 +100,8 @@ char *command_since_time(const char *text);
 #define SINCE_HELP                                                                                 \
     "Show nothing older than a duration such as 10m, or a time such as 2026-01-31T12:00:00Z"
 
+/* The JSON text, converted to YAML with -o yaml, for printing with a newline. For g_free. */
+char *output_document(const char *json);
 /* Is the output for people, that is, a table? */
 bool output_is_for_people(void);
 

@@ -66,6 +66,7 @@ CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(IMPORT_LIBS)
 
 bin_PROGRAMS += brood
 brood_SOURCES = cli/main.c \
+	cli/command_names.c cli/command_names.h \
 	cli/commands/agent.c \
 	cli/commands/agent_status.c \
 	cli/commands/complete.c \

@@ -2,64 +2,35 @@
  * command's row, parses its command line and runs it. */
 #include "config.h"
 
-#include "cli/command.h"
+#include "cli/command_names.h"
 #include "cli/options/config_file.h"
 #include "lib/base/log/log.h"
-#include "lib/model/nearest.h"
 #include <stdio.h>
 #include <string.h>
 
-const struct command *const commands[] = {
-#define COMMAND(row) &row,
-#include "cli/command_list.h"
-#undef COMMAND
-    NULL,
-};
-
-/* ---------------------------------------------------------------- finding the command */
-
-static bool find_by_name(const char *name, struct invocation *call)
-{
-    for (size_t i = 0; commands[i] != NULL; i++) {
-        bool is_alias = g_strcmp0(commands[i]->alias, name) == 0;
-        if (!is_alias && strcmp(commands[i]->name, name) != 0) continue;
-        call->command = commands[i];
-        call->name = is_alias ? commands[i]->alias : commands[i]->name;
-        return true;
-    }
-    return false;
-}
-
-int command_find(char *const *argv, struct invocation *call)
-{
-    g_autofree char *pair = argv[1] == NULL ? NULL : g_strconcat(argv[0], " ", argv[1], NULL);
-    if (pair != NULL && find_by_name(pair, call)) return 2;
-    return find_by_name(argv[0], call) ? 1 : 0;
-}
-
-static int fail_unknown(const char *word)
-{
-    struct nearest nearest = {.word = word};
-    for (size_t i = 0; commands[i] != NULL; i++)
-        if (commands[i]->summary != NULL) nearest_consider(&nearest, commands[i]->name);
-    if (nearest.known == NULL)
-        return command_fail(EXIT_USAGE, "unknown command '%s'; see brood --help", word);
-    return command_fail(EXIT_USAGE, "unknown command '%s'; did you mean '%s'? See brood --help",
-                        word, nearest.known);
-}
-
 /* ---------------------------------------------------------------- help */
+
+static void print_commands(FILE *out, const struct command *parent)
+{
+    const char *heading = "Commands";
+    for (size_t i = 0; commands[i] != NULL; i++) {
+        const char *word = command_word_under(commands[i], parent);
+        if (parent == &root_command && commands[i]->heading != NULL) heading = commands[i]->heading;
+        if (word == NULL) continue;
+        if (heading != NULL) fprintf(out, "\n%s:\n", heading);
+        heading = NULL;
+        fprintf(out, "  %-14s %s\n", word, commands[i]->summary);
+    }
+}
 
 /* Returns `exit_code`; anything but EXIT_DONE sends the text to stderr. */
 static int print_overview(enum exit_code exit_code)
 {
     FILE *out = exit_code == EXIT_DONE ? stdout : stderr;
     fputs("Usage: brood [OPTION...] COMMAND [ARGUMENT...]\n\n"
-          "A distributed supervisor that keeps named processes running on a cluster.\n\n",
+          "A distributed supervisor that keeps named processes running on a cluster.\n",
           out);
-    for (size_t i = 0; commands[i] != NULL; i++)
-        if (commands[i]->summary != NULL)
-            fprintf(out, "  %-20s %s\n", commands[i]->name, commands[i]->summary);
+    print_commands(out, &root_command);
     fputs("\nOptions for all commands that contact a server:\n"
           "      --context NAME       Cluster from 'brood login' ($BROOD_CONTEXT)\n"
           "  -s, --server URL[,URL]   Servers to try in turn (default: $BROOD_ADDR,\n"
@@ -68,7 +39,7 @@ static int print_overview(enum exit_code exit_code)
           "      --cert, --key FILE   Client certificate ($BROOD_CERT, $BROOD_CERT_KEY)\n"
           "      --token TOKEN        API token ($BROOD_TOKEN is safer)\n"
           "      --token-file FILE    File with the token ($BROOD_TOKEN_FILE)\n"
-          "  -o, --output FORMAT      table (default), wide, json or name\n"
+          "  -o, --output FORMAT      table (default), wide, json, yaml or name\n"
           "  -h, --help               Help on a command: brood COMMAND --help\n"
           "      --version            Print the version\n"
           "\nExit codes ('run --attach' exits with the exit code of the job):\n",
@@ -78,26 +49,48 @@ static int print_overview(enum exit_code exit_code)
     return exit_code;
 }
 
-/* The global options come first, so that -o json applies to an error in another option. */
-static struct cli_option *all_options(const struct command *command)
+static int print_noun(const struct command *noun, enum exit_code exit_code)
 {
-    g_autofree struct cli_option *own = command_options(command);
-    struct cli_option *all = options_join(command_global_options(command), own);
-    /* A command's own --server, as in `token join`, takes that name from -s. */
-    for (struct cli_option *option = all; option->name != NULL; option++)
-        if (option->value.target == &global_options.server && g_str_equal(option->name, "server") &&
-            options_find(own, "--server") != NULL)
-            option->name = "servers";
-    return all;
+    if (noun == &root_command) return print_overview(exit_code);
+    FILE *out = exit_code == EXIT_DONE ? stdout : stderr;
+    fprintf(out, "Usage: brood %s COMMAND [ARGUMENT...]\n\n%s.\n", noun->name, noun->summary);
+    print_commands(out, noun);
+    return exit_code;
 }
 
-static int print_help(const struct invocation *call)
+static int print_help(const struct command *command)
 {
-    g_autofree struct cli_option *options = all_options(call->command);
+    if (command_is_noun(command)) return print_noun(command, EXIT_DONE);
+    g_autofree struct cli_option *options = command_accepted_options(command);
     g_autofree char *text = options_help(options);
-    printf("Usage: brood %s %s\n\n%s\n\n%s", call->name, call->command->usage,
-           call->command->description, text);
+    printf("Usage: brood %s %s\n\n%s\n", command->name, command->usage, command->description);
+    print_commands(stdout, command);
+    printf("\n%s", text);
     return EXIT_DONE;
+}
+
+static int fail_unknown(const struct command *noun, const char *word)
+{
+    const char *meant = command_suggest(noun, word), *gap = noun == &root_command ? "" : " ";
+    g_autofree char *advice = meant != NULL
+                                  ? g_strdup_printf("did you mean 'brood %s'?", meant)
+                                  : g_strdup_printf("see brood %s%s--help", noun->name, gap);
+    command_fail(EXIT_USAGE, "unknown command '%s%s%s'; %s", noun->name, gap, word, advice);
+    if (noun != &root_command && meant == NULL) print_commands(stderr, noun);
+    return EXIT_USAGE;
+}
+
+static bool has_word(char *const *words, const char *word)
+{
+    return g_strv_contains((const char *const *)words, word);
+}
+
+static int fail_option(const struct command *command, char *const *words, const GError *error)
+{
+    if (command->api != API_NONE && (has_word(words, "--json") || has_word(words, "--yaml")))
+        return command_fail(EXIT_USAGE, "%s; use -o json or -o yaml", error->message);
+    return command_fail(EXIT_USAGE, "%s; usage: brood %s %s; see brood %s --help", error->message,
+                        command->name, command->usage, command->name);
 }
 
 /* ---------------------------------------------------------------- running it */
@@ -106,10 +99,10 @@ static int check_arguments(const struct invocation *call)
 {
     const struct command *command = call->command;
     if (global_options.markdown && !command->has_markdown)
-        return command_fail(EXIT_USAGE, "brood %s does not support -o markdown", call->name);
+        return command_fail(EXIT_USAGE, "brood %s does not support -o markdown", command->name);
     if (call->count > command->arguments.max) {
         return command_fail(EXIT_USAGE, "unexpected argument '%s'; usage: brood %s %s",
-                            call->arguments[command->arguments.max], call->name, command->usage);
+                            call->arguments[command->arguments.max], command->name, command->usage);
     }
     if (call->count < command->arguments.min || (call->rest != NULL && !command->has_rest))
         return command_fail_usage(call);
@@ -127,7 +120,7 @@ static int check_and_run(struct invocation *call)
     return exit_code;
 }
 
-/* `words` begins with the last word of the command's name. */
+/* Like argv[0], the first of `words` is not an argument. */
 static int parse_and_run(struct invocation *call, char *const *words)
 {
     g_autoptr(GError) error = NULL;
@@ -147,11 +140,10 @@ static int parse_and_run(struct invocation *call, char *const *words)
         argv[i] = NULL;
         argc = i;
     }
-    g_autofree struct cli_option *options = all_options(call->command);
+    g_autofree struct cli_option *options = command_accepted_options(call->command);
     switch (options_parse(options, &argc, argv, &error)) {
-    case OPTIONS_HELP: return print_help(call);
-    case OPTIONS_MALFORMED:
-        return command_fail(EXIT_USAGE, "%s; see brood %s --help", error->message, call->name);
+    case OPTIONS_HELP: return print_help(call->command);
+    case OPTIONS_MALFORMED: return fail_option(call->command, words, error);
     case OPTIONS_INVALID: return command_fail(EXIT_USAGE, "%s", error->message);
     case OPTIONS_PARSED: break;
     }
@@ -176,10 +168,18 @@ int main(int argc, char **argv)
     }
     bool wants_help = g_strcmp0(argv[first], "help") == 0;
     if (wants_help) first++;
-    if (first == argc) return print_overview(wants_help ? EXIT_DONE : EXIT_USAGE);
-    struct invocation call = {0};
-    int words = command_find(argv + first, &call);
-    if (words == 0) return fail_unknown(argv[first]);
-    if (wants_help) return print_help(&call);
-    return command_finish(parse_and_run(&call, argv + first + words - 1));
+    /* A copy, because argv itself must keep the command's name. */
+    g_autofree char **line = g_memdup2(argv + first - 1, (size_t)(argc - first + 2) * sizeof *argv);
+    char **words = line + 1;
+    const struct command *found = command_find(words);
+    struct invocation call = {.command = found};
+    if (command_is_noun(found)) {
+        const char *word = *command_next_word(words);
+        wants_help = wants_help || has_word(words, "--help") || has_word(words, "-h");
+        call.command = command_default(found, words);
+        if (call.command == NULL && word != NULL) return command_finish(fail_unknown(found, word));
+    }
+    if (wants_help) return print_help(found);
+    if (call.command == NULL) return print_noun(found, EXIT_USAGE);
+    return command_finish(parse_and_run(&call, line));
 }

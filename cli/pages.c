@@ -66,3 +66,14 @@ bool pages_get_under(struct api *api, const char *path, const char *key,
 {
     return get(api, path, key, 0, 0, response);
 }
+
+void pages_filter(struct api_response *response, bool (*keep)(const cJSON *item))
+{
+    cJSON *items = json_member(response->json, "items");
+    for (cJSON *item = cJSON_GetArrayItem(items, 0), *next = NULL; item != NULL; item = next) {
+        next = item->next;
+        if (!keep(item)) cJSON_Delete(cJSON_DetachItemViaPointer(items, item));
+    }
+    g_free(response->body);
+    response->body = cJSON_PrintUnformatted(response->json);
+}

@@ -15,5 +15,7 @@ bool pages_get_under(struct api *api, const char *path, const char *key,
                      struct api_response *response);
 /* The items of a list; NULL when it is none. */
 const cJSON *pages_items(const struct api_response *response);
+/* Removes the items for which `keep` is false, from both the JSON and the body. */
+void pages_filter(struct api_response *response, bool (*keep)(const cJSON *item));
 
 #endif

@@ -1,9 +1,9 @@
 /* hello.c — a worker that says hi at random intervals, hands off its delay when it is moved, and
  * crashes when it is told to:
  *
- *     brood call hello-c '{"type":"status"}'
- *     brood call hello-c '{"type":"crash"}'
- *     brood move hello-c */
+ *     brood child call hello-c '{"type":"status"}'
+ *     brood child call hello-c '{"type":"crash"}'
+ *     brood child move hello-c */
 #include <brood.h>
 #include <errno.h>
 #include <stdio.h>

@@ -12,5 +12,5 @@ secrets:
 command:
   - /bin/sh
   - -c
-  - BROOD_TOKEN=$NOTIFY_TOKEN exec brood notify --server "$SERVERS" --cacert "$CACERT"
+  - BROOD_TOKEN=$NOTIFY_TOKEN exec brood cluster notify --server "$SERVERS" --cacert "$CACERT"
 shutdown: 30s  # time to finish a delivery, and to record it

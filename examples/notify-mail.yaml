@@ -15,7 +15,7 @@ command:
   - |
     export BROOD_TOKEN="$NOTIFY_TOKEN"
     unset NOTIFY_TOKEN
-    exec brood notify --server "$SERVERS" --cacert "$CACERT" -- /bin/sh -c '
+    exec brood cluster notify --server "$SERVERS" --cacert "$CACERT" -- /bin/sh -c '
       printf "%s\n" "To: $MAIL_TO" "Subject: [brood] $BROOD_NOTIFY_TITLE" "X-Brood-Id: $BROOD_NOTIFY_ID" \
         "MIME-Version: 1.0" "Content-Type: text/plain; charset=utf-8" "" "$BROOD_NOTIFY_TEXT" | sendmail -i -t'
 shutdown: 30s  # time to finish a delivery, and to record it

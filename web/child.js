@@ -190,7 +190,7 @@ export class ChildDrawer extends Drawer {
                                           : `${artifact.to} (inline text)`))]),
       ...daemonRows(spec),
       portsOf.length ? ['Ports', portsOf.join(', ')] : null,
-      spec.channel ? ['Channel', `yes: brood call ${spec.name} '…'`] : null,
+      spec.channel ? ['Channel', `yes: brood child call ${spec.name} '…'`] : null,
       child.groups?.length ? ['Groups', child.groups.join(', ')] : null,
       ...Object.entries(spec.secrets ?? {}).map(([name,
         secret]) => ['Secret', `${name}, set at ${secret.set_at}`]),

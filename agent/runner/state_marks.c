@@ -139,7 +139,8 @@ char *state_marks_find_missing(const struct exec_context *context)
         const char *node = g_hash_table_lookup(context->variables, "BROOD_NODE");
         return g_strdup_printf(
             "data is missing: the %s directory '%s' %s (is a disk not mounted?). The child starts "
-            "when the data is back. To use what is there now, run 'brood move %s %s --rebind'",
+            "when the data is back. To use what is there now, run 'brood child move %s %s "
+            "--rebind'",
             place->state != NULL ? "state" : "data", shown, what, context->spec->name,
             node != NULL ? node : "NODE");
     }

@@ -57,7 +57,7 @@ static const struct cli_option agent_options[] = {
     {"tls-ca", 0, OPTION_TEXT(&options.tls_ca, "FILE"),
      "CA certificate of your own PKI, instead of --tls-dir; enables TLS"},
     {"tls-cert", 0, OPTION_TEXT(&options.tls_cert, "FILE"),
-     "This node's certificate (brood tls cert --agent NAME)"},
+     "This node's certificate (brood cluster tls cert --agent NAME)"},
     {"tls-key", 0, OPTION_TEXT(&options.tls_key, "FILE"), "Private key for --tls-cert"},
     {"insecure", 0, OPTION_SWITCH(&options.insecure),
      "Allow a non-loopback --http address without TLS"},

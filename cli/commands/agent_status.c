@@ -112,7 +112,7 @@ static int run_agent_status(const struct invocation *call)
         &brood__local_status__descriptor, text, strlen(text), NULL);
     if (status == NULL || status->lease == NULL)
         return command_fail(EXIT_FAILED, "the agent is starting or stopping; try again");
-    if (global_options.output == OUTPUT_JSON) puts(text);
+    if (global_options.output == OUTPUT_JSON) show_json_text(text);
     else if (global_options.output == OUTPUT_NAME)
         for (size_t i = 0; i < status->n_children; i++)
             puts(status->children[i]->name);

@@ -75,11 +75,11 @@ static int run_api(const struct invocation *call)
 }
 
 const struct command api_command = {
-    .name = "api",
+    .name = "cluster api",
     .summary = "Send any request to the REST API",
     .usage = "METHOD PATH [BODY|-]",
     .description = "Sends a request to the REST API and prints the response.\n\n"
-                   "  brood api GET '/v1/children?pretty'",
+                   "  brood cluster api GET '/v1/children?pretty'",
     .arguments = {2, 3},
     .options = {api_options},
     .run = run_api,

@@ -117,7 +117,7 @@ static int apply(struct api *api, const struct manifest_set *set, int64_t deadli
     if (output_is_for_people()) print_plan(report);
     if (waits) exit_code = await_release(api, report, deadline_ms);
     else if (output_is_for_people() && !options.dry_run)
-        printf("Not waiting for the rollout; run 'brood ps' or 'brood deployments watch %s'\n", id);
+        printf("Not waiting for the rollout; run 'brood ps' or 'brood rollout watch %s'\n", id);
     cJSON_AddNumberToObject(report, "exit_code", exit_code);
     if (global_options.output == OUTPUT_JSON) show_json(report);
     if (global_options.output == OUTPUT_NAME)
@@ -129,7 +129,8 @@ static int apply(struct api *api, const struct manifest_set *set, int64_t deadli
 static void print_checked(const struct manifest_set *set)
 {
     g_autoptr(cJSON) body = manifest_set_body(set);
-    if (global_options.output == OUTPUT_JSON && !options.render) puts("{\"exit_code\":0}");
+    if (global_options.output == OUTPUT_JSON && !options.render)
+        show_json_text("{\"exit_code\":0}");
     else if (!options.render) puts("valid");
     else show_json(body);
 }
@@ -164,7 +165,7 @@ const struct command apply_command = {
                    "The exit code is 0 if the release is running, 4 if another\n"
                    "release superseded it, 5 if a child cannot be placed on any node, 6 if the\n"
                    "rollout failed, 7 if --timeout expired, 10 if the release was rolled back,\n"
-                   "and 12 if its canaries are waiting for 'brood promote'.",
+                   "and 12 if its canaries are waiting for 'brood rollout promote'.",
     .arguments = {0, UNLIMITED},
     .options = {manifest_file_options, manifest_set_options, apply_options},
     .api = API_ON_DEMAND,

@@ -1,4 +1,4 @@
-/* push, blobs, blobs rm: files that the servers keep for the nodes. */
+/* artifact: files that the servers keep for the nodes. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "lib/client/client.h"
@@ -33,7 +33,8 @@ static int push(struct api *api, const char *name, struct summed_file *file)
     }
     if (response.exit_code != EXIT_DONE) return api_fail(&response);
     fprintf(stderr, "%s: %s\n", name, was_there ? "already stored in the cluster" : "pushed");
-    puts(global_options.output == OUTPUT_JSON ? response.body : summed_file_sum(file));
+    if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
+    else puts(summed_file_sum(file));
     return EXIT_DONE;
 }
 
@@ -54,13 +55,13 @@ static int run_push(const struct invocation *call)
 }
 
 const struct command push_command = {
-    .name = "push",
+    .name = "artifact push",
     .summary = "Store a program or an archive in the cluster",
     .usage = "FILE [OPTION...]",
     .description = "Stores a program or an archive on all servers, and prints its SHA-256. A\n"
                    "spec refers to the file by this checksum: \"artifacts\": [{\"blob\": SUM,\n"
                    "\"unpack\": true}].\n\n"
-                   "  build=$(brood push web.tar.gz)\n"
+                   "  build=$(brood artifact push web.tar.gz)\n"
                    "  brood apply -f web.yaml --var build=$build --wait",
     .arguments = {1, 1},
     .options = {push_options},
@@ -88,7 +89,7 @@ static int run_blobs(const struct invocation *call)
 }
 
 const struct command blobs_command = {
-    .name = "blobs",
+    .name = "artifact ls",
     .summary = "List the files that were pushed",
     .usage = "[OPTION...]",
     .description = "Lists the files that were pushed. A file is in use while a running child's\n"
@@ -111,10 +112,20 @@ static int run_blobs_remove(const struct invocation *call)
 }
 
 const struct command blobs_remove_command = {
-    .name = "blobs rm",
+    .name = "artifact rm",
     .summary = "Remove pushed files that no spec refers to",
     .usage = "SHA256... [OPTION...]",
     .description = "Removes pushed files that are not in use.",
     .arguments = {1, UNLIMITED},
     .run = run_blobs_remove,
+};
+
+const struct command blobs_show_command = {
+    .name = "artifact show",
+    .summary = "Show a pushed file",
+    .usage = "SHA256 [OPTION...]",
+    .description = "Shows the size of a pushed file, and whether it is in use.",
+    .arguments = {1, 1},
+    .run = run_listing,
+    .data = &(const struct listing){.path = "/v1/blobs/{}", .columns = blob_columns},
 };

@@ -58,8 +58,8 @@ static void print_for_scripts(const struct api_response *response, const char *n
 {
     if (global_options.output == OUTPUT_NAME) puts(name);
     if (global_options.output != OUTPUT_JSON) return;
-    if (action->goal == GOAL_REMOVED) printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
-    else if (response->size > 0) printf("%s\n", response->body);
+    if (action->goal == GOAL_REMOVED) show_action(name, "delete", "removed");
+    else if (response->size > 0) show_json_text(response->body);
 }
 
 static int send_action(struct api *api, struct pending *pending, const struct action *action,
@@ -69,9 +69,10 @@ static int send_action(struct api *api, struct pending *pending, const struct ac
     int exit_code = resource_resolve(api, &pending->resource);
     if (exit_code != EXIT_DONE) return exit_code;
     if (action->goal == GOAL_MOVED && resource->service != NULL) {
-        return command_fail(EXIT_CONFLICT,
-                            "'%s' is a service: move one of its replicas, or run 'brood rebalance'",
-                            resource->name);
+        return command_fail(
+            EXIT_CONFLICT,
+            "'%s' is a service: move one of its replicas, or run 'brood cluster rebalance'",
+            resource->name);
     }
     bool forces = options.force && resource->service == NULL;
     g_autofree char *suffix = g_strconcat(action->suffix, forces ? "?force" : NULL, NULL);
@@ -301,10 +302,10 @@ static int run_move(const struct invocation *call)
 }
 
 const struct command move_command = {
-    .name = "move",
+    .name = "child move",
     .summary = "Move a child to another node",
     .usage = "NAME [NODE] [OPTION...]",
-    .description = "Stops a child, then starts it on another node: brood move web n3\n\n"
+    .description = "Stops a child, then starts it on another node: brood child move web n3\n\n"
                    "brood does not move data, so a child that is bound to its data requires\n"
                    "--rebind. Copy the data first, while the child is stopped. If NODE is the\n"
                    "child's current node, --rebind accepts the data that is there now, for\n"
@@ -400,12 +401,12 @@ static int run_signal(const struct invocation *call)
 }
 
 const struct command signal_command = {
-    .name = "signal",
+    .name = "child signal",
     .summary = "Send a signal to a service or child",
     .usage = "NAME SIGNAL",
     .description =
         "Sends a signal to a child's main process, or to that of each running replica of\n"
-        "a service: brood signal web HUP",
+        "a service: brood child signal web HUP",
     .arguments = {2, 2},
     .run = run_signal,
 };

@@ -18,9 +18,13 @@ static struct {
     int64_t timeout_ms;
 } options = {.timeout_ms = TIMEOUT_DEFAULT_MS};
 
-static const struct cli_option cluster_options[] = {
+static const struct cli_option address_options[] = {
     {"raft", 0, OPTION_TEXT(&options.raft, "IP:PORT"), "Raft address of the new server"},
     {"http", 0, OPTION_TEXT(&options.http, "HOST:PORT"), "HTTP address of the new server"},
+    {0},
+};
+
+static const struct cli_option waiting_options[] = {
     {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Do not wait for completion"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms), "Maximum time to wait (default: 5m)"},
     {0},
@@ -69,7 +73,7 @@ static void print_server_problems(FILE *out, Brood__ClusterProblem *const *probl
 static void print_cluster(const struct api_response *response)
 {
     if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", response->body);
+        show_json_text(response->body);
         return;
     }
     const Brood__Cluster *cluster = response->cluster;
@@ -228,28 +232,20 @@ static int replace_server(struct api *api, unsigned old_id, unsigned new_id, int
 
 static int change_servers(struct api *api, const struct invocation *call)
 {
-    const char *verb = call->arguments[0];
-    bool adds = strcmp(verb, "add") == 0, replaces = strcmp(verb, "replace") == 0;
-    if (!adds && !replaces && strcmp(verb, "remove") != 0)
-        return command_fail(
-            EXIT_USAGE,
-            "unknown subcommand 'cluster %s': expected add, remove, replace, set or upgrade", verb);
+    bool adds = call->command == &server_add_command, replaces = call->count == 2;
     if (replaces && options.no_wait)
-        return command_fail(EXIT_USAGE, "cluster replace does not support --no-wait");
+        return command_fail(EXIT_USAGE, "server replace does not support --no-wait");
     guint64 ids[2] = {0, 0};
-    for (int i = 1; i < call->count; i++) {
+    for (int i = 0; i < call->count; i++) {
         const char *text = call->arguments[i];
-        if (!g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT32, &ids[i - 1], NULL))
+        if (!g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT32, &ids[i], NULL))
             return command_fail(EXIT_USAGE, "invalid server id '%s': must be a positive integer",
                                 text);
     }
-    if (call->count != (replaces ? 3 : 2))
-        return command_fail(EXIT_USAGE, "cluster %s requires %s", verb,
-                            replaces ? "two server ids, OLD and NEW" : "one server id");
     if ((options.raft == NULL) != (options.http == NULL))
         return command_fail(EXIT_USAGE, "--raft and --http must be used together");
     if (adds && options.raft == NULL)
-        return command_fail(EXIT_USAGE, "cluster add requires --raft and --http");
+        return command_fail(EXIT_USAGE, "server add requires --raft and --http");
     if (ids[0] == ids[1])
         return command_fail(EXIT_USAGE,
                             "the new server must have a different id from the old server");
@@ -262,23 +258,60 @@ static int change_servers(struct api *api, const struct invocation *call)
 
 static int run_cluster(const struct invocation *call)
 {
-    if (call->count == 0) return show_cluster(call->api);
-    bool upgrades = call->count == 1 && strcmp(call->arguments[0], "upgrade") == 0;
+    if (call->command == &cluster_command) return show_cluster(call->api);
+    bool upgrades = call->command == &cluster_upgrade_command;
     int exit_code = upgrades ? upgrade_cluster(call->api) : change_servers(call->api, call);
     if (exit_code != EXIT_DONE || global_options.output != OUTPUT_JSON) return exit_code;
     return show_cluster(call->api);
 }
 
 const struct command cluster_command = {
-    .name = "cluster",
-    .summary = "List, add, remove or replace servers",
-    .usage = "[add ID | remove ID | replace OLD NEW | upgrade] [OPTION...]",
-    .description = "Lists the servers and the leader, or adds, removes or replaces a server.\n"
-                   "'upgrade' enables the features of a new release once all servers run it.\n"
-                   "With -o json, each of these prints the cluster after the change.\n\n"
-                   "  brood cluster replace 3 4 --raft 10.0.0.4:4701 --http 10.0.0.4:4700\n\n"
-                   "Start the new server separately: brood server --id 4 … --join A,B,C",
-    .arguments = {0, 3},
-    .options = {cluster_options},
+    .name = "cluster show",
+    .summary = "Show the servers and the settings",
+    .usage = "[OPTION...]",
+    .description = "Shows the servers, the leader, the lease and the certificate authority.",
     .run = run_cluster,
+};
+
+const struct command cluster_upgrade_command = {
+    .name = "cluster upgrade",
+    .summary = "Enable the features of a new release",
+    .usage = "[OPTION...]",
+    .description = "Enables the features of a new release once all servers run it. This cannot be\n"
+                   "undone.",
+    .run = run_cluster,
+};
+
+const struct command server_add_command = {
+    .name = "server add",
+    .summary = "Add a server to the cluster",
+    .usage = "ID --raft IP:PORT --http HOST:PORT [OPTION...]",
+    .description = "Announces a server, and waits until it votes. Start the server separately:\n"
+                   "\n"
+                   "  brood server --id 4 … --join A,B,C",
+    .arguments = {1, 1},
+    .run = run_cluster,
+    .options = {address_options, waiting_options},
+};
+
+const struct command server_remove_command = {
+    .name = "server rm",
+    .summary = "Remove a server from the cluster",
+    .usage = "ID [OPTION...]",
+    .description = "Removes a server from the cluster, and waits until it has left.",
+    .arguments = {1, 1},
+    .run = run_cluster,
+    .options = {waiting_options},
+};
+
+const struct command server_replace_command = {
+    .name = "server replace",
+    .summary = "Replace a server with a new one",
+    .usage = "OLD NEW [OPTION...]",
+    .description = "Combines 'brood server add' and 'brood server rm' in the safe order.\n"
+                   "\n"
+                   "  brood server replace 3 4 --raft 10.0.0.4:4701 --http 10.0.0.4:4700",
+    .arguments = {2, 2},
+    .run = run_cluster,
+    .options = {address_options, waiting_options},
 };

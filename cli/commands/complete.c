@@ -1,7 +1,7 @@
 /* complete: for shells. Prints what the last word, which may be empty, could become after those
  * before it: one line for each candidate, with a tab before its description. Prints nothing where a
  * file name may be meant. */
-#include "cli/command.h"
+#include "cli/command_names.h"
 #include "cli/output/show.h"
 #include <stdio.h>
 #include <string.h>
@@ -22,14 +22,11 @@ static void offer_options(const char *prefix, const struct cli_option *option)
     }
 }
 
-/* Offers the one-word commands if `family` is NULL, and otherwise the subcommands of `family`. */
-static void offer_commands(const char *prefix, const char *family)
+static void offer_commands(const char *prefix, const struct command *parent)
 {
     for (size_t i = 0; commands[i] != NULL; i++) {
-        g_auto(GStrv) words = g_strsplit(commands[i]->name, " ", 2);
-        bool has_two = words[1] != NULL;
-        if (commands[i]->summary != NULL && g_strcmp0(has_two ? words[0] : NULL, family) == 0)
-            offer(prefix, words[has_two], commands[i]->summary);
+        const char *word = command_word_under(commands[i], parent);
+        if (word != NULL) offer(prefix, word, commands[i]->summary);
     }
 }
 
@@ -54,6 +51,7 @@ static char *list_path(const char *kind, const char *prefix)
     if (g_strcmp0(kind, "SERVICE") == 0) return g_strdup("/v1/services");
     if (g_strcmp0(kind, "NODE") == 0) return g_strdup("/v1/nodes");
     if (g_strcmp0(kind, "DEPLOYMENT") == 0) return g_strdup("/v1/deployments");
+    if (g_strcmp0(kind, "SUPERVISOR") == 0) return g_strdup("/v1/supervisors");
     if (g_strcmp0(kind, "GROUP") == 0) return g_strdup("/v1/groups");
     return NULL;
 }
@@ -74,23 +72,35 @@ static int offer_names(const char *prefix, const char *kind)
     return show_list(api, &(struct listing){.path = path});
 }
 
-/* `words` are those between the command's name and `prefix`. */
+/* An option such as --node takes the kind of name that it is called after. */
+static int offer_values(const char *prefix, const struct cli_option *option)
+{
+    static const char *const formats[] = {"table", "wide", "json", "yaml", "name"};
+    for (size_t i = 0; option->letter == 'o' && i < G_N_ELEMENTS(formats); i++)
+        offer(prefix, formats[i], "");
+    g_autofree char *kind = g_ascii_strup(option->name, -1);
+    return strcmp(kind, "NAME") == 0 ? EXIT_DONE : offer_names(prefix, kind);
+}
+
+/* `words` are those before `prefix`, without the command's name. */
 static int offer_for_command(const char *prefix, const struct command *command, char *const *words)
 {
-    g_autofree struct cli_option *own = command_options(command);
-    g_autofree struct cli_option *options = options_join(own, command_global_options(command));
+    g_autofree struct cli_option *options = command_accepted_options(command);
     int position = 0;
-    bool is_value = false;
+    const struct cli_option *open = NULL; /* the option whose value comes next */
     for (; *words != NULL; words++) {
-        if (!is_value && **words != '-') position++;
-        is_value = !is_value && options_need_value(options, *words);
+        if (open == NULL && **words != '-') position++;
+        open = open == NULL && options_need_value(options, *words) ? options_find(options, *words)
+                                                                   : NULL;
     }
-    if (is_value) return EXIT_DONE;
+    if (open != NULL) return offer_values(prefix, open);
+    if (position == 0) offer_commands(prefix, command);
     if (prefix[0] == '-') {
         offer_options(prefix, options);
         offer(prefix, "--help", "Show this help");
         return EXIT_DONE;
     }
+    if (command_is_noun(command)) return EXIT_DONE;
     g_autofree char *kind = argument_kind(command->usage, position);
     return offer_names(prefix, kind);
 }
@@ -103,18 +113,8 @@ static int run_complete(const struct invocation *call)
     argv[0] = (char *)"brood";
     memcpy(argv + 1, call->arguments, (size_t)(argc - 1) * sizeof *argv);
     const char *prefix = call->count > 0 ? call->arguments[call->count - 1] : "";
-    int first = global_options_end(argc, argv);
-    if (first == argc) {
-        if (prefix[0] == '-') offer_options(prefix, global_option_table);
-        else offer_commands(prefix, NULL);
-        return EXIT_DONE;
-    }
-    global_options_parse(first, argv, NULL); /* the names are those of --server */
-    struct invocation typed = {0};
-    int words = command_find(argv + first, &typed);
-    if (words == 0) return EXIT_DONE;
-    if (first + 1 == argc) offer_commands(prefix, typed.name);
-    return offer_for_command(prefix, typed.command, argv + first + words);
+    global_options_parse(global_options_end(argc, argv), argv, NULL); /* for --server */
+    return offer_for_command(prefix, command_find(argv + 1), argv + 1);
 }
 
 const struct command complete_command = {

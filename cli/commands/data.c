@@ -60,7 +60,7 @@ static int run_data(const struct invocation *call)
 }
 
 const struct command data_command = {
-    .name = "data",
+    .name = "node data ls",
     .summary = "List the data and output that children keep on the nodes",
     .usage = "[NODE] [OPTION...]",
     .description = "Lists each child's BROOD_DATA_DIR (data) and output (logs), and the bindings\n"
@@ -91,7 +91,7 @@ static int run_data_remove(const struct invocation *call)
 }
 
 const struct command data_remove_command = {
-    .name = "data rm",
+    .name = "node data rm",
     .summary = "Delete what removed or moved children have left on a node",
     .usage = "NODE NAME... [OPTION...]",
     .description = "Permanently deletes the BROOD_DATA_DIR, the output and the binding that each\n"

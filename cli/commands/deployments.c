@@ -121,13 +121,21 @@ static int run_deployments(const struct invocation *call)
 }
 
 const struct command deployments_command = {
-    .name = "deployments",
-    .summary = "List the deployments, or show one",
-    .usage = "[DEPLOYMENT] [OPTION...]",
-    .description = "Lists the deployments, newest first. With DEPLOYMENT, shows that deployment,\n"
-                   "its children, and the last output of the children that have failed.",
-    .arguments = {0, 1},
+    .name = "rollout ls",
+    .summary = "List the deployments",
+    .usage = "[OPTION...]",
+    .description = "Lists the deployments, newest first.",
+    .run = run_deployments,
     .options = {filter_options},
+};
+
+const struct command deployments_show_command = {
+    .name = "rollout show",
+    .summary = "Show a deployment and its children",
+    .usage = "DEPLOYMENT [OPTION...]",
+    .description =
+        "Shows a deployment, its children, and the last output of those that have failed.",
+    .arguments = {1, 1},
     .run = run_deployments,
 };
 
@@ -141,7 +149,7 @@ static int run_deployments_watch(const struct invocation *call)
 }
 
 const struct command deployments_watch_command = {
-    .name = "deployments watch",
+    .name = "rollout watch",
     .summary = "Follow a rollout until it finishes",
     .usage = "DEPLOYMENT|NAME... [OPTION...]",
     .description = "Follows a rollout until it finishes, with the same exit codes as\n"
@@ -164,7 +172,7 @@ static int run_steer(const struct invocation *call)
 }
 
 const struct command deployments_pause_command = {
-    .name = "deployments pause",
+    .name = "rollout pause",
     .summary = "Pause a rollout",
     .usage = "DEPLOYMENT|NAME... [OPTION...]",
     .description = "Pauses a rollout. No more children are replaced until the rollout is\n"
@@ -175,7 +183,7 @@ const struct command deployments_pause_command = {
 };
 
 const struct command deployments_resume_command = {
-    .name = "deployments resume",
+    .name = "rollout resume",
     .summary = "Resume a paused rollout",
     .usage = "DEPLOYMENT|NAME... [OPTION...]",
     .description = "Resumes a paused rollout and waits for it, with the same exit codes as\n"
@@ -187,7 +195,7 @@ const struct command deployments_resume_command = {
 };
 
 const struct command deployments_abort_command = {
-    .name = "deployments abort",
+    .name = "rollout abort",
     .summary = "Abort a rollout without rolling it back",
     .usage = "DEPLOYMENT|NAME... [OPTION...]",
     .description = "Aborts a rollout without rolling it back. Each child keeps its current spec.",
@@ -197,7 +205,7 @@ const struct command deployments_abort_command = {
 };
 
 const struct command promote_command = {
-    .name = "promote",
+    .name = "rollout promote",
     .summary = "Approve the canary replicas and continue the rollout",
     .usage = "SERVICE|DEPLOYMENT [OPTION...]",
     .description = "Rolls out the new revision to the remaining replicas and waits, with the\n"
@@ -205,7 +213,7 @@ const struct command promote_command = {
                    "deployment that includes the service is promoted. To reject the canaries,\n"
                    "use 'brood rollback'.\n\n"
                    "  brood apply -f deploy --canary 1   # exits with 12\n"
-                   "  brood promote web",
+                   "  brood rollout promote web",
     .arguments = {1, 1},
     .options = {rollout_wait_options},
     .run = run_steer,

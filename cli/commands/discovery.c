@@ -72,13 +72,13 @@ static int run_dns(const struct invocation *call)
 }
 
 const struct command dns_command = {
-    .name = "dns",
+    .name = "name dns",
     .summary = "Serve names and groups by DNS",
     .usage = "[OPTION...]",
     .description = "Answers A, AAAA and SRV queries for names and groups in the .brood domain.\n"
                    "Answers include only those names and group members that are ready. See\n"
                    "docs/guides/discovery.md.\n\n"
-                   "  brood dns &\n"
+                   "  brood name dns &\n"
                    "  dig @127.0.0.1 -p 4753 web.brood A _http._tcp.web.brood SRV",
     .options = {dns_options},
     .run = run_dns,
@@ -88,7 +88,7 @@ const struct command dns_command = {
 
 static const struct cli_option template_options[] = {
     {"once", 0, OPTION_FLAG(&options.once), "Write the file and exit"},
-    {"check", 0, OPTION_TEXT(&options.check, "COMMAND"),
+    {"check-command", 0, OPTION_TEXT(&options.check, "COMMAND"),
      "Replace FILE only if COMMAND succeeds; the new file's path is appended to COMMAND"},
     {"pid-file", 0, OPTION_TEXT(&options.pid_file, "FILE"),
      "After each change, signal the process whose id is in this file"},
@@ -97,7 +97,8 @@ static const struct cli_option template_options[] = {
     {"interval", 0, OPTION_DURATION(&options.interval_ms),
      "Minimum time between two changes (default: 1s)"},
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
-     "Time limit for COMMAND and --check; with --once, also for server requests (default: 30s)"},
+     "Time limit for COMMAND and --check-command; with --once, also for server requests (default: "
+     "30s)"},
     {0},
 };
 
@@ -201,7 +202,7 @@ static bool passes_check(const struct writer *writer, const char *candidate, GEr
     g_ptr_array_add(arguments, (char *)candidate);
     g_ptr_array_add(arguments, NULL);
     if (run_program((char **)arguments->pdata, error)) return true;
-    g_prefix_error(error, "'%s' is unchanged because the --check command failed: ", writer->path);
+    g_prefix_error(error, "'%s' is unchanged because the --check-command failed: ", writer->path);
     return false;
 }
 
@@ -342,11 +343,11 @@ static int read_arguments(const struct invocation *call, struct writer *writer)
     if (writer->path == NULL &&
         (writer->command != NULL || options.check != NULL || options.pid_file != NULL))
         return command_fail(EXIT_USAGE,
-                            "COMMAND, --check and --pid-file require the FILE argument");
+                            "COMMAND, --check-command and --pid-file require the FILE argument");
     if (writer->path != NULL && is_same_file(writer->path, writer->template_path))
         return command_fail(EXIT_USAGE, "FILE and TEMPLATE must be different files");
     if (options.check != NULL && !g_shell_parse_argv(options.check, NULL, &writer->check, &error))
-        return command_fail(EXIT_USAGE, "--check: %s", error->message);
+        return command_fail(EXIT_USAGE, "--check-command: %s", error->message);
     if (!read_template(writer, &error))
         return command_fail(EXIT_USAGE, "%s: %s", call->arguments[0], error->message);
     return EXIT_DONE;
@@ -381,14 +382,14 @@ static int run_template(const struct invocation *call)
 }
 
 const struct command template_command = {
-    .name = "template",
+    .name = "name template",
     .summary = "Keep a file up to date with the members of groups",
     .usage = "TEMPLATE [FILE] [OPTION...] [-- COMMAND...]",
     .description = "Rewrites FILE whenever the ready members of a group change, then runs\n"
                    "COMMAND or sends a signal. Without FILE, prints the text once. SIGHUP makes\n"
                    "it read TEMPLATE again. See docs/guides/discovery.md.\n\n"
                    "  echo '{{#group web}}server {{host}}:{{ports.http}}; {{/group}}' >web.in\n"
-                   "  brood template web.in /etc/nginx/web.conf --pid-file /run/nginx.pid",
+                   "  brood name template web.in /etc/nginx/web.conf --pid-file /run/nginx.pid",
     .arguments = {1, 2},
     .options = {template_options},
     .has_rest = true,

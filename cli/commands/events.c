@@ -42,7 +42,7 @@ static void read_event(struct events *events, const char *json)
     g_autoptr(cJSON) event = cJSON_Parse(json);
     if (event == NULL) return;
     g_autofree char *text =
-        global_options.output == OUTPUT_JSON ? g_strdup(json) : event_line(event);
+        global_options.output == OUTPUT_JSON ? output_document(json) : event_line(event);
     g_string_append_printf(events->output, "%s\n", text);
     if (!events->has_id) return;
     fputs(events->output->str, stdout);

@@ -27,7 +27,7 @@ static int get_manifests(struct api *api, const char *name, cJSON *manifests)
 
 static void print(cJSON *manifests)
 {
-    if (global_options.output == OUTPUT_JSON) {
+    if (global_options.output == OUTPUT_JSON && !global_options.yaml) {
         manifest_vars_escape(manifests);
         show_json(manifests);
         return;
@@ -56,7 +56,7 @@ const struct command export_command = {
         "Prints the named services and children, or everything, as manifests for 'brood\n"
         "apply -f': in YAML, or in JSON with -o json. A new cluster does not start what is\n"
         "stopped, paused or finished here. The output includes neither the values of\n"
-        "secrets nor where children run. To save the whole state, use 'brood snapshot\n"
+        "secrets nor where children run. To save the whole state, use 'brood cluster snapshot\n"
         "save'.",
     .arguments = {0, UNLIMITED},
     .options = {export_options},

@@ -1,8 +1,7 @@
-/* groups: lists groups and their members; joins or leaves a group. */
+/* name ls, name group: list names, groups and their members; join or leave a group. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include <stdio.h>
-#include <string.h>
 
 static const struct column group_columns[] = {
     {"NAME", "name", cell_text},
@@ -22,44 +21,67 @@ static void print_change(bool joins, const char *group, const char *name)
     else printf("%s %s %s\n", name, joins ? "is in" : "has left", group);
 }
 
-static int change(struct api *api, bool joins, const char *group, const char *name)
+static int run_change(const struct invocation *call)
 {
+    bool joins = call->command == &groups_join_command;
+    const char *group = call->arguments[0], *name = call->arguments[1];
     g_auto(api_response) response = {0};
     g_autofree char *group_text = url_encode(group), *name_text = url_encode(name);
     g_autofree char *path = g_strdup_printf("/v1/groups/%s/members/%s", group_text, name_text);
     struct api_request request = {.method = joins ? "PUT" : "DELETE", .path = path};
-    if (!api_send(api, &request, &response)) return api_fail(&response);
+    if (!api_send(call->api, &request, &response)) return api_fail(&response);
     print_change(joins, group, name);
     return EXIT_DONE;
 }
 
-static int run_groups(const struct invocation *call)
+static int run_members(const struct invocation *call)
 {
-    const char *word = call->count > 0 ? call->arguments[0] : NULL;
-    bool joins = call->count == 3 && strcmp(word, "join") == 0;
-    bool leaves = call->count == 3 && strcmp(word, "leave") == 0;
-    if (call->count > 1 && !joins && !leaves) {
-        return command_fail(
-            EXIT_USAGE,
-            "invalid arguments: expected a group name, 'join GROUP NAME' or 'leave GROUP NAME'");
-    }
-    if (joins || leaves) return change(call->api, joins, call->arguments[1], call->arguments[2]);
-    if (word == NULL)
-        return show_list(call->api,
-                         &(struct listing){.path = "/v1/groups", .columns = group_columns});
-    g_autofree char *path = api_path("/v1/groups/", word, "");
+    g_autofree char *path = api_path("/v1/groups/", call->arguments[0], "");
     return show_list(call->api,
                      &(struct listing){.path = path, .columns = place_columns, .key = "members"});
 }
 
+const struct command names_command = {
+    .name = "name ls",
+    .summary = "List the names and their addresses",
+    .usage = "[OPTION...]",
+    .description = "Lists the children and the registered names, with their addresses and ports.",
+    .run = run_listing,
+    .data = &(const struct listing){.path = "/v1/names", .columns = place_columns},
+};
+
 const struct command groups_command = {
-    .name = "groups",
-    .summary = "List, join or leave groups",
-    .usage = "[OPTION...] [GROUP | join GROUP NAME | leave GROUP NAME]",
-    .description = "Lists the groups, or the members of GROUP and where they run. 'join' adds a\n"
-                   "child to a group, and 'leave' undoes a join. Membership survives restarts\n"
-                   "and moves.\n\n"
-                   "  brood groups web",
-    .arguments = {0, 3},
-    .run = run_groups,
+    .name = "name group ls",
+    .summary = "List the groups",
+    .usage = "[OPTION...]",
+    .description = "Lists the groups and counts their members.",
+    .run = run_listing,
+    .data = &(const struct listing){.path = "/v1/groups", .columns = group_columns},
+};
+
+const struct command groups_show_command = {
+    .name = "name group show",
+    .summary = "List the members of a group",
+    .usage = "GROUP [OPTION...]",
+    .description = "Lists the members of a group, and where they run.",
+    .arguments = {1, 1},
+    .run = run_members,
+};
+
+const struct command groups_join_command = {
+    .name = "name group join",
+    .summary = "Add a child to a group",
+    .usage = "GROUP NAME [OPTION...]",
+    .description = "Adds a child to a group. Membership survives restarts and moves.",
+    .arguments = {2, 2},
+    .run = run_change,
+};
+
+const struct command groups_leave_command = {
+    .name = "name group leave",
+    .summary = "Remove a child from a group",
+    .usage = "GROUP NAME [OPTION...]",
+    .description = "Undoes 'brood name group join'.",
+    .arguments = {2, 2},
+    .run = run_change,
 };

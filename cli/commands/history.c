@@ -35,8 +35,8 @@ static const cJSON *find_generation(const struct api_response *response,
     for (const cJSON *item = newest(response); item != NULL; item = item->next)
         if ((uint64_t)json_number(item, "revision") == number) return item;
     command_fail(EXIT_NOT_FOUND,
-                 "revision %" G_GUINT64_FORMAT " of '%s' not found; run 'brood history %s'", number,
-                 resource->name, resource->name);
+                 "revision %" G_GUINT64_FORMAT " of '%s' not found; run 'brood rollout history %s'",
+                 number, resource->name, resource->name);
     return NULL;
 }
 
@@ -166,7 +166,7 @@ static int run_history(const struct invocation *call)
 }
 
 const struct command history_command = {
-    .name = "history",
+    .name = "rollout history",
     .summary = "List the revisions of a service or child",
     .usage = "NAME [NUMBER]",
     .description = "Lists the stored revisions of a service or child, newest first. With NUMBER,\n"

@@ -374,7 +374,7 @@ static bool print_manifests(struct import *import)
     /* A ${X} that is meant for a shell must not be taken for a variable of the manifest. */
     for (guint i = 0; i < import->children->len; i++)
         manifest_vars_escape(((struct draft *)import->children->pdata[i])->spec);
-    if (global_options.output == OUTPUT_JSON) puts(import_json(import));
+    if (global_options.output == OUTPUT_JSON && !global_options.yaml) puts(import_json(import));
     else fputs(import_yaml(import), stdout);
     return fflush(stdout) == 0 && !ferror(stdout);
 }

@@ -194,7 +194,7 @@ static void print_next_steps(const struct init *init)
            "For a machine that is also a server, add --server to both commands.\n\n"
            "To use the cluster from another computer:\n"
            "    brood login %s --fingerprint %s\n\n"
-           "Back up %s now, and run 'brood snapshot save' regularly.\n"
+           "Back up %s now, and run 'brood cluster snapshot save' regularly.\n"
            "Without that key, the CA and the secrets in a snapshot cannot be restored.\n",
            init->url, init->authority->fingerprint, init->host.secrets_key_file);
 }

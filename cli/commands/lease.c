@@ -1,6 +1,7 @@
 /* cluster set, cluster rotate-ca, maintenance: change the cluster's settings, and wait until the
  * nodes have them. */
 #include "cli/command.h"
+#include "cli/output/show.h"
 #include "lib/base/message.h"
 #include "lib/model/human.h"
 #include "lib/model/json/json.h"
@@ -30,7 +31,7 @@ static const struct cli_option wait_options[] = {
 /* Prints the raw response for -o json, and otherwise calls `print`. */
 static int show(const struct api_response *response, void (*print)(const Brood__Cluster *cluster))
 {
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
+    if (global_options.output == OUTPUT_JSON) show_json_text(response->body);
     else print(response->cluster);
     return EXIT_DONE;
 }
@@ -244,7 +245,7 @@ static int run_maintenance(const struct invocation *call)
 }
 
 const struct command maintenance_command = {
-    .name = "maintenance",
+    .name = "cluster maintenance",
     .summary = "Suspend fencing and failover for planned network work",
     .usage = "[on --for DURATION | off] [OPTION...]",
     .description = "During a maintenance window, a node that is cut off keeps its children, and\n"
@@ -252,7 +253,7 @@ const struct command maintenance_command = {
                    "automatically. 'on' and 'off' wait until every live node has applied the\n"
                    "change. On timeout, they list the nodes that have not, and exit with code 7.\n"
                    "Without an argument, shows the current state.\n\n"
-                   "  brood maintenance on --for 30m",
+                   "  brood cluster maintenance on --for 30m",
     .arguments = {0, 1},
     .options = {maintenance_options, wait_options},
     .run = run_maintenance,

@@ -21,11 +21,11 @@ static struct {
 } options;
 
 static const struct cli_option ps_options[] = {
-    {"watch", 'w', OPTION_FLAG(&options.watch), "Print the list again whenever it changes"},
+    {"watch", 0, OPTION_FLAG(&options.watch), "Print the list again whenever it changes"},
     {"service", 0, OPTION_TEXT(&options.service, "NAME"), "Filter by service"},
     {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Filter by supervisor"},
     {"group", 'g', OPTION_TEXT(&options.group, "NAME"), "Filter by group"},
-    {"node", 'n', OPTION_TEXT(&options.node, "NAME"), "Filter by node"},
+    {"node", 0, OPTION_TEXT(&options.node, "NAME"), "Filter by node"},
     {"state", 0, OPTION_TEXT(&options.state, "STATE"), "Filter by state"},
     {"prefix", 0, OPTION_TEXT(&options.prefix, "TEXT"), "Filter by name prefix"},
     {"meta", 0, OPTION_TEXTS(&options.meta, "KEY[=VALUE]"),
@@ -61,6 +61,21 @@ static const struct column child_columns[] = {
     {"NODE", "node", cell_text},           {"PID", "pid", cell_positive},
     {"RESTARTS", "restarts", cell_number}, {"SINCE", NULL, cell_since},
     {"REASON", "reason", cell_text},       {0},
+};
+
+static bool is_job(const cJSON *child)
+{
+    return json_is(json_member(child, "spec"), "restart", "temporary");
+}
+
+const struct command jobs_command = {
+    .name = "job ls",
+    .summary = "List the jobs",
+    .usage = "[OPTION...]",
+    .description = "Lists the children that run to completion, once or on a schedule.",
+    .run = run_listing,
+    .data = &(const struct listing){"/v1/children", child_columns, .problems_first = true,
+                                    .filter = is_job},
 };
 
 static const struct column wide_columns[] = {
@@ -103,6 +118,7 @@ static char *children_table(cJSON *items, bool wide)
     return text;
 }
 
+/* The servers keep `meta` packed and have no index of it, so this filter is the client's. */
 static bool has_wanted_meta(const cJSON *child)
 {
     for (char **wanted = options.meta; *wanted != NULL; wanted++) {
@@ -111,18 +127,6 @@ static bool has_wanted_meta(const cJSON *child)
         if (value == NULL || (pair[1] != NULL && strcmp(value, pair[1]) != 0)) return false;
     }
     return true;
-}
-
-/* The servers keep `meta` packed and have no index of it, so this filter is the client's. */
-static void filter_by_meta(struct api_response *response)
-{
-    cJSON *items = json_member(response->json, "items");
-    for (cJSON *child = cJSON_GetArrayItem(items, 0), *next = NULL; child != NULL; child = next) {
-        next = child->next;
-        if (!has_wanted_meta(child)) cJSON_Delete(cJSON_DetachItemViaPointer(items, child));
-    }
-    g_free(response->body);
-    response->body = cJSON_PrintUnformatted(response->json);
 }
 
 /* Warns of each service of these children that is left on mixed revisions. The warning goes to
@@ -168,10 +172,10 @@ static void fold_workers(struct api *api, cJSON *items)
 
 static void print_children(struct api *api, struct api_response *response)
 {
-    if (options.meta != NULL) filter_by_meta(response);
+    if (options.meta != NULL) pages_filter(response, has_wanted_meta);
     cJSON *items = json_member(response->json, "items");
     switch (global_options.output) {
-    case OUTPUT_JSON: printf("%s\n", response->body); break;
+    case OUTPUT_JSON: show_json_text(response->body); break;
     case OUTPUT_NAME:
         JSON_EACH (item, items)
             printf("%s\n", name_of(item));
@@ -294,7 +298,7 @@ static int run_show(const struct invocation *call)
     exit_code = resource_get(call->api, &resource, &response);
     if (exit_code != EXIT_DONE) return exit_code;
     if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", response.body);
+        show_json_text(response.body);
     } else if (global_options.output == OUTPUT_NAME) {
         printf("%s\n", name_of(response.json));
     } else if (resource.service != NULL) {

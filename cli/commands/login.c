@@ -223,8 +223,7 @@ static int run_context_list(const struct invocation *call)
 }
 
 const struct command context_list_command = {
-    .name = "context",
-    .alias = "context ls",
+    .name = "context ls",
     .summary = "List the clusters that you have logged in to",
     .usage = "[OPTION...]",
     .description = "Lists the contexts that 'brood login' and 'brood init' have stored.",
@@ -307,11 +306,10 @@ static int run_context_remove(const struct invocation *call)
 
 const struct command context_remove_command = {
     .name = "context rm",
-    .alias = "logout",
     .summary = "Forget a context and its token",
     .usage = "CONTEXT [OPTION...]",
     .description = "Removes a context from this machine. Its token stays valid until it expires\n"
-                   "or is revoked with 'brood token revoke'.",
+                   "or is revoked with 'brood token rm'.",
     .arguments = {1, 1},
     .api = API_ON_DEMAND,
     .run = run_context_remove,

@@ -22,7 +22,7 @@ static const struct cli_option logs_options[] = {
     {"tail", 'n', OPTION_NUMBER(&options.tail, "N"),
      "Number of most recent lines to show per child (default: 100; with --run or --since, all)"},
     {"since", 0, OPTION_TEXT(&options.since, "TIME"), SINCE_HELP},
-    {"timestamps", 't', OPTION_FLAG(&options.timestamps), "Prefix each line with a timestamp"},
+    {"timestamps", 0, OPTION_FLAG(&options.timestamps), "Prefix each line with a timestamp"},
     {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
     {"epoch", 0, OPTION_NUMBER(&options.epoch, "N"),
      "Show only the output of epoch N (one assignment of the child to a node)"},
@@ -30,7 +30,7 @@ static const struct cli_option logs_options[] = {
      "Show the output that this node has kept, also of a child that was removed or has moved"},
     {"run", 0, OPTION_NUMBER(&options.run, "N"),
      "Show only the output of run N of a job (the last attempt, if the run was retried)"},
-    {"previous", 'p', OPTION_FLAG(&options.previous),
+    {"previous", 0, OPTION_FLAG(&options.previous),
      "Show the output of the last process that has ended, for example after a crash or a rollback"},
     {0},
 };
@@ -212,7 +212,8 @@ static int run_logs(const struct invocation *call)
 {
     if (global_options.output == OUTPUT_JSON)
         return command_fail(
-            EXIT_USAGE, "'brood logs' does not support -o json; pipe the output through 'jq -R'");
+            EXIT_USAGE,
+            "'brood logs' does not support -o json or yaml; pipe the output through 'jq -R'");
     int selections = options.previous + (options.epoch != ANY_EPOCH) + (options.run != ANY_RUN);
     if (selections > 1)
         return command_fail(EXIT_USAGE, "--previous, --epoch and --run cannot be used together");

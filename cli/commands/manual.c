@@ -1,7 +1,7 @@
 /* manual: used by the build to write a man page from each `struct command`. */
 #include "config.h"
 
-#include "cli/command.h"
+#include "cli/command_names.h"
 
 static GString *page; /* the page that is being written */
 
@@ -88,6 +88,25 @@ static void begin(const char *name, const char *line)
     g_string_append(page, "\n.SH SYNOPSIS\n");
 }
 
+static void add_commands(const struct command *parent)
+{
+    const char *section = ".SH COMMANDS\n";
+    for (size_t i = 0; commands[i] != NULL; i++) {
+        const struct command *command = commands[i];
+        bool is_heading = parent == &root_command && command->heading != NULL;
+        if (!is_heading && command_word_under(command, parent) == NULL) continue;
+        g_string_append_printf(page, "%s%s", section, is_heading ? ".SS " : ".TP\n");
+        section = "";
+        if (!is_heading) {
+            g_autofree char *name = page_name(command->name);
+            add_bold(name);
+            g_string_append(page, "(1)\n");
+        }
+        add_text(is_heading ? command->heading : command->summary);
+        g_string_append_c(page, '\n');
+    }
+}
+
 static void write_command(const struct command *command)
 {
     g_autofree struct cli_option *options = command_options(command);
@@ -96,14 +115,16 @@ static void write_command(const struct command *command)
     begin(title, command->summary);
     add_bold(words);
     g_string_append_c(page, ' ');
-    add_text(command->usage);
-    g_string_append(page, "\n.SH DESCRIPTION\n");
-    add_description(command->description);
+    bool is_noun = command_is_noun(command);
+    add_text(is_noun ? "COMMAND [ARGUMENT...]" : command->usage);
+    g_string_append(page, is_noun ? "\n" : "\n.SH DESCRIPTION\n");
+    if (!is_noun) add_description(command->description);
+    add_commands(command);
     if (options->name != NULL) {
         g_string_append(page, ".SH OPTIONS\n");
         add_options(options);
     }
-    if (command->api != API_NONE) {
+    if (!is_noun && command->api != API_NONE) {
         g_string_append(page, ".SH CLIENT OPTIONS\n");
         add_options(global_option_table);
     }
@@ -131,19 +152,8 @@ static void add_exit_codes(void)
 static void write_overview(void)
 {
     begin("brood", "a distributed supervisor that keeps named processes running");
-    g_string_append(page, "\\fBbrood\\fR [OPTION...] COMMAND [ARGUMENT...]\n"
-                          ".SH COMMANDS\n"
-                          "Each command has its own page; \\-\\-help prints the same text.\n");
-    for (size_t i = 0; commands[i] != NULL; i++) {
-        const struct command *command = commands[i];
-        if (command->summary == NULL) continue;
-        g_autofree char *name = page_name(command->name);
-        g_string_append(page, ".TP\n");
-        add_bold(name);
-        g_string_append(page, "(1)\n");
-        add_text(command->summary);
-        g_string_append_c(page, '\n');
-    }
+    g_string_append(page, "\\fBbrood\\fR [OPTION...] COMMAND [ARGUMENT...]\n");
+    add_commands(&root_command);
     g_string_append(page, ".SH OPTIONS\n"
                           "For all commands that contact a server:\n");
     add_options(global_option_table);
@@ -172,7 +182,7 @@ static int run_manual(const struct invocation *call)
     for (size_t i = 0; saved && commands[i] != NULL; i++) {
         if (commands[i]->summary == NULL) continue;
         g_autofree char *name = page_name(commands[i]->name);
-        write_command(commands[i]);
+        write_command(commands[i]->same_as != NULL ? commands[i]->same_as : commands[i]);
         saved = save(call->arguments[0], name);
     }
     write_overview(); /* last, because make uses this page as its target */

@@ -14,13 +14,13 @@ static struct {
 } options = {.timeout_ms = TIMEOUT_DEFAULT_MS};
 
 static const struct cli_option message_options[] = {
-    {"group", 'g', OPTION_FLAG(&options.group), "Send to all members of the group NAME"},
+    {"to-group", 0, OPTION_FLAG(&options.group), "Send to all members of the group NAME"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms), "Maximum time to wait (default: 5s)"},
     {0},
 };
 
 static const struct cli_option call_options[] = {
-    {"worker", 'w', OPTION_TEXT(&options.key, "KEY"),
+    {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
      "Call this worker of the on-demand service NAME, and start it if necessary"},
     {0},
 };
@@ -72,7 +72,7 @@ static void print_published(const struct api_response *response, const char *gro
 static void print_response(const struct api_response *response, const char *name, bool is_call)
 {
     bool raw = global_options.output == OUTPUT_JSON;
-    if (raw || (is_call && !options.group)) printf("%s\n", response->body);
+    if (raw || (is_call && !options.group)) show_json_text(response->body);
     else if (is_call)
         show_table(columns_table(member_columns, json_member(response->json, "replies")));
     else if (options.group) print_published(response, name);
@@ -83,7 +83,7 @@ static int run_delivery(const struct invocation *call)
 {
     bool is_call = call->command == &call_command;
     if (options.group && options.key != NULL)
-        return command_fail(EXIT_USAGE, "--group and --worker cannot be used together");
+        return command_fail(EXIT_USAGE, "--to-group and --worker cannot be used together");
     g_autofree char *message = read_message(call->arguments[1]);
     if (message == NULL) return EXIT_FAILED;
     g_autofree char *name = url_encode(call->arguments[0]);
@@ -105,27 +105,27 @@ static int run_delivery(const struct invocation *call)
 }
 
 const struct command call_command = {
-    .name = "call",
+    .name = "child call",
     .summary = "Call a child or a group and print the replies",
     .usage = "[OPTION...] NAME JSON",
     .description =
-        "Sends a request over a child's channel and prints the reply. With --group, calls\n"
+        "Sends a request over a child's channel and prints the reply. With --to-group, calls\n"
         "all members in parallel. If JSON is -, it is read from standard input.\n\n"
-        "  brood call web '{\"type\":\"status\"}'",
+        "  brood child call web '{\"type\":\"status\"}'",
     .arguments = {2, 2},
     .options = {message_options, call_options},
     .run = run_delivery,
 };
 
 const struct command send_command = {
-    .name = "send",
+    .name = "child send",
     .summary = "Send a message to a child or a group",
     .usage = "[OPTION...] NAME JSON",
     .description =
-        "Sends a message over a child's channel, or with --group to all members of a\n"
+        "Sends a message over a child's channel, or with --to-group to all members of a\n"
         "group. Returns once the message is written to the child's socket. If JSON is -,\n"
         "it is read from standard input.\n\n"
-        "  brood send web '{\"type\":\"reload\"}'",
+        "  brood child send web '{\"type\":\"reload\"}'",
     .arguments = {2, 2},
     .options = {message_options},
     .run = run_delivery,

@@ -51,9 +51,9 @@ static int send_and_print(struct api *api, const char *method, const char *name,
     g_auto(api_response) response = {0};
     if (!api_send(api, &request, &response)) exit_code = api_fail(&response);
     else if (body == NULL && global_options.output == OUTPUT_JSON)
-        printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
+        show_action(name, "delete", "removed");
     else if (body == NULL || global_options.output == OUTPUT_NAME) printf("%s\n", name);
-    else if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
+    else if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
     else show_place(response.json);
     return exit_code;
 }
@@ -73,13 +73,13 @@ static int run_register(const struct invocation *call)
 }
 
 const struct command register_command = {
-    .name = "register",
+    .name = "name register",
     .summary = "Register a name for an external service",
     .usage = "NAME ADDRESS [OPTION...]",
     .description =
         "Registers a name for a service that brood does not run. The name expires unless\n"
         "you repeat the command within --ttl.\n\n"
-        "  brood register db 10.0.0.9 --port sql=5432 --ttl 1m",
+        "  brood name register db 10.0.0.9 --port sql=5432 --ttl 1m",
     .arguments = {2, 2},
     .options = {register_options},
     .run = run_register,
@@ -91,10 +91,10 @@ static int run_unregister(const struct invocation *call)
 }
 
 const struct command unregister_command = {
-    .name = "unregister",
+    .name = "name rm",
     .summary = "Remove a registered name",
     .usage = "NAME",
-    .description = "Removes a name created by 'brood register'.",
+    .description = "Removes a name created by 'brood name register'.",
     .arguments = {1, 1},
     .run = run_unregister,
 };
@@ -105,17 +105,17 @@ static int run_whereis(const struct invocation *call)
     if (!api_read(call->api, "/v1/names/{}", call->arguments[0], &response)) {
         if (response.status != 404) return api_fail(&response);
         g_autofree char *path = api_path("/v1/names/", call->arguments[0], "/members");
-        return show_list(call->api, &(struct listing){
-                                        .path = path, .columns = place_columns, .key = "members"});
+        return show_list(
+            call->api, &(struct listing){.path = path, .columns = place_columns, .key = "members"});
     }
-    if (global_options.output == OUTPUT_JSON) puts(response.body);
+    if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
     else if (output_is_for_people()) show_place(response.json);
     else puts(json_string_or_empty(response.json, "node"));
     return EXIT_DONE;
 }
 
 const struct command whereis_command = {
-    .name = "whereis",
+    .name = "name show",
     .summary = "Look up the node, address and ports of a name",
     .usage = "NAME",
     .description = "Shows the node, address and ports of a name. For a service or group, lists\n"

@@ -126,13 +126,13 @@ static int run_next(const struct invocation *call)
 }
 
 const struct command next_command = {
-    .name = "next",
+    .name = "job next",
     .summary = "Print the next due times of a job or a cron expression",
     .usage = "NAME|'EXPRESSION' [OPTION...]",
     .description = "Prints the next due times of a job's schedule or of a cron expression, using\n"
                    "this machine's clock and time zone data. An expression needs no cluster.\n\n"
-                   "  brood next backup\n"
-                   "  brood next '30 2 * * mon-fri' --time-zone Europe/Berlin",
+                   "  brood job next backup\n"
+                   "  brood job next '30 2 * * mon-fri' --time-zone Europe/Berlin",
     .arguments = {1, 1},
     .options = {next_options},
     .api = API_ON_DEMAND,

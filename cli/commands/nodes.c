@@ -1,5 +1,4 @@
-/* nodes, nodes set, nodes rm, nodes confirm-dead, cordon, uncordon, drain, undrain, rebalance: list
- * the nodes; change, remove or empty one; spread the children evenly. */
+/* node, cluster rebalance: list the nodes; change, remove or empty one; spread the children. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/wait/wait.h"
@@ -51,13 +50,23 @@ static const struct column node_columns[] = {
 };
 
 const struct command nodes_command = {
-    .name = "nodes",
+    .name = "node ls",
     .summary = "List the nodes",
     .usage = "[OPTION...]",
     .description = "Lists the nodes, problems first. MEMORY shows the sum of the children's\n"
                    "memory limits and the node's memory capacity.",
     .run = run_listing,
     .data = &(const struct listing){"/v1/nodes", node_columns, .problems_first = true},
+};
+
+const struct command nodes_show_command = {
+    .name = "node show",
+    .summary = "Show a node",
+    .usage = "NODE [OPTION...]",
+    .description = "Shows a node. -o yaml prints all its fields.",
+    .arguments = {1, 1},
+    .run = run_listing,
+    .data = &(const struct listing){.path = "/v1/nodes/{}", .columns = node_columns},
 };
 
 /* ------------------------------------------------------------------ drain, undrain, rm */
@@ -96,7 +105,7 @@ static int show_drain_plan(struct api *api, const char *node, const char *body)
         return api_fail(&response);
     print_data_left_behind(&response);
     const cJSON *steps = json_member(response.json, "steps");
-    if (global_options.output == OUTPUT_JSON) puts(response.body);
+    if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
     else if (global_options.output != OUTPUT_NAME) show_table(columns_table(drain_columns, steps));
     else
         JSON_EACH (step, steps)
@@ -130,10 +139,12 @@ static int await_drain(struct api *api, const char *name, struct api_response *r
     print_node(name, response);
     int exit_code = options.no_wait ? EXIT_DONE : wait_report(verdict);
     if (exit_code == EXIT_BLOCKED || exit_code == EXIT_TIMED_OUT)
-        fprintf(stderr,
-                "The drain remains active and continues once this is resolved. Run 'brood drain %s "
-                "--force' to drain without waiting, or 'brood undrain %s' to cancel the drain\n",
-                name, name);
+        fprintf(
+            stderr,
+            "The drain remains active and continues once this is resolved. Run 'brood node drain "
+            "%s "
+            "--force' to drain without waiting, or 'brood node undrain %s' to cancel the drain\n",
+            name, name);
     return exit_code;
 }
 
@@ -153,18 +164,19 @@ static int run_drain(const struct invocation *call)
 }
 
 const struct command drain_command = {
-    .name = "drain",
+    .name = "node drain",
     .summary = "Move all children off a node",
     .usage = "NODE [OPTION...]",
-    .description = "Moves all children off a node and places none there until 'brood undrain'.\n"
-                   "The replicas of a service move only as fast as its availability budget\n"
-                   "allows. A child that is bound to its data is stopped, and starts again after\n"
-                   "'brood undrain'. A running job is left to finish, unless --deadline expires\n"
-                   "first. A child that fits on no other node keeps running.\n\n"
-                   "The node is empty after exit code 0, 5 (a child now runs nowhere) and 11 (a\n"
-                   "child was killed). Code 13 means that the drain is blocked and children still\n"
-                   "run on the node. The code is 1 if the drain stopped a job. In each case the\n"
-                   "drain remains in effect.",
+    .description =
+        "Moves all children off a node and places none there until 'brood node undrain'.\n"
+        "The replicas of a service move only as fast as its availability budget\n"
+        "allows. A child that is bound to its data is stopped, and starts again after\n"
+        "'brood node undrain'. A running job is left to finish, unless --deadline expires\n"
+        "first. A child that fits on no other node keeps running.\n\n"
+        "The node is empty after exit code 0, 5 (a child now runs nowhere) and 11 (a\n"
+        "child was killed). Code 13 means that the drain is blocked and children still\n"
+        "run on the node. The code is 1 if the drain stopped a job. In each case the\n"
+        "drain remains in effect.",
     .arguments = {1, 1},
     .options = {drain_options},
     .run = run_drain,
@@ -177,12 +189,13 @@ static int run_undrain(const struct invocation *call)
         return api_fail(&response);
     print_node(call->arguments[0], &response);
     if (global_options.output == OUTPUT_TABLE)
-        puts("Children that were moved do not move back; run 'brood rebalance' to spread them.");
+        puts("Children that were moved do not move back; run 'brood cluster rebalance' to spread "
+             "them.");
     return EXIT_DONE;
 }
 
 const struct command undrain_command = {
-    .name = "undrain",
+    .name = "node undrain",
     .summary = "Allow children on a drained node again",
     .usage = "NODE",
     .description = "Allows children to be placed on a drained node again.",
@@ -201,7 +214,7 @@ static int run_nodes_remove(const struct invocation *call)
 }
 
 const struct command nodes_remove_command = {
-    .name = "nodes rm",
+    .name = "node rm",
     .summary = "Remove a node that is permanently gone",
     .usage = "NODE",
     .description =
@@ -234,7 +247,7 @@ static int run_nodes_confirm_dead(const struct invocation *call)
 }
 
 const struct command nodes_confirm_dead_command = {
-    .name = "nodes confirm-dead",
+    .name = "node confirm-dead",
     .summary = "Confirm that nothing runs on an unreachable node",
     .usage = "NODE [OPTION...]",
     .description = "Declares that no child is running on an unreachable or lost node, so that\n"
@@ -265,12 +278,12 @@ static int run_nodes_confirm_list(const struct invocation *call)
 }
 
 const struct command nodes_confirm_list_command = {
-    .name = "nodes confirm-list",
+    .name = "node confirm-list",
     .summary = "Confirm that a recovered cluster knows all nodes",
     .usage = "[OPTION...]",
     .description =
         "Lets a restored or recovered cluster start the children that it has not found\n"
-        "running. Check first that every node is either listed by 'brood nodes' or off:\n"
+        "running. Check first that every node is either listed by 'brood node ls' or off:\n"
         "if you are wrong, a child may run on two nodes at the same time.",
     .run = run_nodes_confirm_list,
 };
@@ -283,7 +296,7 @@ static int run_nodes_stop_process(const struct invocation *call)
 }
 
 const struct command nodes_stop_process_command = {
-    .name = "nodes stop-process",
+    .name = "node stop-process",
     .summary = "Stop a process that a recovered cluster does not know",
     .usage = "NAME [OPTION...]",
     .description = "Requests the stop of a child that was created after the backup from which the\n"
@@ -326,7 +339,7 @@ static int run_nodes_set(const struct invocation *call)
 }
 
 const struct command nodes_set_command = {
-    .name = "nodes set",
+    .name = "node set",
     .summary = "Change the labels or the weight of a node",
     .usage = "NODE [--label KEY=VALUE]... [--weight N]",
     .description = "Changes the labels or the weight of a node. In a secured cluster, the --label\n"
@@ -350,21 +363,22 @@ static int run_eligibility(const struct invocation *call)
 }
 
 const struct command cordon_command = {
-    .name = "cordon",
+    .name = "node cordon",
     .summary = "Stop placing children on a node",
     .usage = "NODE",
-    .description = "Stops placing new children on a node until 'brood uncordon'. Children that\n"
-                   "are already on the node keep running.",
+    .description =
+        "Stops placing new children on a node until 'brood node uncordon'. Children that\n"
+        "are already on the node keep running.",
     .arguments = {1, 1},
     .run = run_eligibility,
 };
 
 const struct command uncordon_command = {
-    .name = "uncordon",
+    .name = "node uncordon",
     .summary = "Place children on a node again",
     .usage = "NODE",
     .description = "Allows children to be placed on a node again, even if it was made ineligible\n"
-                   "after repeated failures. A drain remains in effect until 'brood undrain'.",
+                   "after repeated failures. A drain remains in effect until 'brood node undrain'.",
     .arguments = {1, 1},
     .run = run_eligibility,
 };
@@ -402,7 +416,7 @@ static void print_moves(const cJSON *plan)
 
 static void print_rebalance(const struct api_response *response)
 {
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
+    if (global_options.output == OUTPUT_JSON) show_json_text(response->body);
     else if (options.policy != NULL)
         printf("rebalance: %s\n", json_string(response->json, "rebalance"));
     else if (global_options.output == OUTPUT_NAME)
@@ -439,7 +453,7 @@ static int run_rebalance(const struct invocation *call)
 }
 
 const struct command rebalance_command = {
-    .name = "rebalance",
+    .name = "cluster rebalance",
     .summary = "Spread children evenly across the nodes",
     .usage = "[OPTION...]",
     .description =
@@ -447,7 +461,7 @@ const struct command rebalance_command = {
         "each child with the 'ring' strategy is on the node it hashes to. The replicas of\n"
         "a service are spread over zones and nodes first. Placement constraints and\n"
         "availability budgets are always respected.\n\n"
-        "  brood rebalance --dry-run",
+        "  brood cluster rebalance --dry-run",
     .options = {rebalance_options},
     .run = run_rebalance,
 };

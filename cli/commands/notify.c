@@ -35,9 +35,9 @@ static const struct cli_option notify_options[] = {
      "How long a problem must be absent to count as resolved (default: 1m)"},
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
      "Time limit for one delivery (default: 10s)"},
-    {"state", 0, OPTION_TEXT(&options.state, "NAME"),
+    {"state-name", 0, OPTION_TEXT(&options.state, "NAME"),
      "Store the list of reported problems under this registered name. Required unless "
-     "'brood notify' runs as a child (default: $BROOD_NAME-state)"},
+     "'brood cluster notify' runs as a child (default: $BROOD_NAME-state)"},
     {"test", 0, OPTION_FLAG(&options.test), "Send one test message and exit"},
     {0},
 };
@@ -79,7 +79,7 @@ static bool load_state(struct follower *follower, struct api_response *response)
         if (!json_is(response->json, "address", STATE_ADDRESS))
             return reject_response(
                 response, g_strdup_printf("cannot use '%s' for the notification state: the name "
-                                          "is in use; choose another with --state",
+                                          "is in use; choose another with --state-name",
                                           follower->state_name));
         if (!notifier_restore(follower->notifier, json_member(response->json, "meta")))
             g_warning("cannot parse part of the state stored in the registered name '%s'; "
@@ -137,9 +137,10 @@ static void add_read_failure(cJSON *problems, const struct api_response *respons
                                  "Check the servers. Until a leader responds, no other problem is "
                                  "detected and nothing fails over.");
     } else {
-        notifier_add_own_problem(problems, "notifier/read", "notifier_cannot_read", response->error,
-                                 "Check the token and the options of brood notify. No other "
-                                 "problem is reported until this is fixed.");
+        notifier_add_own_problem(
+            problems, "notifier/read", "notifier_cannot_read", response->error,
+            "Check the token and the options of brood cluster notify. No other "
+            "problem is reported until this is fixed.");
     }
 }
 
@@ -157,7 +158,8 @@ static bool observe(struct follower *follower)
     } else if (follower->store_error != NULL) {
         notifier_add_own_problem(
             problems, "notifier/store", "notifier_cannot_store", follower->store_error,
-            "Check the token of brood notify. If brood notify restarts before this is fixed, it "
+            "Check the token of brood cluster notify. If brood cluster notify restarts before this "
+            "is fixed, it "
             "will repeat messages, and will not report some problems as resolved.");
     }
     follower->is_blind = !complete;
@@ -244,11 +246,13 @@ static int run_notify(const struct invocation *call)
     if (options.test) return send_test(call);
     const char *child = g_getenv("BROOD_NAME");
     if (options.state == NULL && child == NULL)
-        return command_fail(EXIT_USAGE, "--state is required unless 'brood notify' runs as a "
-                                        "child: each notifier stores its state under its own name");
+        return command_fail(EXIT_USAGE,
+                            "--state-name is required unless 'brood cluster notify' runs as a "
+                            "child: each notifier stores its state under its own name");
     g_autofree char *name =
         options.state != NULL ? g_strdup(options.state) : g_strconcat(child, "-state", NULL);
-    if (!name_check(name, "", &fault)) return command_fail(EXIT_USAGE, "--state: %s", fault.detail);
+    if (!name_check(name, "", &fault))
+        return command_fail(EXIT_USAGE, "--state-name: %s", fault.detail);
     g_autofree char *path = api_path("/v1/names/", name, "");
     struct follower follower = {.api = call->api,
                                 .delivery = open_delivery(call, &error),
@@ -270,7 +274,7 @@ static int run_notify(const struct invocation *call)
 }
 
 const struct command notify_command = {
-    .name = "notify",
+    .name = "cluster notify",
     .summary = "Report problems to a webhook or a program",
     .usage = "[OPTION...] [-- COMMAND...]",
     .description =
@@ -279,8 +283,9 @@ const struct command notify_command = {
         "BROOD_NOTIFY_* variables. Without COMMAND, the message is posted to the\n"
         "webhook. Run this command as a child, so that the cluster keeps one instance\n"
         "running. See docs/guides/monitoring.md.\n\n"
-        "  brood notify --state chat-state --webhook-file /etc/brood/chat-url\n"
-        "  brood notify --state log-state -- sh -c 'logger -t brood \"$BROOD_NOTIFY_TITLE\"'",
+        "  brood cluster notify --state-name chat-state --webhook-file /etc/brood/chat-url\n"
+        "  brood cluster notify --state-name log-state -- sh -c 'logger -t brood "
+        "\"$BROOD_NOTIFY_TITLE\"'",
     .options = {notify_options},
     .has_rest = true,
     .run = run_notify,

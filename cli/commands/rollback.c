@@ -27,9 +27,9 @@ static int roll_back_name(struct api *api, const char *name, cJSON *body)
     guint64 revision = 0;
     if (options.to != NULL) {
         if (!g_ascii_string_to_unsigned(options.to, 10, 1, G_MAXINT64, &revision, NULL)) {
-            return command_fail(EXIT_USAGE,
-                                "--to: invalid revision number '%s'; run 'brood history %s'",
-                                options.to, name);
+            return command_fail(
+                EXIT_USAGE, "--to: invalid revision number '%s'; run 'brood rollout history %s'",
+                options.to, name);
         }
         cJSON_AddNumberToObject(body, "revision", (double)revision);
     }
@@ -84,7 +84,7 @@ const struct command rollback_command = {
     .usage = "NAME | DEPLOYMENT | --owner OWNER | --supervisor NAME [OPTION...]",
     .description = "Rolls out an earlier revision, and exits with 0 once every replica runs it. A\n"
                    "service or child returns to the previous revision that ran well (see 'brood\n"
-                   "history'), or to the revision given by --to. Later changes to the replica\n"
+                   "rollout history'), or to the one given by --to. Later changes to the replica\n"
                    "count and to secrets are kept.\n\n"
                    "  brood rollback web\n"
                    "  brood rollback web --to 3 --rolling 2 --stable 0\n\n"

@@ -143,7 +143,7 @@ static bool begin(struct api *api, const cJSON *spec, bool begins_run,
 
 static void print_result(const char *name, const struct api_response *response, bool waited)
 {
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
+    if (global_options.output == OUTPUT_JSON) show_json_text(response->body);
     else if (global_options.output == OUTPUT_NAME) printf("%s\n", name);
     else if (waited) show_state_line(name, response->json);
 }
@@ -217,8 +217,9 @@ static int run(const struct invocation *call)
     if (options.like != NULL) return run_like(call->api, spec);
     bool to_its_end = options.attach || options.wait == UNTIL_COMPLETED;
     if (has_schedule(spec) && to_its_end)
-        return command_fail(EXIT_USAGE, "cannot wait for a job with a schedule; run 'brood trigger "
-                                        "NAME --attach' to start it now and wait");
+        return command_fail(EXIT_USAGE,
+                            "cannot wait for a job with a schedule; run 'brood job trigger "
+                            "NAME --attach' to start it now and wait");
     if (has_schedule(spec)) return run_child(call->api, spec, false);
     if (to_its_end && json_string(spec, "restart") == NULL)
         cJSON_AddStringToObject(spec, "restart", "temporary");

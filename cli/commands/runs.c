@@ -44,17 +44,17 @@ static const struct column run_columns[] = {
 static int run_runs(const struct invocation *call)
 {
     if (global_options.output == OUTPUT_NAME)
-        return command_fail(EXIT_USAGE, "'brood runs' does not support -o name; use -o json");
+        return command_fail(EXIT_USAGE, "'brood job runs' does not support -o name; use -o json");
     g_auto(api_response) response = {0};
     if (!api_read(call->api, "/v1/children/{}/runs", call->arguments[0], &response))
         return api_fail(&response);
-    if (global_options.output == OUTPUT_JSON) puts(response.body);
+    if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
     else show_table(columns_table(run_columns, json_member(response.json, "items")));
     return EXIT_DONE;
 }
 
 const struct command runs_command = {
-    .name = "runs",
+    .name = "job runs",
     .summary = "List the last runs of a job",
     .usage = "NAME",
     .description = "Lists the recent runs of a job, newest first. 'brood logs NAME --run N'\n"
@@ -69,18 +69,19 @@ static int run_dismiss(const struct invocation *call)
     if (!api_call(call->api, "POST", "/v1/children/{}/dismiss", call->arguments[0], NULL,
                   &response))
         return api_fail(&response);
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
+    if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
     else printf("%s: dismissed\n", call->arguments[0]);
     return EXIT_DONE;
 }
 
 const struct command dismiss_command = {
-    .name = "dismiss",
+    .name = "job dismiss",
     .summary = "Acknowledge the failure of a job",
     .usage = "NAME",
-    .description = "A failed run or an overdue job is a problem until a later run succeeds. This\n"
-                   "command clears the problem without another run. 'brood runs' still lists the\n"
-                   "runs.",
+    .description =
+        "A failed run or an overdue job is a problem until a later run succeeds. This\n"
+        "command clears the problem without another run. 'brood job runs' still lists the\n"
+        "runs.",
     .arguments = {1, 1},
     .run = run_dismiss,
 };

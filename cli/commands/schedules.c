@@ -42,7 +42,7 @@ static int run_trigger(const struct invocation *call)
 }
 
 const struct command trigger_command = {
-    .name = "trigger",
+    .name = "job trigger",
     .summary = "Run a scheduled job now",
     .usage = "NAME [OPTION...]",
     .description = "Starts a run of a scheduled job, even if its schedule is paused. If a run is\n"
@@ -60,11 +60,12 @@ static int run_pause(const struct invocation *call)
 }
 
 const struct command pause_command = {
-    .name = "pause",
+    .name = "job pause",
     .summary = "Pause the schedule of a job",
     .usage = "NAME",
-    .description = "Skips the job's scheduled runs until you run 'brood resume'. A run that is in\n"
-                   "progress continues.",
+    .description =
+        "Skips the job's scheduled runs until you run 'brood job resume'. A run that is in\n"
+        "progress continues.",
     .arguments = {1, 1},
     .run = run_pause,
 };
@@ -80,7 +81,7 @@ static int run_resume(const struct invocation *call)
 }
 
 const struct command resume_command = {
-    .name = "resume",
+    .name = "job resume",
     .summary = "Resume the schedule of a job",
     .usage = "NAME",
     .description = "The job runs again at its next due time. Skipped runs are not run later.\n\n"

@@ -35,7 +35,7 @@ static int run_secret(const struct invocation *call)
     const cJSON *found = response.json != NULL ? response.json : resource_workload(&resource);
     const cJSON *secrets = json_member_at(found, "spec.secrets");
     g_autofree char *text = cJSON_PrintUnformatted(secrets);
-    if (global_options.output == OUTPUT_JSON) puts(text != NULL ? text : "{}");
+    if (global_options.output == OUTPUT_JSON) show_json_text(text != NULL ? text : "{}");
     else if (global_options.output != OUTPUT_NAME)
         show_table(columns_table(secret_columns, secrets));
     else
@@ -45,7 +45,7 @@ static int run_secret(const struct invocation *call)
 }
 
 const struct command secret_command = {
-    .name = "secret",
+    .name = "secret ls",
     .summary = "List secrets, without their values",
     .usage = "NAME",
     .description = "Lists the secrets of a service or child, and when they were set. Their\n"
@@ -185,7 +185,7 @@ static int report_reseal(const Brood__ResealResponse *reseal, char *body)
 {
     const char *key = reseal->key;
     bool is_json = global_options.output == OUTPUT_JSON;
-    if (is_json) puts(g_strchomp(body));
+    if (is_json) show_json_text(g_strchomp(body));
     else if (reseal->n_uses > 0) print_key_uses(reseal);
     if (reseal->complete) {
         if (!is_json && reseal->n_uses == 0) puts("The cluster stores no secrets.");

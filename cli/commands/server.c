@@ -52,13 +52,14 @@ static const struct cli_option server_options[] = {
      "Interval between backups (default: 1h)"},
     {"keep", 0, OPTION_NUMBER(&config.keep, "N"), "Number of backups to keep (default: 24)"},
     {"blob-store-size", 0, OPTION_SIZE(&config.blob_store_bytes),
-     "Maximum total size of the files stored with 'brood push' (default: 20GiB)"},
+     "Maximum total size of the files stored with 'brood artifact push' (default: 20GiB)"},
     {"blob-grace", 0, OPTION_DURATION(&config.blob_grace_ms),
      "How long to keep a pushed file that no spec refers to (default: 1d)"},
     {"http-threads", 0, OPTION_NUMBER(&config.http_threads, "N"),
      "Number of API threads (default: 1)"},
     {"tls-cert", 0, OPTION_TEXT(&config.tls_cert, "FILE"),
-     "Certificate for the API and Raft ports, from 'brood tls cert'; the API then requires tokens"},
+     "Certificate for the API and Raft ports, from 'brood cluster tls cert'; the API then requires "
+     "tokens"},
     {"tls-dir", 0, OPTION_TEXT(&config.tls_dir, "DIR"),
      "Directory with the self-renewing certificate from 'brood init' or 'brood join'"},
     {"tls-key", 0, OPTION_TEXT(&config.tls_key, "FILE"), "Private key for --tls-cert"},
@@ -102,7 +103,7 @@ static int run_server(const struct invocation *call)
 
 const struct command server_command = {
     .name = "server",
-    .summary = "Run a control plane server",
+    .summary = "Run a control plane server; add, remove or recover servers",
     .usage = "--id N --data-dir DIR --http HOST:PORT --raft HOST:PORT [OPTION...]",
     .description =
         "Runs a control plane server. For example, the first of three in a new cluster:\n\n"

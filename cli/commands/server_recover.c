@@ -85,11 +85,11 @@ static int recover(const struct raft_files *found)
            "Start the server %s.\n"
            "Add other servers with new directories: 'brood join --server', or --join.\n"
            "Placement waits for all known nodes to reconnect. 'brood status' lists\n"
-           "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
+           "the missing nodes; run 'brood node confirm-dead NODE' for each dead one.\n"
            "Reconnect or turn off any node that joined after this state was saved.\n"
-           "Then apply your manifests with --no-wait, and run 'brood nodes confirm-list'.\n"
+           "Then apply your manifests with --no-wait, and run 'brood node confirm-list'.\n"
            "A revoked token or node is valid again if this server missed the revocation.\n"
-           "List the tokens with 'brood token', repeat any missing revocations, and then\n"
+           "List the tokens with 'brood token ls', repeat any missing revocations, and then\n"
            "run 'brood token confirm'.\n",
            moved ? "with its new addresses" : "as before");
     return EXIT_DONE;

@@ -45,7 +45,7 @@ static int run_services(const struct invocation *call)
 }
 
 const struct command services_command = {
-    .name = "services",
+    .name = "ls",
     .summary = "List the services",
     .usage = "[OPTION...]",
     .description = "Lists the services, that is, the manifest entries with a 'count'. To list the\n"

@@ -1,6 +1,7 @@
 /* snapshot save, inspect, restore: save the cluster's state to a file, and create a single-server
  * cluster from such a file. */
 #include "cli/command.h"
+#include "cli/output/show.h"
 #include "controlplane/authority.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
@@ -43,7 +44,7 @@ static void print_description(const Brood__SnapshotDescription *description)
     g_autoptr(cJSON) json = json_encode(&description->base);
     if (global_options.output == OUTPUT_JSON) {
         g_autofree char *text = json_encode_text(&description->base, NULL);
-        puts(text);
+        show_json_text(text);
         return;
     }
     printf("saved        %s by server %" G_GUINT64_FORMAT ", brood %s\n",
@@ -124,11 +125,11 @@ static int run_snapshot_inspect(const struct invocation *call)
 }
 
 const struct command snapshot_inspect_command = {
-    .name = "snapshot inspect",
+    .name = "cluster snapshot show",
     .summary = "Verify and summarise a snapshot file",
     .usage = "FILE [-o json]",
     .description = "Verifies a snapshot file and the blobs in FILE.blobs, and prints a summary.\n\n"
-                   "  brood snapshot inspect brood.snapshot",
+                   "  brood cluster snapshot show brood.snapshot",
     .arguments = {1, 1},
     .options = {blob_options},
     .api = API_ON_DEMAND,
@@ -231,28 +232,17 @@ static int run_snapshot_save(const struct invocation *call)
 }
 
 const struct command snapshot_save_command = {
-    .name = "snapshot save",
+    .name = "cluster snapshot save",
     .summary = "Save the cluster's state to a file",
     .usage = "FILE [-o json]",
     .description = "Saves a consistent snapshot of the cluster's state and prints a summary.\n"
                    "Only the owner can read the file, because specs may contain secrets. An\n"
                    "existing file is replaced only once the new one is complete. Pushed files\n"
                    "are saved in the directory FILE.blobs; keep it with the file.\n\n"
-                   "  brood snapshot save brood.snapshot",
+                   "  brood cluster snapshot save brood.snapshot",
     .arguments = {1, 1},
     .options = {save_options, blob_options},
     .run = run_snapshot_save,
-};
-
-const struct command snapshot_command = {
-    .name = "snapshot",
-    .summary = "Back up and restore the cluster's state",
-    .usage = "save FILE | inspect FILE | restore FILE",
-    .description = "Saves, inspects and restores snapshots of the cluster's state.\n"
-                   "See docs/guides/recovery.md for how to rebuild a cluster from one.",
-    .arguments = {0, UNLIMITED},
-    .api = API_NONE,
-    .run = command_fail_usage,
 };
 
 /* ------------------------------------------------------------------ restoring */
@@ -377,9 +367,9 @@ static bool restore(GMappedFile *file, const char *blobs, GError **error)
                    options.id, options.data_dir, options.http, options.raft, tls, key,
                    options.http);
         puts("Placement waits for all known nodes to reconnect. 'brood status' lists\n"
-             "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
+             "the missing nodes; run 'brood node confirm-dead NODE' for each dead one.\n"
              "Reconnect or turn off any node that joined after this state was saved.\n"
-             "Then apply your manifests with --no-wait, and run 'brood nodes confirm-list'.");
+             "Then apply your manifests with --no-wait, and run 'brood node confirm-list'.");
         if (description->n_secrets_keys > 0)
             print_keys("The key file must contain these secrets keys: ", description);
         print_valid_tokens(state);
@@ -411,15 +401,16 @@ static int run_snapshot_restore(const struct invocation *call)
 }
 
 const struct command snapshot_restore_command = {
-    .name = "snapshot restore",
+    .name = "cluster snapshot restore",
     .summary = "Create a server's data directory from a snapshot",
     .usage = "FILE --data-dir DIR --id N --http HOST:PORT --raft HOST:PORT",
-    .description = "Creates a server's data directory from a snapshot. That server starts as the\n"
-                   "only member of its cluster. Existing data is never overwritten. Pushed files\n"
-                   "are restored from the directory FILE.blobs.\n\n"
-                   "  brood snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
-                   "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
-                   "See docs/guides/recovery.md for the whole procedure.",
+    .description =
+        "Creates a server's data directory from a snapshot. That server starts as the\n"
+        "only member of its cluster. Existing data is never overwritten. Pushed files\n"
+        "are restored from the directory FILE.blobs.\n\n"
+        "  brood cluster snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
+        "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
+        "See docs/guides/recovery.md for the whole procedure.",
     .arguments = {1, 1},
     .options = {restore_options, blob_options},
     .api = API_NONE,

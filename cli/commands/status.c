@@ -31,7 +31,8 @@ static const char *advice_for(const struct api_response *failed)
     if (failed->foreign || failed->status < 500)
         return "check the URL in -s or BROOD_ADDR, and if you use a proxy, check that it can reach "
                "a server";
-    return "a majority of servers must be able to reach each other; run 'brood cluster' to see "
+    return "a majority of servers must be able to reach each other; run 'brood cluster show' to "
+           "see "
            "what the contacted server reports";
 }
 
@@ -113,7 +114,7 @@ static int run_status(const struct invocation *call)
     else status = status_unavailable(&response);
     if (global_options.output == OUTPUT_JSON) {
         g_autofree char *text = json_encode_text(&status->base, NULL);
-        puts(text);
+        show_json_text(text);
     } else {
         print_status(status, call->count == 0);
     }

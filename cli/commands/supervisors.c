@@ -49,7 +49,7 @@ static const struct column supervisor_columns[] = {
 };
 
 const struct command supervisors_command = {
-    .name = "supervisors",
+    .name = "ls supervisors",
     .summary = "List the supervisors",
     .usage = "[OPTION...]",
     .description = "Lists the supervisors and counts their children.",

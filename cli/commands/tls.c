@@ -48,26 +48,6 @@ static bool write_pair(const struct tls_pair *pair, const char *stem, GError **e
     return true;
 }
 
-static int run_tls(const struct invocation *call)
-{
-    (void)call;
-    return command_fail(EXIT_USAGE,
-                        "a subcommand is required: ca, cert or metrics; run 'brood tls --help'");
-}
-
-const struct command tls_command = {
-    .name = "tls",
-    .summary = "Create the certificates of a cluster",
-    .usage = "ca|cert|metrics [OPTION...]",
-    .description = "Creates the certificates of a cluster. Certificates are readable by everyone\n"
-                   "(mode 0644); keys are readable only by their owner (0600).\n\n"
-                   "  brood tls ca\n"
-                   "  brood tls cert --server 1 --host 10.0.0.1\n"
-                   "  brood tls cert --agent n1",
-    .api = API_NONE,
-    .run = run_tls,
-};
-
 /* ---------------------------------------------------------------- ca */
 
 static const struct cli_option ca_options[] = {
@@ -101,13 +81,13 @@ static int run_tls_ca(const struct invocation *call)
 }
 
 const struct command tls_ca_command = {
-    .name = "tls ca",
+    .name = "cluster tls ca",
     .summary = "Create a certificate authority",
     .usage = "[OPTION...]",
     .description =
         "Creates a certificate authority. Every machine and every user needs ca.pem.\n"
         "Whoever has ca.key controls the cluster: keep it off the cluster's machines.\n\n"
-        "  brood tls ca --dir tls",
+        "  brood cluster tls ca --dir tls",
     .options = {ca_options},
     .api = API_NONE,
     .run = run_tls_ca,
@@ -198,7 +178,8 @@ static int run_tls_cert(const struct invocation *call)
     g_autofree char *certificate = path_of("ca", ".pem"), *key = path_of("ca", ".key");
     g_autofree char *stem = g_strconcat(role_names[subject.role], "-", subject.name, NULL);
     if (!tls_pair_read_authority(certificate, key, &authority, &error))
-        return command_fail(EXIT_FAILED, "%s; run 'brood tls ca' to create a certificate authority",
+        return command_fail(EXIT_FAILED,
+                            "%s; run 'brood cluster tls ca' to create a certificate authority",
                             error->message);
     if (tls_issue_certificate(&authority, &subject, &pair, &error) &&
         write_pair(&pair, stem, &error)) {
@@ -208,13 +189,13 @@ static int run_tls_cert(const struct invocation *call)
 }
 
 const struct command tls_cert_command = {
-    .name = "tls cert",
+    .name = "cluster tls cert",
     .summary = "Create a server's, an agent's or a client's certificate",
     .usage = "--server ID | --agent NAME | --client NAME [OPTION...]",
     .description = "Creates or renews a certificate and its key, such as server-1.pem and\n"
                    "server-1.key. Servers and agents reload replaced files automatically.\n\n"
-                   "  brood tls cert --server 1 --host 10.0.0.1 --host brood.example.org\n"
-                   "  brood tls cert --agent n1",
+                   "  brood cluster tls cert --server 1 --host 10.0.0.1 --host brood.example.org\n"
+                   "  brood cluster tls cert --agent n1",
     .options = {cert_options},
     .api = API_NONE,
     .run = run_tls_cert,
@@ -259,13 +240,13 @@ static int run_tls_metrics(const struct invocation *call)
 }
 
 const struct command tls_metrics_command = {
-    .name = "tls metrics",
+    .name = "cluster tls metrics",
     .summary = "Obtain the certificate for scraping the agents' metrics",
     .usage = "[OPTION...]",
     .description = "Creates or renews client-metrics.pem and client-metrics.key, in a cluster\n"
                    "that 'brood init' has created. It needs a token that may read the metrics.\n"
                    "The certificate lasts as long as a node's, so run this command regularly.\n\n"
-                   "  brood tls metrics --dir /etc/prometheus",
+                   "  brood cluster tls metrics --dir /etc/prometheus",
     .options = {metrics_options},
     .run = run_tls_metrics,
 };

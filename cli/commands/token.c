@@ -1,4 +1,4 @@
-/* token, nodes revoke, server recover-token: manage tokens and their rights. */
+/* token, node revoke, server recover-token: manage tokens and their rights. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
@@ -50,14 +50,11 @@ static const struct column token_columns[] = {
 };
 
 const struct command token_list_command = {
-    .name = "token",
-    .alias = "token list",
+    .name = "token ls",
     .summary = "List the API tokens",
     .usage = "[OPTION...]",
     .description = "Lists the tokens that your token may manage. Their secrets cannot be shown\n"
-                   "again.\n\n"
-                   "See also 'brood token create', 'join', 'revoke', 'confirm', 'self' and\n"
-                   "'bootstrap'.",
+                   "again.",
     .run = run_listing,
     .data = &(const struct listing){.path = "/v1/tokens", .columns = token_columns},
 };
@@ -70,25 +67,57 @@ static void warn_if_open(const cJSON *self)
               stderr);
 }
 
-static int run_token_self(const struct invocation *call)
+/* Sets `*id`, for g_free, to that of the token with this id or else this name. Returns the exit
+ * code. */
+static int find_id(struct api *api, const char *word, char **id)
 {
+    g_auto(api_response) list = {0};
+    if (!pages_get_under(api, "/v1/tokens", "items", &list)) return api_fail(&list);
+    const cJSON *found = NULL;
+    unsigned count = 0;
+    JSON_EACH (token, pages_items(&list)) {
+        if (json_is(token, "id", word)) {
+            *id = g_strdup(word);
+            return EXIT_DONE;
+        }
+        if (!json_is(token, "name", word) || json_is(token, "kind", "node")) continue;
+        found = token;
+        count++;
+    }
+    if (count == 0)
+        return command_fail(EXIT_NOT_FOUND,
+                            "token not found; to list the tokens, run 'brood token ls'");
+    if (count > 1)
+        return command_fail(EXIT_CONFLICT, "%u tokens are named '%s'; specify the token by id",
+                            count, word);
+    *id = g_strdup(json_string(found, "id"));
+    return EXIT_DONE;
+}
+
+static int run_token_show(const struct invocation *call)
+{
+    g_autofree char *id = NULL;
+    int exit_code = call->count > 0 ? find_id(call->api, call->arguments[0], &id) : EXIT_DONE;
+    if (exit_code != EXIT_DONE) return exit_code;
     g_auto(api_response) response = {0};
-    if (!api_get(call->api, "/v1/tokens/self", &response)) return api_fail(&response);
+    if (!api_read(call->api, "/v1/tokens/{}", id != NULL ? id : "self", &response))
+        return api_fail(&response);
     g_autoptr(cJSON) items = cJSON_CreateArrayReference(response.json);
-    if (global_options.output == OUTPUT_JSON) puts(response.body);
+    if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
     else if (global_options.output == OUTPUT_NAME)
         puts(json_string_or_empty(response.json, "name"));
     else show_table(columns_table(token_columns, items));
-    warn_if_open(response.json);
+    if (id == NULL) warn_if_open(response.json);
     return EXIT_DONE;
 }
 
 const struct command token_self_command = {
-    .name = "token self",
-    .summary = "Show the token in use and its rights",
-    .usage = "[OPTION...]",
-    .description = "Shows the token in use, its rights, and when it expires.",
-    .run = run_token_self,
+    .name = "token show",
+    .summary = "Show a token and its rights",
+    .usage = "[ID|NAME] [OPTION...]",
+    .description = "Shows a token's rights, and when it expires. The default is the token in use.",
+    .arguments = {0, 1},
+    .run = run_token_show,
 };
 
 /* ------------------------------------------------------------------ making */
@@ -349,35 +378,12 @@ const struct command server_recover_token_command = {
 
 /* ------------------------------------------------------------------ revoking */
 
-/* The id of the token with this id or else this name, borrowed; and how many there are. */
-static const char *find_id(const cJSON *items, const char *word, unsigned *count)
-{
-    const char *id = NULL;
-    JSON_EACH (token, items) {
-        if (json_is(token, "id", word)) {
-            *count = 1;
-            return word;
-        }
-        if (!json_is(token, "name", word) || json_is(token, "kind", "node")) continue;
-        id = json_string(token, "id");
-        *count += 1;
-    }
-    return id;
-}
-
 static int run_token_revoke(const struct invocation *call)
 {
-    g_auto(api_response) list = {0};
     g_auto(api_response) response = {0};
-    if (!pages_get_under(call->api, "/v1/tokens", "items", &list)) return api_fail(&list);
-    unsigned count = 0;
-    const char *id = find_id(pages_items(&list), call->arguments[0], &count);
-    if (id == NULL)
-        return command_fail(EXIT_NOT_FOUND,
-                            "token not found; to list the tokens, run 'brood token'");
-    if (count > 1)
-        return command_fail(EXIT_CONFLICT, "%u tokens are named '%s'; specify the token by id",
-                            count, call->arguments[0]);
+    g_autofree char *id = NULL;
+    int exit_code = find_id(call->api, call->arguments[0], &id);
+    if (exit_code != EXIT_DONE) return exit_code;
     /* 404: an earlier attempt revoked the token, but its response was lost. */
     bool gone = api_call(call->api, "DELETE", "/v1/tokens/{}", id, NULL, &response) ||
                 response.status == 404;
@@ -385,7 +391,7 @@ static int run_token_revoke(const struct invocation *call)
 }
 
 const struct command token_revoke_command = {
-    .name = "token revoke",
+    .name = "token rm",
     .summary = "Revoke a token",
     .usage = "ID|NAME",
     .description = "Revokes a token and terminates the blocking queries and streams that use it.\n"
@@ -400,7 +406,8 @@ static int run_token_confirm(const struct invocation *call)
     const struct api_request request = {
         .method = "PATCH", .path = "/v1/cluster", .body = "{\"confirm_tokens\":true}"};
     if (!api_send(call->api, &request, &response)) return api_fail(&response);
-    puts(global_options.output == OUTPUT_JSON ? response.body : "the tokens are confirmed");
+    if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
+    else puts("the tokens are confirmed");
     return EXIT_DONE;
 }
 
@@ -432,8 +439,7 @@ static int run_nodes_revoke(const struct invocation *call)
 }
 
 const struct command nodes_revoke_command = {
-    .name = "nodes revoke",
-    .alias = "node revoke",
+    .name = "node revoke",
     .summary = "Revoke a node's certificates",
     .usage = "NODE [OPTION...]",
     .description =

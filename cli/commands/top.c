@@ -12,7 +12,7 @@ static struct {
 } options;
 
 static const struct cli_option top_options[] = {
-    {"node", 'n', OPTION_TEXT(&options.node, "NAME"), "Filter by node"},
+    {"node", 0, OPTION_TEXT(&options.node, "NAME"), "Filter by node"},
     {"service", 0, OPTION_TEXT(&options.service, "NAME"), "Filter by service"},
     {"sort", 0, OPTION_TEXT(&options.sort, "KEY"), "Sort by cpu (the default), memory or name"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),

@@ -11,7 +11,7 @@ static const struct loss_rule rules[] = {
      "nothing is mounted, so the program uses the node's file system; see --docker"},
     {"networks links", LOSS_LOST,
      "compose's networks and links are not created, so services cannot reach each other by their "
-     "compose names; see 'brood dns'"},
+     "compose names; see 'brood name dns'"},
     {"secrets configs", LOSS_LOST,
      "these files are not created; use the spec's secrets or artifacts"},
     {"read_only cap_drop security_opt", LOSS_UNCONFINED,

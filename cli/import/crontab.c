@@ -114,7 +114,7 @@ static void convert_environment(const struct crontab *crontab, struct draft *chi
                "cron may also pass the variables of /etc/environment; add them with --env");
     if (g_strcmp0(mail, "") != 0)
         draft_lose(child, mail == NULL ? LOSS_NOTE : LOSS_LOST, "MAILTO",
-                   "brood does not send output by mail; use 'brood runs' and 'brood logs'");
+                   "brood does not send output by mail; use 'brood job runs' and 'brood logs'");
 }
 
 static void convert_schedule(const struct crontab *crontab, struct draft *child, const char *times,

@@ -49,7 +49,7 @@ const struct cli_option manifest_set_options[] = {
     {"force", 0, OPTION_FLAG(&options.force),
      "Replace all children at once, ignoring the availability budget for this release only"},
     {"canary", 0, OPTION_FIELD(&options.of_manifest, field_number, "update.canary", "N"),
-     "Update N replicas of each service, then pause for 'brood promote' (update.canary)"},
+     "Update N replicas of each service, then pause for 'brood rollout promote' (update.canary)"},
     {"stable", 0, OPTION_DURATION(&options.stable_ms),
      "How long a new process must stay ready (update.stable_ms)"},
     {"deadline", 0,

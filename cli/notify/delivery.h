@@ -1,5 +1,6 @@
-/* delivery.h — hands a message of `brood notify` to a webhook or a program. Main thread only,
- * between foreground_begin and foreground_end. No error contains any part of the webhook's URL. */
+/* delivery.h — hands a message of `brood cluster notify` to a webhook or a program. Main thread
+ * only, between foreground_begin and foreground_end. No error contains any part of the webhook's
+ * URL. */
 #ifndef BROOD_CLI_NOTIFY_DELIVERY_H
 #define BROOD_CLI_NOTIFY_DELIVERY_H
 

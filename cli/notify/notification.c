@@ -127,6 +127,6 @@ cJSON *notification_new_test(uint64_t wall_ms)
     cJSON_AddStringToObject(message, "id", id);
     cJSON_AddStringToObject(message, "status", "test");
     cJSON_AddStringToObject(message, "title", "Test message");
-    cJSON_AddStringToObject(message, "text", "Test message from 'brood notify --test'");
+    cJSON_AddStringToObject(message, "text", "Test message from 'brood cluster notify --test'");
     return message;
 }

@@ -1,4 +1,4 @@
-/* notification.h — the JSON and the text of a message of `brood notify`. Pure. */
+/* notification.h — the JSON and the text of a message of `brood cluster notify`. Pure. */
 #ifndef BROOD_CLI_NOTIFY_NOTIFICATION_H
 #define BROOD_CLI_NOTIFY_NOTIFICATION_H
 
@@ -15,7 +15,8 @@ struct notification_change {
 /* A message about one change, or a summary of several, as in docs/guides/monitoring.md. The caller
  * owns it. */
 cJSON *notification_new(const struct notification_change *changes, size_t count);
-/* The message of `brood notify --test`. `wall_ms` makes its id unique. The caller owns it. */
+/* The message of `brood cluster notify --test`. `wall_ms` makes its id unique. The caller owns it.
+ */
 cJSON *notification_new_test(uint64_t wall_ms);
 
 #endif

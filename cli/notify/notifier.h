@@ -1,4 +1,4 @@
-/* notifier.h — decides which messages `brood notify` sends, and when. Pure; one thread.
+/* notifier.h — decides which messages `brood cluster notify` sends, and when. Pure; one thread.
  *
  * The caller repeats: notifier_observe, store notifier_save if it has changed, notifier_next,
  * deliver, notifier_delivered. Storing before the delivery is what gives a message the same id when

@@ -2,6 +2,7 @@
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/model/human.h"
+#include "lib/model/nearest.h"
 #include <string.h>
 
 /* ---------------------------------------------------------------- types */
@@ -105,87 +106,90 @@ bool options_need_value(const struct cli_option *table, const char *word)
 
 /* ---------------------------------------------------------------- parsing */
 
+static const struct cli_option help_options[] = {{"help", 'h', {0}, "Show this help"}, {0}};
+
 /* One occurrence of an option on the command line. */
 struct use {
     const struct cli_option *option;
-    char *text;
+    const char *text;
 };
 
-/* GLib splits the words. Values are converted afterwards, so that --help always works. */
+/* The words are split first and the values converted afterwards, so that --help always works.
+ * GOption cannot read -n20 and takes --force=false for --force. getopt_long accepts abbreviations,
+ * which every new option could break. */
 struct scan {
     const struct cli_option *table;
+    char **next; /* the words that have not been read */
     GArray *uses;
-    gboolean help;
+    bool help;
 };
 
-static void use_clear(void *use)
+static bool fail_unknown(const struct cli_option *option, const char *word, GError **error)
 {
-    g_free(((struct use *)use)->text);
+    struct nearest nearest = {.word = word + strspn(word, "-")};
+    for (; option->name != NULL; option++)
+        if (option->help != NULL) nearest_consider(&nearest, option->name);
+    if (nearest.known == NULL) return error_set(error, ERROR_INVALID, "unknown option %s", word);
+    return error_set(error, ERROR_INVALID, "unknown option %s (did you mean --%s?)", word,
+                     nearest.known);
 }
 
-static gboolean on_option(const char *word, const char *text, void *data, GError **error)
+/* `text` is the value that was attached to the option `word`, or NULL. */
+static bool scan_option(struct scan *scan, const char *word, const char *text, GError **error)
 {
-    (void)error;
-    struct scan *scan = data;
-    struct use use = {options_find(scan->table, word), g_strdup(text)};
+    if (options_find(help_options, word) != NULL) {
+        scan->help = true;
+        return true;
+    }
+    const struct cli_option *option = options_find(scan->table, word);
+    if (option == NULL) return fail_unknown(scan->table, word, error);
+    bool is_regular = option->value.syntax == OPTION_REGULAR;
+    bool required = is_regular && option->value.argument != NULL;
+    if (text == NULL && *scan->next != NULL &&
+        (required || (option->value.syntax == OPTION_OPTIONAL && **scan->next != '-')))
+        text = *scan->next++;
+    if (required && text == NULL)
+        return error_set(error, ERROR_INVALID, "%s requires a value", word);
+    if (is_regular && !required && text != NULL && option->value.parse != option_parse_flag)
+        return error_set(error, ERROR_INVALID, "%s does not take a value", word);
+    struct use use = {option, text};
     g_array_append_val(scan->uses, use);
-    return TRUE;
+    return true;
 }
 
-static int flags_of(const struct cli_option *option)
+/* Reads --name, --name=VALUE, or letters, of which the last may have a value: -fn20. */
+static bool scan_word(struct scan *scan, const char *word, GError **error)
 {
-    /* FILENAME passes the bytes on as they are, whatever the locale. */
-    int flags = G_OPTION_FLAG_FILENAME | (option->help == NULL ? G_OPTION_FLAG_HIDDEN : 0);
-    if (option->value.syntax == OPTION_OPTIONAL) return flags | G_OPTION_FLAG_OPTIONAL_ARG;
-    return option->value.argument == NULL ? flags | G_OPTION_FLAG_NO_ARG : flags;
-}
-
-static GOptionContext *context_new(struct scan *scan)
-{
-    GOptionContext *context = g_option_context_new(NULL);
-    GOptionGroup *group = g_option_group_new(NULL, NULL, NULL, scan, NULL);
-    GOptionEntry entry[] = {
-        {"help", 'h', 0, G_OPTION_ARG_NONE, &scan->help, "Show this help", NULL},
-        G_OPTION_ENTRY_NULL,
-    };
-    g_option_group_add_entries(group, entry);
-    for (const struct cli_option *option = scan->table; option->name != NULL; option++) {
-        entry[0] = (GOptionEntry){.long_name = option->name,
-                                  .short_name = option->letter,
-                                  .flags = flags_of(option),
-                                  .arg = G_OPTION_ARG_CALLBACK,
-                                  .arg_data = on_option,
-                                  .description = option->help,
-                                  .arg_description = option->value.argument};
-        g_option_group_add_entries(group, entry);
+    if (word[1] == '-') {
+        size_t size = strcspn(word, "=");
+        g_autofree char *name = g_strndup(word, size);
+        return scan_option(scan, name, word[size] == '=' ? word + size + 1 : NULL, error);
     }
-    g_option_context_set_main_group(context, group);
-    g_option_context_set_help_enabled(context, FALSE); /* GLib's would call exit */
-    return context;
-}
-
-/* GLib has no such syntax: it accepts --name=VALUE for a flag, but drops the value. */
-static void scan_attached_values(struct scan *scan, int argc, char *const *argv)
-{
-    for (int i = 1; i < argc; i++) {
-        const char *equals = strchr(argv[i], '=');
-        if (equals == NULL) continue;
-        g_autofree char *word = g_strndup(argv[i], (size_t)(equals - argv[i]));
-        const struct cli_option *option = options_find(scan->table, word);
-        if (option != NULL && option->value.syntax == OPTION_ATTACHED)
-            on_option(word, equals + 1, scan, NULL);
+    /* Nomad's -force must not be read as -f orce. */
+    g_autofree char *as_long = g_strdup_printf("-%.*s", (int)strcspn(word, "="), word);
+    if (options_find(scan->table, as_long) != NULL)
+        return fail_unknown(scan->table, as_long + 1, error);
+    for (const char *at = word + 1; *at != '\0'; at++) {
+        const char name[] = {'-', *at, '\0'};
+        if (at[1] != '\0' && options_need_value(scan->table, name))
+            return scan_option(scan, name, at[1] == '=' ? at + 2 : at + 1, error);
+        if (!scan_option(scan, name, NULL, error)) return false;
     }
+    return true;
 }
 
 enum options_result options_parse(const struct cli_option *table, int *argc, char **argv,
                                   GError **error)
 {
     g_autoptr(GArray) uses = g_array_new(FALSE, FALSE, sizeof(struct use));
-    g_array_set_clear_func(uses, use_clear);
-    struct scan scan = {.table = table, .uses = uses};
-    g_autoptr(GOptionContext) context = context_new(&scan);
-    scan_attached_values(&scan, *argc, argv);
-    if (!g_option_context_parse(context, argc, &argv, error)) return OPTIONS_MALFORMED;
+    struct scan scan = {.table = table, .next = argv + 1, .uses = uses};
+    *argc = 1;
+    while (*scan.next != NULL) {
+        char *word = *scan.next++;
+        if (word[0] != '-' || word[1] == '\0') argv[(*argc)++] = word;
+        else if (!scan_word(&scan, word, error)) return OPTIONS_MALFORMED;
+    }
+    argv[*argc] = NULL;
     if (scan.help) return OPTIONS_HELP;
     for (const struct cli_option *option = table; option->name != NULL; option++) {
         EACH_ELEMENT (const struct use, use, uses) {
@@ -198,8 +202,14 @@ enum options_result options_parse(const struct cli_option *table, int *argc, cha
 
 char *options_help(const struct cli_option *table)
 {
-    struct scan scan = {.table = table};
-    g_autoptr(GOptionContext) context = context_new(&scan);
-    g_autofree char *help = g_option_context_get_help(context, TRUE, NULL);
-    return g_strdup(strstr(help, "\n\n") + 2); /* without GLib's own usage line */
+    g_autofree struct cli_option *all = options_join(help_options, table);
+    GString *text = g_string_new("Options:\n");
+    for (const struct cli_option *option = all; option->name != NULL; option++) {
+        if (option->help == NULL) continue;
+        const char letter[] = {'-', option->letter, ',', '\0'};
+        g_autofree char *name = g_strjoin("=", option->name, option->value.argument, NULL);
+        g_string_append_printf(text, "  %3s --%-24s  %s\n", option->letter != 0 ? letter : "", name,
+                               option->help);
+    }
+    return g_string_free(text, FALSE);
 }

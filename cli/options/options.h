@@ -90,7 +90,7 @@ enum options_result {
     OPTIONS_INVALID,   /* a parser has refused a value */
 };
 /* Removes the options from argv[1…], and calls their parsers in the order of the table. The
- * remaining words move to the front, followed by NULL if any were removed. */
+ * remaining words move to the front. `argv` is NULL-terminated, before and after. */
 enum options_result options_parse(const struct cli_option *table, int *argc, char **argv,
                                   GError **error);
 

@@ -96,7 +96,23 @@ void show_table(struct table *table)
 void show_json(const cJSON *json)
 {
     g_autofree char *text = cJSON_PrintUnformatted(json);
+    show_json_text(text);
+}
+
+void show_json_text(const char *json)
+{
+    g_autofree char *text = output_document(json);
     puts(text);
+}
+
+static int show_item(struct api *api, const struct listing *listing, const char *name)
+{
+    g_auto(api_response) response = {0};
+    if (!api_read(api, listing->path, name, &response)) return api_fail(&response);
+    if (!output_is_for_people()) return show_outcome(name_of(response.json), response.body, "");
+    g_autoptr(cJSON) items = cJSON_CreateArrayReference(response.json);
+    show_table(columns_table(listing->columns, items));
+    return EXIT_DONE;
 }
 
 int show_list(struct api *api, const struct listing *listing)
@@ -105,8 +121,9 @@ int show_list(struct api *api, const struct listing *listing)
     g_auto(api_response) response = {0};
     if (!pages_get_under(api, listing->path, key, &response)) return api_fail(&response);
     cJSON *items = json_member(response.json, key);
+    if (listing->filter != NULL) pages_filter(&response, listing->filter);
     if (global_options.output == OUTPUT_JSON) {
-        puts(response.body);
+        show_json_text(response.body);
     } else if (global_options.output == OUTPUT_NAME) {
         JSON_EACH (item, items)
             printf("%s\n", name_of(item));
@@ -119,12 +136,13 @@ int show_list(struct api *api, const struct listing *listing)
 
 int run_listing(const struct invocation *call)
 {
+    if (call->count > 0) return show_item(call->api, call->command->data, call->arguments[0]);
     return show_list(call->api, call->command->data);
 }
 
 int show_outcome(const char *name, const char *json, const char *outcome)
 {
-    if (global_options.output == OUTPUT_JSON) puts(json);
+    if (global_options.output == OUTPUT_JSON) show_json_text(json);
     else if (global_options.output == OUTPUT_NAME) puts(name);
     else printf("%s: %s\n", name, outcome);
     return EXIT_DONE;

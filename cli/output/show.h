@@ -9,20 +9,23 @@
 
 /* Prints the table as wide and as coloured as the terminal allows, and frees it. */
 void show_table(struct table *table);
-/* Prints it on one line. */
+/* Print the document on one line, or as YAML with -o yaml. */
 void show_json(const cJSON *json);
+void show_json_text(const char *json);
 
 /* A list of the API. */
 struct listing {
     const char *path;
     const struct column *columns;
-    const char *key;     /* of the array in a page; NULL: "items" */
-    bool problems_first; /* the order of the table; see sort_problems_first */
+    const char *key;                   /* of the array in a page; NULL: "items" */
+    bool problems_first;               /* the order of the table; see sort_problems_first */
+    bool (*filter)(const cJSON *item); /* see pages_filter; NULL: all items */
 };
 /* Gets all pages of the list, and prints it as -o says. Returns the exit code. */
 int show_list(struct api *api, const struct listing *listing);
 struct invocation;
-/* The `run` of a command whose `data` is a struct listing. */
+/* The `run` of a command whose `data` is a struct listing. With an argument, which replaces "{}"
+ * in the path, it prints that one object. */
 int run_listing(const struct invocation *call);
 
 /* Prints the result of an operation as -o says: the text `json`, the name, or "NAME: OUTCOME".

@@ -87,7 +87,7 @@ void rollout_catch_interrupts(const char *ids)
     struct sigaction action = {.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND}, before;
     char *previous = interrupt_message;
     interrupt_message = g_strdup_printf(
-        "\nbrood: the rollout continues; to keep watching: brood deployments watch %s\n", ids);
+        "\nbrood: the rollout continues; to keep watching: brood rollout watch %s\n", ids);
     g_free(previous); /* now that the handler cannot see it */
     for (size_t i = 0; i < G_N_ELEMENTS(signals); i++) {
         sigaction(signals[i], NULL, &before);
@@ -260,7 +260,7 @@ static int conclude(struct api *api, const char *id, const cJSON *deployment,
     if (verdict->failed_child != NULL) show_output(api, verdict->failed_child);
     if (json_is(deployment, "state", "paused")) fprintf(stderr, "Next: %s\n", next);
     else if (goes_on)
-        fprintf(stderr, "Next: brood deployments watch %s, or brood rollback %s\n", id, id);
+        fprintf(stderr, "Next: brood rollout watch %s, or brood rollback %s\n", id, id);
     return exit_code;
 }
 
@@ -269,7 +269,7 @@ static int fail_to_read(const char *id, const struct api_response *response)
     if (response->exit_code == EXIT_NO_SERVER) {
         return command_fail(
             EXIT_NO_SERVER,
-            "%s; the rollout may still be in progress; run 'brood deployments watch %s'",
+            "%s; the rollout may still be in progress; run 'brood rollout watch %s'",
             response->error, id);
     }
     if (response->status != 401 || !response->follows_write) return api_fail(response);
@@ -277,8 +277,8 @@ static int fail_to_read(const char *id, const struct api_response *response)
         EXIT_TIMED_OUT,
         "the change was accepted as %s, but cannot be watched any longer: %s\n"
         "A rollout pauses before its next step once its token expires or is revoked.\n"
-        "With a valid token, run 'brood deployments %s'. If the rollout is paused, run 'brood "
-        "deployments resume %s'",
+        "With a valid token, run 'brood rollout show %s'. If the rollout is paused, run 'brood "
+        "rollout resume %s'",
         id, response->error, id, id);
 }
 

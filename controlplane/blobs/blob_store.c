@@ -186,7 +186,7 @@ bool blob_store_reserve(struct blob_store *store, const char *sum, uint64_t size
     return (within_limit && fits) ||
            fault_set(fault, FAULT_LIMIT, "",
                      "server %" G_GUINT64_FORMAT " has no space for %" G_GUINT64_FORMAT
-                     " more bytes %s; 'brood blobs' shows which blobs can be deleted",
+                     " more bytes %s; 'brood artifact ls' shows which blobs can be deleted",
                      store->options.server_id, size,
                      within_limit ? "on its disk" : "under its --blob-store-size limit");
 }

@@ -232,16 +232,17 @@ static void judge_nodes(struct problem_list *list, const struct state *state,
                                                            "%s", machine_describe(node->condition));
             if (node->condition == MACHINE(READ_ONLY))
                 problem_advise(problem,
-                               "run 'brood drain %s', repair the disk, and restart the agent",
+                               "run 'brood node drain %s', repair the disk, and restart the agent",
                                node->name);
             else if (node->condition == MACHINE(LOW_SPACE) ||
                      node->condition == MACHINE(LOW_INODES))
-                problem_advise(problem,
-                               "check the disks of the agent's data directory; 'brood data %s' "
-                               "lists the children's files",
-                               node->name);
+                problem_advise(
+                    problem,
+                    "check the disks of the agent's data directory; 'brood node data ls %s' "
+                    "lists the children's files",
+                    node->name);
             else if (node->condition >= MACHINE(UNRELIABLE))
-                problem_advise(problem, "check the agent's log; then run 'brood uncordon %s'",
+                problem_advise(problem, "check the agent's log; then run 'brood node uncordon %s'",
                                node->name);
         }
         judge_lease(list, state, facts, node);

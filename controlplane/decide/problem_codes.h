@@ -12,15 +12,15 @@ ROW(NO_LEADER, ERROR, SERVER, "No leader is known",
     "start the other servers; a majority must be able to reach each other")
 ROW(LEADER_SILENT, ERROR, SERVER, "The leader is silent", "check the network between the servers")
 ROW(MOVES_HELD, ERROR, CLUSTER, "Failover is postponed",
-    "bring the nodes back; if a node is permanently down, run 'brood nodes confirm-dead NODE'")
+    "bring the nodes back; if a node is permanently down, run 'brood node confirm-dead NODE'")
 ROW(RECOVERY_AWAITS_LEASE, ERROR, CLUSTER, "The recovery is waiting for an extended lease",
     "reconnect every running agent, or stop it")
 ROW(RECOVERY_AWAITS_WITNESS, ERROR, NODE, "The recovery is waiting for a witness",
-    "bring the node back; if the machine is off, run 'brood nodes confirm-dead {}'")
+    "bring the node back; if the machine is off, run 'brood node confirm-dead {}'")
 ROW(RECOVERY_AWAITS_NODE, ERROR, NODE, "The recovery is waiting for a node",
-    "bring the node back; if the machine is off, run 'brood nodes confirm-dead {}'")
+    "bring the node back; if the machine is off, run 'brood node confirm-dead {}'")
 ROW(NODES_UNCONFIRMED, ERROR, CLUSTER, "The recovered list of nodes is not confirmed",
-    "reconnect or turn off each node that 'brood nodes' does not list, then run 'brood nodes "
+    "reconnect or turn off each node that 'brood node ls' does not list, then run 'brood node ls "
     "confirm-list'")
 
 /* Workloads. */
@@ -33,15 +33,15 @@ ROW(CHILD_STUCK, ERROR, CHILD, "A child has not stopped in time",
 ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
     "bring its node or disk back; use --rebind only if the data is lost, or you have copied or "
     "restored it")
-ROW(JOB_FAILED, ERROR, CHILD, "A scheduled job has failed", "brood dismiss {}")
+ROW(JOB_FAILED, ERROR, CHILD, "A scheduled job has failed", "brood job dismiss {}")
 ROW(JOB_OVERDUE, ERROR, CHILD, "A scheduled job is overdue",
     "brood runs {}; to end a run that hangs: brood stop {}; brood start {}")
 ROW(SCHEDULE_ERROR, ERROR, CHILD, "Due times cannot be computed", "install tzdata on every server")
 ROW(SERVER_CLOCK_SKEW, ERROR, SERVER, "The clocks of the servers differ",
     "check the time synchronization on this server and on the leader")
 ROW(SCHEDULES_AHEAD, ERROR, CHILD, "A schedule is ahead of the leader's clock",
-    "correct the servers' clocks; then run 'brood resume {}'")
-ROW(DEPLOYMENT_PAUSED, ERROR, DEPLOYMENT, "A deployment cannot continue", "brood deployments")
+    "correct the servers' clocks; then run 'brood job resume {}'")
+ROW(DEPLOYMENT_PAUSED, ERROR, DEPLOYMENT, "A deployment cannot continue", "brood rollout ls")
 ROW(SERVICE_MIXED, ERROR, SERVICE, "A service has outdated or surplus replicas", "brood show {}")
 ROW(CHILD_OUTDATED, ERROR, CHILD, "A child still runs an earlier spec", "brood show {}")
 ROW(CHILD_MISPLACED, ERROR, CHILD, "A child is on a node that it should leave", "brood show {}")
@@ -52,17 +52,17 @@ ROW(UNEXPECTED_PROCESS, ERROR, NODE, "A process is missing from the recovered st
 ROW(SPEC_DIFFERS, ERROR, CHILD, "A process does not match its recovered spec",
     "apply its current manifest; the process keeps running if it matches")
 ROW(NOTIFIER_FAILING, ERROR, NAME, "A notifier cannot deliver messages",
-    "try its webhook or program with 'brood notify --test'; if the notifier no longer exists, run "
-    "'brood unregister {}'")
+    "try its webhook or program with 'brood cluster notify --test'; if the notifier no longer "
+    "exists, run "
+    "'brood name rm {}'")
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
 ROW(CHILD_INCIDENT, WARNING, CHILD, "A child has recently lost its state or a message",
     "brood logs {}")
 ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",
-    "to spread it, move a replica with 'brood move'")
-ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood dismiss {}")
-ROW(PROMOTION_AWAITED, INFO, DEPLOYMENT, "A deployment awaits promotion", "brood deployments")
-ROW(DEPLOYMENT_WAITING, INFO, DEPLOYMENT, "An operator has paused a deployment",
-    "brood deployments")
+    "to spread it, move a replica with 'brood child move'")
+ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood job dismiss {}")
+ROW(PROMOTION_AWAITED, INFO, DEPLOYMENT, "A deployment awaits promotion", "brood rollout ls")
+ROW(DEPLOYMENT_WAITING, INFO, DEPLOYMENT, "An operator has paused a deployment", "brood rollout ls")
 
 /* Servers. */
 ROW(SERVER_FAILED, ERROR, SERVER, "A server's disk has failed",
@@ -79,7 +79,8 @@ ROW(SERVER_STUCK, ERROR, SERVER, "A server makes no progress",
 ROW(CATCHING_UP, ERROR, SERVER, "A server is catching up",
     "wait, and do not stop another server; if this persists, check the server's disk")
 ROW(BLOBS_MISSING, ERROR, SERVER, "A server lacks blobs",
-    "free up space on the server's disk, or push the files again; 'brood blobs --missing' lists "
+    "free up space on the server's disk, or push the files again; 'brood artifact ls --missing' "
+    "lists "
     "the missing files")
 ROW(BACKUP_FAILED, ERROR, SERVER, "A backup has failed",
     "check the --snapshot-dir directory and its disk; if a blob is missing or damaged, push it "
@@ -100,11 +101,11 @@ ROW(SERVER_UNREPORTED, INFO, SERVER, "A server's condition is unknown",
 
 /* Credentials. */
 ROW(INSECURE, ERROR, SERVER, "A server runs without TLS",
-    "configure TLS certificates; see 'brood tls --help'")
+    "configure TLS certificates; see 'brood cluster tls --help'")
 ROW(CERTIFICATE_EXPIRES, ERROR, SERVER, "A server's certificate needs renewal",
     "replace the certificate file; the server reloads it automatically")
 ROW(AGENT_CERTIFICATE_EXPIRES, ERROR, NODE, "A node's certificate needs renewal",
-    "run 'brood tls cert --agent {}' and install the new files on the node")
+    "run 'brood cluster tls cert --agent {}' and install the new files on the node")
 ROW(CERTIFICATE_NOT_RENEWED, ERROR, SERVER, "A server's certificate was not renewed",
     "see the server's log; it needs the secrets key, and must be able to write to its --tls-dir")
 ROW(AGENT_CERTIFICATE_NOT_RENEWED, ERROR, NODE, "A node's certificate was not renewed",
@@ -115,7 +116,7 @@ ROW(CREDENTIALS_REFUSED, ERROR, SERVER, "A server's new credentials are invalid"
 ROW(AGENT_CREDENTIALS_REFUSED, ERROR, NODE, "A node's new credentials are invalid",
     "correct the files named in the error; the agent reloads them automatically")
 ROW(CA_ROTATION_DELAYED, WARNING, CLUSTER, "The rotation of the CA is waiting for machines",
-    "start them, or give them up with 'brood nodes revoke NODE' or 'brood cluster remove ID'")
+    "start them, or give them up with 'brood node revoke NODE' or 'brood server rm ID'")
 ROW(SECRETS_KEY_MISSING, ERROR, SERVER, "A server lacks a secrets key",
     "add the missing key to the key file (--secrets-key-file) and restart the server; if no secret "
     "needs the key any more, run 'brood secret reseal'")
@@ -130,17 +131,18 @@ ROW(FOREIGN_AGENTS_UNVERIFIED, WARNING, SERVER, "An unauthenticated agent names 
 ROW(TOKENS_EXPIRING, WARNING, TOKEN, "Tokens expire soon",
     "create a new token with the same name, or revoke a token that is no longer needed")
 ROW(TOKENS_UNCONFIRMED, WARNING, CLUSTER, "Tokens from before the recovery are still valid",
-    "review the list in 'brood token', revoke again any tokens and nodes that were revoked after "
+    "review the list in 'brood token ls', revoke again any tokens and nodes that were revoked "
+    "after "
     "the backup, and run 'brood token confirm'")
 
 /* Nodes. */
 ROW(LEASE_UNCONFIRMED, ERROR, NODE, "Too few witnesses confirm that a lease has expired",
-    "bring the node back; if the machine is off, run 'brood nodes confirm-dead {}'")
+    "bring the node back; if the machine is off, run 'brood node confirm-dead {}'")
 ROW(LEASE_EXTENDED, ERROR, NODE, "Only witnesses extend a node's lease",
     "restore the node's access to the servers, or stop its agent")
 ROW(NODE_SILENT, ERROR, NODE, "A node is silent", "check the node's machine, network and agent")
 ROW(NODE_LOST, ERROR, NODE, "A node is lost",
-    "restart the node's agent; if the node is permanently gone, run: brood nodes rm {}")
+    "restart the node's agent; if the node is permanently gone, run: brood node rm {}")
 ROW(AGENT_WAITS, ERROR, NODE, "An agent is blocked", "check the node's disk and its agent's log")
 ROW(NODE_CONDITION, ERROR, NODE, "A node is avoided",
     "check the agent's log, the disk of its data directory, and its limit on processes")
@@ -150,11 +152,12 @@ ROW(NODE_STUCK, WARNING, NODE, "A drain or shutdown makes no progress",
     "run 'brood ps --node {}' to see what remains, and check the agent's log")
 ROW(NODES_AT_RISK, WARNING, CLUSTER, "An outage of the servers would stop children",
     "run 'brood agent status' on a node to see which witnesses it reaches")
-ROW(MAINTENANCE, WARNING, CLUSTER, "Maintenance is on", "to end it, run 'brood maintenance off'")
+ROW(MAINTENANCE, WARNING, CLUSTER, "Maintenance is on",
+    "to end it, run 'brood cluster maintenance off'")
 ROW(RECOVERY_DELAYED, WARNING, CLUSTER, "The recovery is waiting for long leases to expire",
     "wait; neither witnesses nor confirm-dead shorten this time")
 ROW(LONG_LEASE, WARNING, NODE, "A failover is waiting for an earlier lease to expire",
-    "if the machine is off, run 'brood nodes confirm-dead {}'")
+    "if the machine is off, run 'brood node confirm-dead {}'")
 ROW(RECENT_FENCES, WARNING, NODE, "A node has recently fenced children",
     "check the network and the agent's log")
 ROW(NODE_CLOCK_SKEW, WARNING, NODE, "A node's clock differs from the leader's",
@@ -165,8 +168,8 @@ ROW(SLOW_RENEWALS, WARNING, NODE, "A node renews its lease slowly",
 ROW(LOOPBACK_NODES, WARNING, NODE, "A node advertises a loopback address",
     "set the agent's --http (and --advertise, if used) to a network address of its machine")
 ROW(NODE_DEPARTED, WARNING, NODE, "A node is lost, but nothing depends on it",
-    "restart the node's agent; if the node is permanently gone, run: brood nodes rm {}")
+    "restart the node's agent; if the node is permanently gone, run: brood node rm {}")
 ROW(NODE_DRAINED, INFO, NODE, "A node is draining or drained",
-    "run 'brood undrain {}' to allow children on it again")
+    "run 'brood node undrain {}' to allow children on it again")
 ROW(NODE_LEAVING, INFO, NODE, "A node is shutting down", "wait until its children have moved")
-ROW(NODE_LEFT, INFO, NODE, "A node has left", "start its agent, or run 'brood nodes rm {}'")
+ROW(NODE_LEFT, INFO, NODE, "A node has left", "start its agent, or run 'brood node rm {}'")

@@ -98,7 +98,7 @@ static void judge_strays(struct problem_search *search)
             problem_raise(search->list, PROBLEM_UNEXPECTED_PROCESS, stray->node,
                           "runs '%s', which the recovered state does not place there", stray->name);
         bool is_known = state_child(search->state, stray->name) != NULL;
-        problem_advise(problem, "%sbrood nodes stop-process %s",
+        problem_advise(problem, "%sbrood node stop-process %s",
                        is_known ? "" : "apply its manifest, or run: ", stray->name);
     }
 }
@@ -208,7 +208,7 @@ static void judge_runs(struct problem_search *search, const struct child_record 
     Brood__ClusterProblem *problem = problem_raise_child(
         search->list, child->spec->scheduled ? PROBLEM_JOB_FAILED : PROBLEM_MANUAL_JOB_FAILED,
         child, "run %" G_GUINT64_FORMAT " has failed: %s", run->number, reason_text(run->reason));
-    problem_advise(problem, "brood logs %s --run %" G_GUINT64_FORMAT "; brood dismiss %s",
+    problem_advise(problem, "brood logs %s --run %" G_GUINT64_FORMAT "; brood job dismiss %s",
                    child->name, run->number, child->name);
 }
 

@@ -405,7 +405,7 @@ static struct candidate *choose_following(struct scheduler *scheduler, const str
         g_snprintf(reason, size,
                    REFUSAL_FOLLOWS
                    " '%s' to node '%s', but its data is on node '%s'; move '%s' to the data, or "
-                   "run 'brood move %s --rebind' to start without that data",
+                   "run 'brood child move %s --rebind' to start without that data",
                    target, node, binding->node, target, child->name);
         return NULL;
     }
@@ -444,13 +444,13 @@ static void add_data_advice(const struct fit *fit, char *reason, size_t size)
     if (claims->homes != NULL && bound == NULL)
         g_snprintf(reason + used, size - used,
                    "; the data is on '%s'; for separate data, choose another path or run 'brood "
-                   "move %s NODE --rebind'",
+                   "child move %s NODE --rebind'",
                    claims->node, name);
     else if (claims->homes != NULL &&
              !g_hash_table_contains(claims->homes, state_node(fit->state, bound)))
         g_snprintf(reason, size,
                    "it is bound to '%s', but the data of its state directory is on '%s'; run "
-                   "'brood move %s %s --rebind'",
+                   "'brood child move %s %s --rebind'",
                    bound, claims->node, name, claims->node);
     else if (bound == NULL && claims->taken != NULL && g_hash_table_size(claims->taken) > 0)
         g_strlcat(reason, "; replicas can share a node if the path contains ${BROOD_REPLICA}",

@@ -39,7 +39,7 @@ jobs:
         env:
           BROOD_TOKEN: ${{ secrets.BROOD_TOKEN }}
         run: |
-          build=$(brood push shop.tar.gz)
+          build=$(brood artifact push shop.tar.gz)
           brood diff -f deploy --var build="$build" -o markdown >>"$GITHUB_STEP_SUMMARY" || [ $? = 1 ]
 
   release:
@@ -62,6 +62,6 @@ jobs:
           BROOD_TOKEN: ${{ secrets.BROOD_TOKEN }}
           MESSAGE: ${{ github.event.head_commit.message }}
         run: |
-          build=$(brood push shop.tar.gz)
+          build=$(brood artifact push shop.tar.gz)
           brood apply -f deploy --var build="$build" --wait \
             --git-sha "$GITHUB_SHA" --by "$GITHUB_ACTOR" --message "$(printf '%s\n' "$MESSAGE" | head -n 1)"

@@ -28,7 +28,7 @@ release:
     - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
   script:
     - sh package.sh "$CI_COMMIT_SHA"
-    - build=$(brood push shop.tar.gz)
+    - build=$(brood artifact push shop.tar.gz)
     - brood diff -f deploy --var build="$build" || [ $? = 1 ]
     - brood apply -f deploy --var build="$build" --wait
       --git-sha "$CI_COMMIT_SHA" --by "$GITLAB_USER_LOGIN" --message "$CI_COMMIT_TITLE"

@@ -1,5 +1,5 @@
 # Three etcd members from Debian's etcd-server. Clients connect to etcd.brood:2379. See docs/guides/stateful.md.
-# On three nodes, install the package, disable etcd.service, and resolve .brood names with `brood dns`.
+# On three nodes, install the package, disable etcd.service, and resolve .brood names with `brood name dns`.
 # There is no TLS or authentication here: add etcd's options for them unless the network is trusted.
 name: etcd
 count: 3

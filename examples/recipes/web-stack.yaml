@@ -1,7 +1,7 @@
 # PostgreSQL, a migration, gunicorn and HAProxy. Needs dns.yaml. See docs/guides/stateful.md.
 supervisor: guestbook
 vars:
-  build: null    # what `brood push guestbook.py` prints
+  build: null    # what `brood artifact push guestbook.py` prints
   version: "15"  # of PostgreSQL; Debian 13 has 17
   dns: "127.0.0.1:53"
 update: {stable: 2s}

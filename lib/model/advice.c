@@ -26,6 +26,6 @@ char *advice_for_mixed_service(const Brood__Service *service)
 
 char *advice_for_paused_deployment(const char *id, bool awaits_promotion)
 {
-    return g_strdup_printf("brood %s %s, or brood rollback %s",
-                           awaits_promotion ? "promote" : "deployments resume", id, id);
+    return g_strdup_printf("brood rollout %s %s, or brood rollback %s",
+                           awaits_promotion ? "promote" : "resume", id, id);
 }

@@ -87,8 +87,8 @@
 #define LIMIT_JOIN_TTL_MS (INT64_C(365) * 86400000) /* for the template of an autoscaling group */
 #define LIMIT_BACKDATED_MS 300000 /* how long before its issue a certificate may become valid */
 #define LIMIT_ADDRESS_BYTES 255
-#define LIMIT_WATCHES 512         /* names and groups that brood dns follows: a connection each */
-#define LIMIT_DNS_WAITING 1024    /* queries that wait for a server's first response */
+#define LIMIT_WATCHES 512      /* names and groups that brood name dns follows: a connection each */
+#define LIMIT_DNS_WAITING 1024 /* queries that wait for a server's first response */
 #define LIMIT_DNS_CONNECTIONS 128 /* over TCP; with the watches they fit 1024 descriptors */
 #define LIMIT_TEMPLATE_BYTES (1024u * 1024)
 #define LIMIT_PENALTIES 64         /* recent failures remembered per node */

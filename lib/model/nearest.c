@@ -1,6 +1,5 @@
 #include "lib/model/nearest.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <string.h>
 
 #define WORD_SIZE_MAX 48 /* longer words get no suggestion */
@@ -32,38 +31,8 @@ static unsigned edit_distance(const char *a, size_t a_size, const char *b, size_
     return previous[b_size];
 }
 
-/* Terms of Kubernetes, Nomad, Compose, systemd and supervisord, with their equivalents in brood. */
-static const struct {
-    const char *elsewhere, *here;
-} synonyms[] = {
-    /* on the command line */
-    {"scale", "apply"},      {"deploy", "apply"},        {"validate", "apply"},
-    {"plan", "diff"},        {"rollout", "deployments"}, {"revert", "rollback"},
-    {"undo", "rollback"},    {"top", "status"},          {"alerts", "status"},
-    {"alarms", "status"},    {"health", "status"},       {"ls", "ps"},
-    {"list", "ps"},          {"children", "ps"},         {"get", "show"},
-    {"describe", "show"},    {"inspect", "show"},        {"info", "show"},
-    {"delete", "rm"},        {"remove", "rm"},           {"kill", "signal"},
-    {"servers", "cluster"},  {"members", "cluster"},     {"cordon", "drain"},
-    {"uncordon", "undrain"}, {"migrate", "move"},        {"dump", "export"},
-    {"backup", "snapshot"},  {"where", "whereis"},
-};
-
-static bool means(const char *word, const char *known)
-{
-    for (size_t i = 0; i < G_N_ELEMENTS(synonyms); i++)
-        if (strcmp(synonyms[i].here, known) == 0 && strcmp(synonyms[i].elsewhere, word) == 0)
-            return true;
-    return false;
-}
-
 void nearest_consider(struct nearest *nearest, const char *known)
 {
-    if (means(nearest->word, known)) {
-        nearest->known = known;
-        nearest->distance = 0;
-        return;
-    }
     size_t size = strlen(nearest->word);
     size_t known_size = strlen(known);
     if (size > WORD_SIZE_MAX || known_size > WORD_SIZE_MAX) return;

@@ -2,7 +2,7 @@
 #ifndef BROOD_MODEL_NEAREST_H
 #define BROOD_MODEL_NEAREST_H
 
-/* Finds the known word that `word` probably means: our term for another tool's, or a word at most
+/* Finds the known word that `word` probably means: one that is at most
  * two edits away (fewer for short words). Call nearest_consider for each known word. */
 struct nearest {
     const char *word;

@@ -84,10 +84,10 @@ static bool check_names(gnutls_x509_crt_t certificate, const struct tls_files *f
     }
     return files->address == NULL || !address_split(files->address, host, port) ||
            gnutls_x509_crt_check_hostname(certificate, host) != 0 ||
-           error_set(
-               error, ERROR_FAILED,
-               "has a certificate that does not match its address (run 'brood tls cert --host %s')",
-               host);
+           error_set(error, ERROR_FAILED,
+                     "has a certificate that does not match its address (run 'brood cluster tls "
+                     "cert --host %s')",
+                     host);
 }
 
 /* Runs both ends of a handshake in turn. Returns a GnuTLS code. */

@@ -81,7 +81,7 @@ bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, 
         g_autofree char *own = g_strdup_printf("/artifacts/%zu/blob", i);
         return fault_set(fault, FAULT_NOT_FOUND, field != NULL ? field : own,
                          "'%s' refers to blob %.64s, which was not found: upload the file with "
-                         "'brood push' first",
+                         "'brood artifact push' first",
                          spec->name, sum);
     }
     return true;

@@ -40,7 +40,7 @@ static bool check_binding(const struct state *state, const struct child_record *
     if (binding == NULL || (to != NULL && data_is_on(binding, state_node(state, to)))) return true;
     return fault_set(fault, FAULT_CONFLICT, "/rebind",
                      "'%s' is bound to its data on '%s', and brood does not move data; run 'brood "
-                     "move %s%s%s --rebind' to start it with whatever data the new node has",
+                     "child move %s%s%s --rebind' to start it with whatever data the new node has",
                      child->name, binding->node, child->name, to != NULL ? " " : "",
                      to != NULL ? to : "");
 }

@@ -225,8 +225,8 @@ bool check_schedule_request(const struct child_record *child, Brood__ChildReques
                fault_set(fault, FAULT_CONFLICT, "", "'%s' has no schedule", child->name);
     if (kind == REQUEST(RESTART))
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' has a schedule: run 'brood trigger %s' to start it now", child->name,
-                         child->name);
+                         "'%s' has a schedule: run 'brood job trigger %s' to start it now",
+                         child->name, child->name);
     return kind != REQUEST(TRIGGER) || check_trigger(child, fault);
 }
 

@@ -69,7 +69,7 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
                 ? g_strdup_printf("%s; not moved because it is bound to its data", why)
             : tied ? g_strdup_printf(
                          "%s; not moved because it follows another child (same_node_as)", why)
-                   : g_strdup_printf("%s; run 'brood move %s' to move it", why, child->name);
+                   : g_strdup_printf("%s; run 'brood child move %s' to move it", why, child->name);
     }
     arena_end(&arena);
     return reason;

@@ -76,7 +76,7 @@ static bool check_name(const struct state *state, const Brood__Join *command, st
     if (!same_key && is_name_taken(state, command->name))
         return fault_set(fault, FAULT_EXISTS, "/name",
                          "another machine is using the node name '%s': choose another name or, to "
-                         "replace that machine, run 'brood nodes revoke %s' first",
+                         "replace that machine, run 'brood node revoke %s' first",
                          command->name, command->name);
     return record != NULL || state_node_credentials_count(state) < LIMIT_NODE_CREDENTIALS ||
            fault_set(fault, FAULT_LIMIT, "",

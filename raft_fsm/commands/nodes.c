@@ -11,7 +11,7 @@
 #include "raft_fsm/store/tokens.h"
 #include <string.h>
 
-#define REASON_CLAIMS "its agent's label and weight settings are ignored; use 'brood nodes set'"
+#define REASON_CLAIMS "its agent's label and weight settings are ignored; use 'brood node set'"
 
 /* ------------------------------------------------------------ registration */
 
@@ -88,14 +88,14 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
                         node->name, node->registration->id, node->registration->address);
     if (!node_is_gone(node)) {
         g_autofree char *advice = g_strdup_printf(
-            " If no other machine runs that agent, run 'brood nodes confirm-dead %s'.", node->name);
+            " If no other machine runs that agent, run 'brood node confirm-dead %s'.", node->name);
         return fault_set(
             &result->fault, FAULT_EXISTS, path, "%s, and its lease may still be valid.%s%s", in_use,
             relation_text(relation), node->state == BROOD__NODE_STATE__NODE_SILENT ? advice : "");
     }
     if (state_node_may_run_children(state, node)) {
         return fault_set(&result->fault, FAULT_EXISTS, path,
-                         "%s, and may still run children.%s Confirm that it is dead (brood nodes "
+                         "%s, and may still run children.%s Confirm that it is dead (brood node "
                          "confirm-dead), or choose another name.",
                          in_use, relation_text(relation));
     }

@@ -440,7 +440,7 @@ choose_generation(const GArray *list, const Brood__ServiceRequest *request, stru
     if (chosen == NULL && request->has_revision) {
         fault_set(fault, FAULT_NOT_FOUND, "/revision",
                   "revision %" G_GUINT64_FORMAT
-                  " of '%s' not found; run 'brood history %s' to list the stored revisions",
+                  " of '%s' not found; run 'brood rollout history %s' to list the stored revisions",
                   request->revision, request->name, request->name);
     } else if (chosen == NULL && rolled_back_revision(list) != 0) {
         fault_set(fault, FAULT_CONFLICT, "",
@@ -451,7 +451,7 @@ choose_generation(const GArray *list, const Brood__ServiceRequest *request, stru
     } else if (chosen == NULL) {
         fault_set(fault, FAULT_CONFLICT, "",
                   "no earlier revision of '%s' is known to have run successfully; choose one from "
-                  "'brood history %s', and specify it with --to",
+                  "'brood rollout history %s', and specify it with --to",
                   request->name, request->name);
     }
     return chosen;

@@ -75,25 +75,26 @@ char *binding_wait_reason(const struct child_record *child, const struct node_re
     const Brood__DataLocation *binding = child_binding(child);
     if (binding->rebind)
         return g_strdup_printf("waiting to be rebound to '%s', which is unavailable (%s); run "
-                               "'brood move %s NODE --rebind' to choose another node",
+                               "'brood child move %s NODE --rebind' to choose another node",
                                child->rare->move_to, refusal, child->name);
     if (node != NULL && !data_is_on(binding, node))
         return g_strdup_printf("its data was on '%s', but that node has been reinstalled or its "
                                "agent has a new data directory; check or restore the data, then "
-                               "run 'brood move %s %s --rebind' to start it with that data",
+                               "run 'brood child move %s %s --rebind' to start it with that data",
                                node->name, child->name, node->name);
     g_autofree char *remedy =
         node == NULL ? g_strdup("")
         : node->draining && !node_is_gone(node)
-            ? g_strdup_printf(" run 'brood undrain %s' to start it there, or", node->name)
+            ? g_strdup_printf(" run 'brood node undrain %s' to start it there, or", node->name)
             : g_strdup(" wait until that node is available, or");
     if (child->rare->pinned_node != NULL)
-        return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s run 'brood nodes "
+        return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s run 'brood node "
                                "rm %s' to give up this replica",
                                binding->node, refusal, remedy, binding->node);
-    return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s run 'brood move %s "
-                           "--rebind' to start it on another node without that data",
-                           binding->node, refusal, remedy, child->name);
+    return g_strdup_printf(
+        "its data is on '%s', which is unavailable (%s);%s run 'brood child move %s "
+        "--rebind' to start it on another node without that data",
+        binding->node, refusal, remedy, child->name);
 }
 
 /* ------------------------------------------------------------------ changes */

@@ -112,7 +112,7 @@ bool state_may_place(const struct state *state, const struct child_record *child
     else
         g_snprintf(reason, reason_size,
                    "it may still be running on a node that the recovered cluster does not know; if "
-                   "'brood nodes' lists every node, run 'brood nodes confirm-list'");
+                   "'brood node ls' lists every node, run 'brood node confirm-list'");
     return false;
 }
 

@@ -292,7 +292,7 @@ const struct supervisor_record *state_supervisor(const struct state *state, cons
  * assignment then ends only with proof that the process is gone. */
 bool child_is_held(const struct state *state, const struct child_record *child);
 /* How an operator gives that proof: a format that takes the node's name. */
-#define ADVICE_CONFIRM_DEAD "if the machine is off, run 'brood nodes confirm-dead %s'"
+#define ADVICE_CONFIRM_DEAD "if the machine is off, run 'brood node confirm-dead %s'"
 
 /* A registered name. It is never also the name of a child. */
 const struct name_record *state_name(const struct state *state, const char *name);

@@ -89,7 +89,7 @@ def replace_follower(bench, servers, number):
         check=False,
     )
     if done.returncode != 0:
-        raise Failure(f"brood cluster replace {old} {number}: {done.stderr}")
+        raise Failure(f"brood server replace {old} {number}: {done.stderr}")
     servers.wait_removed(old)
 
 

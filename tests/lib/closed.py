@@ -11,7 +11,7 @@ from tests.lib.harness import call
 
 
 class Authority:
-    """A directory in which `brood tls` keeps a CA and what it has issued."""
+    """A directory in which `brood cluster tls` keeps a CA and what it has issued."""
 
     def __init__(self, brood, directory):
         self.brood, self.directory, self.ca = brood, directory, os.path.join(directory, "ca.pem")

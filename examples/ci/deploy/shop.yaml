@@ -1,7 +1,7 @@
 supervisor: shop
 owner: git:shop
 prune: true
-vars: [build]  # the checksum that `brood push` prints
+vars: [build]  # the checksum that `brood artifact push` prints
 update: {max_parallel: 1, stable: 5s, on_failure: rollback}
 children:
   - name: migrate

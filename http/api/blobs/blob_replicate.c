@@ -125,7 +125,7 @@ static void on_peer_copy(struct call_response *response, void *data)
     if (response->outcome != CLIENT_RESPONDED) {
         fault_set(&fault, FAULT_UNAVAILABLE, "",
                   "server %" G_GUINT64_FORMAT
-                  " does not respond, so the blob was not copied to it; use 'brood push "
+                  " does not respond, so the blob was not copied to it; use 'brood artifact push "
                   "--majority' or ?majority to require only a majority of the servers",
                   peer->id);
     } else if (response->status != MHD_HTTP_NO_CONTENT) {

@@ -18,7 +18,7 @@ static bool check_sum(const char *text, struct json_path at, struct fault *fault
     if (text == NULL || sha256_is_valid(text)) return true;
     return json_path_refuse(&at, fault,
                             "invalid SHA-256 '%.80s': must be 64 lower-case hexadecimal digits, as "
-                            "printed by sha256sum and 'brood push'",
+                            "printed by sha256sum and 'brood artifact push'",
                             text);
 }
 
@@ -43,7 +43,7 @@ static bool check_url(const char *url, const struct json_path *at, struct fault 
     return json_path_refuse_key(
         at, "url", fault,
         "'url' must not contain a user name or password, which every reader of the spec would see: "
-        "use a presigned URL, or 'brood push'");
+        "use a presigned URL, or 'brood artifact push'");
 }
 
 static bool check_text(const Brood__Artifact *artifact, const struct json_path *at,

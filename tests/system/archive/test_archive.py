@@ -23,7 +23,7 @@ MACHINES = "/var/tmp/brood-machines/minimal"
 HOST_AUTHORITIES = """
 mkdir /opt/brood && tar -xzf /archive.tar.gz -C /opt/brood --strip-components=1
 PATH=/opt/brood/bin:$PATH
-brood tls ca >/dev/null && brood tls cert --server 1 >/dev/null
+brood cluster tls ca >/dev/null && brood cluster tls cert --server 1 >/dev/null
 brood token generate -f admin.token >/dev/null
 brood server --id 1 --data-dir data --http localhost:4700 --raft localhost:4701 \
     --tls-ca ca.pem --tls-cert server-1.pem --tls-key server-1.key \

@@ -243,7 +243,7 @@ def attempt(trial, name, row):
         "restarts and the last end",
     )
     with surviving("move", case.write), next_process(trial, case, row, "move"):
-        machine.do(f"brood move {name} --rebind")  # the two agents share the disk
+        machine.do(f"brood child move {name} --rebind")  # the two agents share the disk
     expect(trial.child()["node"] != first["node"], "it has not moved")
     stop_with_silent_client(trial, case, row)
 

@@ -115,7 +115,7 @@ def start_brood(machine):
         systemd-run --unit brood-node -p Delegate=yes -p KillMode=mixed brood agent \
             --servers http://127.0.0.1:4700 --data-dir /srv/agent --label host=$(hostname)"""
     )
-    wait_until("the node is ready", lambda: "ready" in machine.do("brood nodes", check=False))
+    wait_until("the node is ready", lambda: "ready" in machine.do("brood node ls", check=False))
 
 
 def compare_units(machine):

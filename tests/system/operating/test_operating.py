@@ -134,7 +134,7 @@ QUICKSTART = f"""
 ln -s "$BROOD_BUILD" build
 ln -s {ROOT}/examples examples
 brood dev --servers 3 --agents 3 --data-dir "$PWD/.brood" >/var/log/dev.log 2>&1 &
-until [ "$(brood nodes 2>/dev/null | grep -c ' ready ')" = 3 ]; do kill -0 $!; sleep 0.1; done
+until [ "$(brood node ls 2>/dev/null | grep -c ' ready ')" = 3 ]; do kill -0 $!; sleep 0.1; done
 trap "kill -CONT \\$(cat .brood/server-*.pid); kill $!; wait" EXIT
 brood apply -f {ROOT}/examples/examples.json --wait
 """

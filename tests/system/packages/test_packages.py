@@ -322,7 +322,7 @@ def shake(machines, deb):
     def same(what):
         wait_until(
             f"the nodes are ready after {what}",
-            lambda: first.do("brood nodes", check=False).count("ready") == 3,
+            lambda: first.do("brood node ls", check=False).count("ready") == 3,
         )
         now = children(first)
         assert now == before, f"{what} has restarted a child: {before} before, {now} now"

@@ -46,7 +46,7 @@ children:
 """
 RELEASE = [
     "cc -DVERSION={version} -o web web.c",
-    "build=$(brood push web)",
+    "build=$(brood artifact push web)",
     "brood apply -f web.yaml --var build=$build --wait",
 ]
 

@@ -120,7 +120,7 @@ def crash_loop(nodes, home):
 def drain(nodes, home):
     said = nodes.brood_does("drain", home, exits=5)
     expect(f"{NAME} is bound to its data on {home}" in said, said)
-    nodes.waits("drained", f"'brood undrain {home}'", f"'brood move {NAME} --rebind'")
+    nodes.waits("drained", f"'brood node undrain {home}'", f"'brood child move {NAME} --rebind'")
     nodes.brood_does("undrain", home)
     nodes.has_its_rows("undrained", home)
 
@@ -145,7 +145,7 @@ def node_loss_and_late_mount(nodes, home):
     mount_point.rename(data)
     call("cp", "-a", nodes.packaged / "15/main", mount_point)
     nodes.boot(home)
-    nodes.waits("not mounted", "is not the directory", f"'brood move {NAME} {home} --rebind'")
+    nodes.waits("not mounted", "is not the directory", f"'brood child move {NAME} {home} --rebind'")
     nodes.on(home, "mount", "--bind", data, "/var/lib/postgresql/15/main")
     nodes.has_its_rows("mounted", home)
     expect_unused(mount_point)
@@ -158,7 +158,7 @@ def wiped_node(nodes, home):
     call("tar", "-C", nodes.disk(home) / "data", "-cf", backup, ".")
     nodes.reinstall(home)
     nodes.boot(home)
-    nodes.waits("wiped", "reinstalled", f"'brood move {NAME} {home} --rebind'")
+    nodes.waits("wiped", "reinstalled", f"'brood child move {NAME} {home} --rebind'")
     directory = nodes.cluster_directory(home)
     expect_unused(directory)
     shutil.rmtree(directory)

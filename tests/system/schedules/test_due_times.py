@@ -1,4 +1,4 @@
-"""The due times of `brood next` agree with those of `systemd-analyze calendar`.
+"""The due times of `brood job next` agree with those of `systemd-analyze calendar`.
 
 `expressions` generates cron expressions, and compares them in five time zones in turn, near a
 change of the clock. `packages` downloads Debian packages, imports their timers and cron files, and

@@ -1,4 +1,4 @@
-/* Which messages `brood notify` sends, and when. */
+/* Which messages `brood cluster notify` sends, and when. */
 #include "cli/notify/notifier.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"

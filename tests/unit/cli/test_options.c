@@ -55,6 +55,11 @@ START_TEST(values_are_converted_and_the_other_words_remain)
     ck_assert_uint_eq(given.tail, 7);
     ck_assert_int_eq(given.timeout_ms, 60000);
     ck_assert_uint_eq(given.bytes, 2048);
+
+    expect(table, "-ft2s - -n=z --follow=false", OPTIONS_PARSED, "-");
+    ck_assert_int_eq(given.timeout_ms, 2000);
+    ck_assert_str_eq(given.name, "z");
+    ck_assert(!given.follow);
 }
 END_TEST
 
@@ -74,8 +79,12 @@ START_TEST(an_error_names_the_option)
     expect(table, "--tail=-1", OPTIONS_INVALID, "--tail: '-1' is not a number");
     expect(table, "--weight 2147483648", OPTIONS_INVALID, "--weight: '2147483648' is not a number");
     expect(table, "--insecure=no", OPTIONS_INVALID, "--insecure must be true or false, not 'no'");
-    expect(table, "--nonsense", OPTIONS_MALFORMED, "Unknown option --nonsense");
-    expect(table, "--name", OPTIONS_MALFORMED, "Missing argument for --name");
+    expect(table, "--nonsense", OPTIONS_MALFORMED, "unknown option --nonsense");
+    expect(table, "--name", OPTIONS_MALFORMED, "--name requires a value");
+    expect(table, "--lable=secret", OPTIONS_MALFORMED,
+           "unknown option --lable (did you mean --label?)");
+    expect(table, "-name x", OPTIONS_MALFORMED, "unknown option -name (did you mean --name?)");
+    expect(spec_options, "--channel=false", OPTIONS_MALFORMED, "--channel does not take a value");
 }
 END_TEST
 

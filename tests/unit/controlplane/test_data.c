@@ -59,7 +59,7 @@ START_TEST(a_bound_child_waits_for_its_lost_node)
                         : STATE_DIRECTORY ",'partition':'overlap'");
     must(node_change("n1", NODE(LOST)));
     ck_waits("its data is on 'n1', which is unavailable (lost)");
-    ck_waits("'brood move db --rebind'");
+    ck_waits("'brood child move db --rebind'");
     must(assign(state, "db", "n2"));
     ck_assert_ptr_null(db()->node);
     restore_from_snapshot();
@@ -79,7 +79,7 @@ START_TEST(a_reinstalled_node_counts_only_once_an_operator_accepts_it)
         ck_waits("unavailable (removed)");
     }
     must(register_node("n1", "another id", "another boot"));
-    ck_waits("'brood move db n1 --rebind'");
+    ck_waits("'brood child move db n1 --rebind'");
     must(assign(state, "db", "n1"));
     must(REQUEST(RESTART));
     ck_assert_int_eq(apply_code(state, move("n1", false)), FAULT_CONFLICT);
@@ -95,7 +95,7 @@ START_TEST(a_drain_stops_a_bound_child_until_the_undrain)
     start_on_n1(STATE_DIRECTORY);
     must(node_change("n1", NODE(DRAIN)));
     ends();
-    ck_waits("run 'brood undrain n1' to start it");
+    ck_waits("run 'brood node undrain n1' to start it");
     must(node_change("n1", NODE(UNDRAIN)));
     ck_assert_str_eq(place(), "n1");
 }
@@ -497,8 +497,8 @@ START_TEST(a_bound_child_is_held_on_a_lost_node_until_its_death_is_confirmed)
     start_on_n1(STATE_DIRECTORY);
     must(node_change("n1", NODE(LOST)));
     ck_assert_str_eq(place(), "n1");
-    ck_refused(move("n2", true), "'brood nodes confirm-dead n1'");
-    ck_refused(node_change("n1", NODE(REMOVE_NODE)), "'brood nodes confirm-dead n1'");
+    ck_refused(move("n2", true), "'brood node confirm-dead n1'");
+    ck_refused(node_change("n1", NODE(REMOVE_NODE)), "'brood node confirm-dead n1'");
     ck_assert_int_eq(apply_code(state, register_node("n1", "another id", "boot")), FAULT_EXISTS);
     must(node_change("n1", NODE(CONFIRM_DEAD)));
     must(move("n2", true));

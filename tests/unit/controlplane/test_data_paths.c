@@ -106,7 +106,7 @@ START_TEST(a_guest_does_not_use_the_copy_that_its_owner_has_left)
     ends();
     ck_assert_str_eq(place(), "n2");
     must(report(state, "guest", CHILD(STOPPED), true));
-    ck_assert_ptr_nonnull(strstr(where("guest"), "'brood move guest n2 --rebind'"));
+    ck_assert_ptr_nonnull(strstr(where("guest"), "'brood child move guest n2 --rebind'"));
     rebind("guest", "n2");
     ck_assert_str_eq(where("guest"), "n2");
 }
@@ -116,7 +116,7 @@ START_TEST(a_rebind_gives_a_child_separate_data_at_the_same_path)
 {
     start_on_n1(STATE_DIRECTORY);
     must(manifest("other", _i == 0 ? "" : JOB, STATE_DIRECTORY ON_N2));
-    ck_assert_ptr_nonnull(strstr(where("other"), "'brood move other NODE --rebind'"));
+    ck_assert_ptr_nonnull(strstr(where("other"), "'brood child move other NODE --rebind'"));
     rebind("other", "n2");
     ck_assert_str_eq(where("other"), "n2");
     ck_assert(!state_child(state, "other")->rare->data->guest);

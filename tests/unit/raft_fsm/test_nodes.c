@@ -268,7 +268,7 @@ START_TEST(a_reboot_mistaken_for_a_clone_is_rejected_with_advice)
     Brood__Command *reboot = start_of("m", "boot-2", "b", "a");
     reboot->register_node->has_heard_since_boot = reboot->register_node->heard_since_boot = true;
     struct apply_result result = apply(state, message_copy(&reboot->base));
-    ck_assert_ptr_nonnull(strstr(result.fault.detail, "run 'brood nodes confirm-dead n1'"));
+    ck_assert_ptr_nonnull(strstr(result.fault.detail, "run 'brood node confirm-dead n1'"));
     apply_result_clear(&result);
     apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD));
     ck_assert_int_eq(apply_code(state, reboot), FAULT_NONE);

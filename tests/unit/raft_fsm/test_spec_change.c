@@ -181,7 +181,7 @@ START_TEST(adding_apart_from_separates_children_as_far_as_nodes_allow)
     apply_code(state, deployment_timeout(deployment, state_revision(state), 0));
     const struct child_record *stays = state_child(state, "web-1");
     ck_assert(!stays->want_down);
-    ck_assert_ptr_nonnull(strstr(stays->reason, "run 'brood move web-1' to move it"));
+    ck_assert_ptr_nonnull(strstr(stays->reason, "run 'brood child move web-1' to move it"));
     /* It says so only as long as it is true. */
     apply_code(state, child_request("web-2", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
     apply_code(state, report(state, "web-2", BROOD__CHILD_STATE__STOPPED, true));
@@ -201,7 +201,7 @@ START_TEST(a_label_change_marks_children_as_misplaced_without_a_stop)
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__RUNNING);
     ck_assert_str_eq(web->reason,
                      "its placement rules exclude node 'n1': constraint not met 'zone == a'; "
-                     "run 'brood move web' to move it");
+                     "run 'brood child move web' to move it");
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
     state = snapshot_restore(bytes->data, bytes->len, NULL);
@@ -240,7 +240,7 @@ START_TEST(a_misplaced_child_moves_only_with_a_restart_or_another_placement)
     const struct child_record *web = state_child(state, "web");
     ck_assert_int_eq(web->want_down, changes[_i].moves);
     if (!changes[_i].moves)
-        ck_assert_ptr_nonnull(strstr(web->reason, "run 'brood move web' to move it"));
+        ck_assert_ptr_nonnull(strstr(web->reason, "run 'brood child move web' to move it"));
 }
 END_TEST
 

@@ -43,7 +43,7 @@ def test_a_child_outlives_the_lease_of_the_only_node_and_fails_over_once_there_a
         for command in (["status"], ["move", "db", "--rebind"], ["nodes", "rm", "n1"]):
             done = cluster.run(*command)
             said = done.stdout + done.stderr
-            expect(done.returncode != 0 and "brood nodes confirm-dead n1" in said, said)
+            expect(done.returncode != 0 and "brood node confirm-dead n1" in said, said)
         wait_until("db has died with its node", lambda: not process_alive(db))
         cluster.api("POST", "/v1/nodes/n1/confirm-dead")
         cluster.api("POST", "/v1/children/db/move", {"rebind": True})

@@ -273,7 +273,7 @@ def test_a_flapping_node_is_chosen_last_until_it_is_uncordoned(cluster):
         os.kill(agent, signal.SIGCONT)
         wait_node(lambda node: node["state"] == "ready" and node["condition"] == condition)
     expect("lost repeatedly" in cluster.node("n1")["reason"], f"the reason: {cluster.node('n1')}")
-    expect("brood uncordon n1" in cluster.run("status").stdout, "status is silent")
+    expect("brood node uncordon n1" in cluster.run("status").stdout, "status is silent")
     for name in ("a", "b"):
         cluster.put(cluster.witness_spec(name))
         expect_equal(cluster.child(name)["node"], "n2", f"the node of {name}")

@@ -274,8 +274,8 @@ def test_a_changed_constraint_moves_a_child_but_a_changed_label_does_not(cluster
     expect_equal(
         (child["node"], child["state"]), ("n2", "running"), "the child on a node with other labels"
     )
-    expect("'brood move web'" in child["reason"], f"its reason: {child['reason']!r}")
-    expect_equal(cluster.run("move", "web").returncode, 0, "brood move")
+    expect("'brood child move web'" in child["reason"], f"its reason: {child['reason']!r}")
+    expect_equal(cluster.run("move", "web").returncode, 0, "brood child move")
     expect_equal(
         (cluster.child("web")["node"], cluster.child("web")["reason"]),
         ("n1", ""),
@@ -319,7 +319,7 @@ def test_an_external_name_expires_unless_it_is_refreshed(cluster):
             (True, "10.0.0.9", {"sql": 5432}, {"team": "a"}, "running"),
             f"what server {server} says",
         )
-    expect("10.0.0.9" in cluster.run("whereis", "db").stdout, "brood whereis does not say where")
+    expect("10.0.0.9" in cluster.run("whereis", "db").stdout, "brood name show does not say where")
     # One name, one owner.
     problem = cluster.api("PUT", "/v1/children/db", {"command": ["/bin/true"]}, status=409)
     expect_equal(

@@ -71,7 +71,7 @@ def test_server_agent_and_discovery_go_on_while_nobody_reads_their_log(cluster):
         cluster.put({"name": name, "command": ["/bin/sleep", "600"], "groups": ["web"]})
         wait_until(f"{name} is in the file", lambda m=members: file.read_text() == m)
         wait_until(f"{name} is in DNS", lambda n=name: resolves(n))
-    expect_equal(cluster.programs["dns"].stop(), 0, "the exit code of brood dns")
+    expect_equal(cluster.programs["dns"].stop(), 0, "the exit code of brood name dns")
 
     time = r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z"
     for pattern in (

@@ -47,7 +47,7 @@ def lose_and_restore(cluster, state, away):
         return len((state / "starts").read_text().splitlines())
 
     db = cluster.child("db")
-    accept = f"'brood move db {db['node']} --rebind'"
+    accept = f"'brood child move db {db['node']} --rebind'"
     state.rename(away)
     os.kill(db["pid"], signal.SIGKILL)
     expect(accept in waits_for_data(cluster, "does not exist")["reason"], "the command is named")
@@ -84,7 +84,7 @@ def test_a_bound_child_starts_only_with_its_own_state_directory(cluster):
         lose_and_restore(cluster, state, state.with_name("away"))
         said = brood(cluster, "drain", home, "--no-wait")
         expect("db is bound to its data" in said, said)
-        waits_for_data(cluster, f"'brood undrain {home}'")
+        waits_for_data(cluster, f"'brood node undrain {home}'")
         brood(cluster, "move", "db", "--rebind")
         db = cluster.child("db")
         expect(db["binding"]["node"] == db["node"] != home, db)

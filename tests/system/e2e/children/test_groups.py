@@ -56,12 +56,12 @@ def test_a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
     expect_equal(
         cluster.run("groups", "-o", "name", "night").stdout.split(),
         ["alone", "w-1"],
-        "brood groups night",
+        "brood name group show night",
     )
     expect_equal(
         json.loads(cluster.run("groups", "-o", "json", "leave", "night", "w-1").stdout),
         {"group": "night", "name": "w-1", "action": "leave"},
-        "brood groups leave -o json",
+        "brood name group leave -o json",
     )
     expect_equal(members(cluster, "night"), ["alone"], "'night' after w-1 has left it")
     expect_equal(

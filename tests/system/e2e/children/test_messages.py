@@ -454,17 +454,17 @@ def test_the_command_line_calls_and_sends(cluster):
     expect_equal(
         (done.returncode, json.loads(done.stdout)["body"]),
         (0, {"a": 1}),
-        f"brood call: {done.stderr}",
+        f"brood child call: {done.stderr}",
     )
     done = cluster.run("call", "web", "-", stdin='"from stdin"', server=2)
-    expect_equal(json.loads(done.stdout)["body"], "from stdin", "brood call -")
+    expect_equal(json.loads(done.stdout)["body"], "from stdin", "brood child call -")
     done = cluster.run("call", "--group", "team", '"all"', server=3)
     expect(
         done.returncode == 0
         and "web" in done.stdout
         and "plain" in done.stdout
         and "no channel" in done.stdout,
-        f"brood call --group: {done}",
+        f"brood child call --group: {done}",
     )
     done = cluster.run("-o", "json", "call", "-g", "team", '"all"')
     expect_equal(
@@ -472,9 +472,11 @@ def test_the_command_line_calls_and_sends(cluster):
         ["error", "ok"],
         "brood -o json call -g",
     )
-    expect("sent" in cluster.run("send", "web", '"news"').stdout, "brood send")
+    expect("sent" in cluster.run("send", "web", '"news"').stdout, "brood child send")
     done = cluster.run("send", "--group", "team", '"news"')
-    expect("sent to 1" in done.stdout and "plain" in done.stderr, f"brood send --group: {done}")
+    expect(
+        "sent to 1" in done.stdout and "plain" in done.stderr, f"brood child send --group: {done}"
+    )
     for arguments, code in (
         (("call", "nobody", "1"), 3),
         (("call", "plain", "1"), 4),

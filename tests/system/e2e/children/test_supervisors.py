@@ -214,7 +214,7 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
     table = cluster.run("supervisors").stdout
     expect(
         "3 in 60 s, stop_all" in table and "3 in 60 s, stop_child" in table,
-        f"brood supervisors says:\n{table}",
+        f"brood ls supervisors says:\n{table}",
     )
 
     assert_stays(

@@ -221,8 +221,11 @@ def test_shell_completion_offers_commands_options_and_names(cluster):
     check(cluster, DONE, "run", "web", "--group", "shop", "--", "/bin/sleep", "100000")
     check(cluster, DONE, "run", "db", "--", "/bin/sleep", "100000")
     for words, wanted in (
-        (("re",), ["restart", "register", "rebalance", "reload", "resume"]),
-        (("server", ""), ["check", "recover", "recover-token"]),
+        (("re",), ["restart", "reload"]),
+        (("server", "rec"), ["recover", "recover-token"]),
+        (("node", "data", ""), ["ls", "rm"]),
+        (("ps", "--node", ""), ["n1"]),
+        (("-o", "y"), ["yaml"]),
         (("server", "check", "--i"), ["--index"]),
         (("logs", "--f"), ["--follow"]),
         (("logs", ""), ["db", "web"]),
@@ -230,7 +233,7 @@ def test_shell_completion_offers_commands_options_and_names(cluster):
         (("stop", "db", "w"), ["web"]),
         (("move", "web", ""), ["n1"]),
         (("drain", ""), ["n1"]),
-        (("groups", ""), ["shop"]),
+        (("name", "group", "show", ""), ["shop"]),
         (("logs", "--tail", ""), []),
         (("apply", "-f", ""), []),
         (("nonsense", ""), []),

@@ -124,10 +124,9 @@ def test_cli_errors_suggest_the_correct_command_or_field(cluster):
             f"{done.stdout}{done.stderr}",
         )
 
-    says(2, "did you mean 'status'?", "alerts")
-    says(2, "did you mean 'logs'?", "log", "web")
+    says(2, "did you mean 'brood status'?", "alerts")
+    says(2, "did you mean 'brood logs'?", "log", "web")
     says(2, "brood: --ttl: 'soon'", "register", "db", "10.0.0.9", "--ttl", "soon")
-    says(2, "for YAML, run 'brood export'", "show", "front-0", "-o", "yaml")
     says(2, "unexpected argument 'stop'", "agent", "stop")
     says(
         FAILED,
@@ -160,7 +159,7 @@ def test_cli_errors_suggest_the_correct_command_or_field(cluster):
     cluster.run("drain", "n1", "--no-wait", "--force")
     cluster.wait_state("front-0", "pending")
     cluster.wait_state("front-1", "pending")
-    says(DONE, "brood rebalance", "undrain", "n1")
+    says(DONE, "brood cluster rebalance", "undrain", "n1")
     nowhere = {name: value for name, value in os.environ.items() if name != "BROOD_ADDR"}
     if (
         subprocess.run(

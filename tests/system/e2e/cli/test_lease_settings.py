@@ -116,7 +116,7 @@ def test_the_death_of_the_only_witness_raises_an_alarm_until_it_is_confirmed(clu
     cluster.kill_node("n1")
     wait_until("the alarm", lambda: "lease_unconfirmed" in cluster.problems(), every=0.1)
     said = run(cluster, "status", code=1)
-    expect("brood nodes confirm-dead n1" in said, f"status does not name the command: {said}")
+    expect("brood node confirm-dead n1" in said, f"status does not name the command: {said}")
     refusal = cluster.api("PUT", "/v1/agents/n1", {"id": "new", "boot_id": "new"}, status=(409,))
     expect("confirm-dead" in refusal["detail"], f"the refusal of another agent: {refusal}")
     run(cluster, "nodes", "confirm-dead", "n1", "--reason", "it is off")

@@ -1,4 +1,4 @@
-"""brood notify. tests/system/notify has the longer trial, with every kind of problem."""
+"""brood cluster notify. tests/system/notify has the longer trial, with every kind of problem."""
 
 import http.server
 import json
@@ -67,7 +67,7 @@ def example_manifest(cluster, kind, options, **secrets):
         ("user: nobody\nenv:\n", f"env:\n  PATH: {path}\n"),
         ("https://10.0.0.1:4700,https://10.0.0.2:4700,https://10.0.0.3:4700", servers),
         ("/etc/brood/ca.pem", cluster.authority.ca),
-        ("exec brood notify", f"exec brood notify {options}"),
+        ("exec brood cluster notify", f"exec brood cluster notify {options}"),
     ):
         expect(old in text, f"{name}.yaml has no {old!r}")
         text = text.replace(old, new)
@@ -144,7 +144,7 @@ def test_an_outage_is_reported_to_a_program_even_after_it_has_hung(cluster):
         (("--state", "s"), "specify either"),
         (("--state", "s", "--webhook-file", cluster.token_file), "--webhook-file"),
         (("--state", "/", "--", "true"), "--state"),
-        (("--", "true"), "--state is required"),
+        (("--", "true"), "--state-name is required"),
         (("--state", "s", "--", "/no/such"), "/no/such"),
     ):
         done = cluster.run("notify", *arguments)

@@ -245,7 +245,7 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         f"a rollout: {paused}",
     )
     expect(
-        f"brood deployments resume {paused['id']}" in cluster.run("status").stdout,
+        f"brood rollout resume {paused['id']}" in cluster.run("status").stdout,
         "brood status names it",
     )
     origin.files = files
@@ -403,7 +403,9 @@ def push(cluster, content, *options, server=1):
         path.write_bytes(content)
     done = cluster.run("push", str(path), *options, server=server)
     expect_equal(
-        (done.returncode, done.stdout), (0, sum_of(content) + "\n"), f"brood push: {done.stderr}"
+        (done.returncode, done.stdout),
+        (0, sum_of(content) + "\n"),
+        f"brood artifact push: {done.stderr}",
     )
     return done.stderr
 
@@ -560,7 +562,7 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
     expect_equal(
         cluster.run("cluster", "add", "2", "--http", new.http, "--raft", new.raft).returncode,
         0,
-        "brood cluster add",
+        "brood server add",
     )
     expect(blob_file(cluster, 2, sum_of(kept)).exists(), "that has waited for the copy")
     outcome = "/v1/cluster/servers/2/outcome"
@@ -584,7 +586,7 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
     blob_file(cluster, 2).unlink()
     cluster.start()
     done = cluster.run("cluster", "replace", "1", "2", "-o", "json", server=2)
-    expect_equal(done.returncode, 0, f"brood cluster replace: {done.stderr}")
+    expect_equal(done.returncode, 0, f"brood server replace: {done.stderr}")
     expect_equal([each["id"] for each in json.loads(done.stdout)["servers"]], [2], "its output")
     expect(cluster.get(f"/v1/blobs/{sum_of(kept)}/content", server=2).body == kept, "the blob")
     expect_equal(
@@ -668,7 +670,7 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
     expect_equal(
         [cluster.run("blobs", "rm", blob).returncode for blob in (old, new, spare, spare)],
         [4, 4, 0, 3],
-        "brood blobs rm",
+        "brood artifact rm",
     )
 
     def expect_blobs(*kept):
@@ -676,7 +678,9 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
             f"{len(kept)} files are left",
             lambda: sorted(os.listdir(blob_file(cluster, 1))) == sorted(kept),
         )
-        expect_equal(cluster.run("blobs", "-o", "name").stdout.split(), sorted(kept), "brood blobs")
+        expect_equal(
+            cluster.run("blobs", "-o", "name").stdout.split(), sorted(kept), "brood artifact ls"
+        )
 
     expect_blobs(old, new)
     push(cluster, contents[3])
@@ -705,7 +709,7 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
     expect_blobs()
     done = cluster.run("rollback", pruning["deployment"])
     expect(
-        done.returncode == 3 and "the file with 'brood push'" in done.stdout + done.stderr,
+        done.returncode == 3 and "the file with 'brood artifact push'" in done.stdout + done.stderr,
         f"a rollback to a blob that is gone: {done}",
     )
     expect_equal(cluster.child("other")["state"], "running", "what ran before that rollback")

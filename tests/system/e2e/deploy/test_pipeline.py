@@ -253,7 +253,7 @@ def test_under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(c
             cluster,
             DONE,
             "succeeded",
-            *re.search(r"brood (deployments resume d-\d+)", said)[1].split(),
+            *re.search(r"brood (rollout resume d-\d+)", said)[1].split(),
         )
         expect_equal(
             [spec["command"][4] for spec in running().values()],
@@ -330,7 +330,7 @@ def test_apply_wait_handles_supersession_sigint_and_server_loss(cluster):
             newer = read_until(first, r"superseded by (d-\d+)")[1]
             expect_equal(first.wait(), CONFLICT, "exit code of the pipeline that was superseded")
             second.send_signal(signal.SIGINT)
-            read_until(second, f"brood deployments watch {newer}")
+            read_until(second, f"brood rollout watch {newer}")
             expect_equal(second.wait(), -signal.SIGINT, "the end after ctrl-C")
     expect_equal(
         check(cluster, DONE, *apply, "v=b", "--detach"), newer + "\n", "what --detach prints"

@@ -255,7 +255,7 @@ def test_a_canary_that_is_the_only_instance_needs_no_promotion(cluster, count):
 def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
     def canary(number):
         said = apply(cluster, AWAITS_PROMOTION, web(number), options=("--canary", "1"))
-        return re.search(r"Next: brood promote (d-\d+)", said)[1]
+        return re.search(r"Next: brood rollout promote (d-\d+)", said)[1]
 
     apply(cluster, DONE, web(1))
     check(cluster, CONFLICT, "promote", "web")

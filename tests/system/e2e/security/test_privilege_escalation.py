@@ -32,7 +32,7 @@ def certified(cluster, role, name, server=1):
 def check_claims(cluster, node, register):
     def granted():
         shown = cluster.node(node)
-        return shown["labels"], shown["weight"], "brood nodes set" in shown["reason"]
+        return shown["labels"], shown["weight"], "brood node set" in shown["reason"]
 
     register(dict(BARE, labels={"zone": "edge"}, weight=2))
     expect_equal(granted(), ({"zone": "edge"}, 2, False), "a new node")

@@ -774,7 +774,7 @@ def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(clus
             done = cluster.run(
                 "send", "talker", json.dumps(f"private-message-{number}"), server=number
             )
-            expect_equal(done.returncode, 0, f"brood send ({done.stderr})")
+            expect_equal(done.returncode, 0, f"brood child send ({done.stderr})")
             wait_until(
                 "the message is in the output",
                 lambda: f"private-message-{number}"

@@ -157,7 +157,7 @@ def test_commands_name_the_right_token_and_never_repeat_its_secret(cluster):
         "the authors of a rollout and of a secret that joined it",
     )
     done = cluster.run("--token", first, "token", "self", "-o", "name")
-    expect_equal(done.stdout, "first\n", "brood token self -o name")
+    expect_equal(done.stdout, "first\n", "brood token show -o name")
     for arguments in (["revoke", first], ["revoke", "first", first], [first]):
         done = cluster.run("token", *arguments)
         expect(done.returncode > 0 and first not in done.stdout + done.stderr, f"{done}")

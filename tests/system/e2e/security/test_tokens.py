@@ -169,7 +169,7 @@ def check_audit(cluster, leader, follower):
     expect(
         "deploy supervisor:default as " + USER
         in output(cluster, "--token", secret, "token", "self"),
-        "brood token self",
+        "brood token show",
     )
     expect_equal(
         send_request(connection, "POST", "/v1/tokens/bootstrap").status,

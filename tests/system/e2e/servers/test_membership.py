@@ -229,7 +229,7 @@ def test_a_dead_server_is_replaced_in_one_command(cluster):
             timeout=60 * cluster.slow,
             check=False,
         )
-        expect_equal(command.returncode, 0, f"exit code of brood cluster replace: {command.stderr}")
+        expect_equal(command.returncode, 0, f"exit code of brood server replace: {command.stderr}")
         wait_voters(living[1], (1, 2, 4))
         dead.start()
         wait_removed(dead)

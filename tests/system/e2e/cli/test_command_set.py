@@ -1,0 +1,134 @@
+"""The command set is regular (decision 78), so that a first guess works or names the right form."""
+
+import collections
+import json
+import os
+import re
+
+import pytest
+import yaml
+
+from tests.system.e2e.cli.test_commands import DONE, NOT_FOUND, USAGE, check
+
+pytestmark = pytest.mark.cluster(servers=1, agents=1)
+
+
+def listed(text):
+    section = re.search(r"^(Commands|Deploy):.*", text, re.M | re.S)
+    return re.findall(r"^  ([a-z][a-z-]*) ", section[0], re.M) if section else []
+
+
+def all_help(cluster, *words):
+    text = check(cluster, DONE, *words, "--help")
+    yield " ".join(words), text
+    for word in listed(text):
+        yield from all_help(cluster, *words, word)
+
+
+def test_nouns_share_their_verbs_and_a_flag_has_one_meaning(cluster):
+    pages = dict(all_help(cluster))
+    top = listed(pages.pop(""))
+    assert 30 <= len(top) <= 35
+    nouns = [word for word in top if f"brood {word} COMMAND" in pages[word]]
+    missing = {f"{noun} {verb}" for noun in nouns for verb in ("ls", "show", "rm")} - set(pages)
+    assert missing == {"secret show", "rollout rm", "cluster ls", "cluster rm"}
+
+    meanings = collections.defaultdict(set)
+    for text in pages.values():
+        for letter, name, value in re.findall(r"^  (?:(-\w),|   ) (--[\w-]+)(=?)", text, re.M):
+            meanings[name].add(value)
+            if letter:
+                meanings[letter].add(name.replace("--count", "--tail"))  # both: how many lines
+        for word in re.findall(r"(?:'|^  )brood\s([a-z]+)", text, re.M):
+            assert word in top, f"the help uses a hidden spelling:\n{text}"
+    assert {flag for flag in meanings if len(meanings[flag]) > 1} == {"-f", "-s", "--server"}
+
+
+def test_other_spellings_mean_the_same_and_yaml_equals_json(cluster):
+    def output(line, wanted=DONE):
+        return check(cluster, wanted, *line.split())
+
+    output("run web --group shop -- sleep 1000")
+    output("run node --every 1h -- true")
+    for wanted, *lines in (
+        ("n1", "node ls", "nodes", "node list", "ls nodes", "get node n1", "node -o json show n1"),
+        ("web", "name group show shop", "groups shop", "service show web", "ps -n n1 -gshop"),
+        ("node", "job ls", "get jobs", "show node", "job inspect node"),
+        ("node web", "name ls", "child ls"),
+    ):
+        for line in lines:
+            assert output(line + " -oname").split() == wanted.split(), line
+    for line in ("name ls", "name show web", "job runs node", "secret ls web", "ls"):
+        text = output(line + " -o yaml")
+        assert text.startswith("---"), line
+        assert yaml.safe_load(text) == json.loads(output(line + " -o json")), line
+    for line in ("status", "ps", "top", "events", "show web", "cluster show", "export", "stop web"):
+        text = output(line + " -o yaml")
+        assert text.startswith("---") and all(yaml.safe_load_all(text)), line
+    assert yaml.safe_load(output("show nobody -o yaml", NOT_FOUND))["exit_code"] == NOT_FOUND
+    output("delete secret web", USAGE)  # must not remove the workload
+    output("show web")
+
+
+SITE = """name: site
+count: 1
+command: [sleep, "%d"]
+reload: {signal: SIGCONT}
+ready: {stable_ms: 1}
+update: {stable_ms: 0}
+"""
+
+# What a new user typed who knew only the README. A refusal must contain the text after "=>".
+FIRST_GUESSES = """status
+status site
+ps
+ls
+list
+get services
+get nodes
+nodes
+node status => Show a node
+describe site
+get site -o yaml
+show site -o json
+ls --json => -o json
+logs site
+logs site --tail 20
+logs site-0 -n 20
+logs site --since 10m
+restart site
+logs site-0 --previous
+stop site
+start site
+reload site
+scale site 2
+scale site=2 => brood scale SERVICE COUNT
+scale site --replicas 3 => brood scale SERVICE COUNT
+rollout status site
+rollout history site
+apply site.yaml
+rollout undo site
+apply -f site.yaml --dry-run
+validate site.yaml => brood apply --check -f FILE
+apply -f site.yaml --wait --timeout 60s
+diff -f site.yaml
+rollback site
+edit site => brood export NAME
+top
+events --since 1h
+run --name tmp -- sleep 100 => brood run NAME
+delete -f site.yaml"""
+
+
+def test_a_first_guess_works_or_names_the_right_form(cluster):
+    path = os.path.join(cluster.directory, "site.yaml")
+    with open(path, "w", encoding="ascii") as file:
+        file.write(SITE % 2000)
+    check(cluster, DONE, "apply", "-f", "-", stdin=SITE % 1000)
+    wrong = []
+    for guess in FIRST_GUESSES.splitlines():
+        line, _, advice = guess.partition(" => ")
+        done = cluster.run(*(path if word == "site.yaml" else word for word in line.split()))
+        if done.returncode != (USAGE if advice else DONE) or advice not in done.stderr:
+            wrong.append(f"{line}: {done.returncode} {done.stderr}")
+    assert not wrong, "\n".join(wrong)
