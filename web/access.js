@@ -58,6 +58,10 @@ export function may(right, child = null) {
       (rule) => rights.indexOf(rule.right) >= rights.indexOf(right) && covers(rule.scope, child));
 }
 
+// Whether the token has the right in any scope.
+export const mayAnywhere = (right) =>
+    rules.some((rule) => rights.indexOf(rule.right) >= rights.indexOf(right));
+
 function covers(scope, child) {
   const [kind, value] = scope.split(':');
   if (kind === 'all' || !child) return kind === 'all';

@@ -69,8 +69,9 @@ export async function readEvents(response, each) {
 export async function request(method, path, {body, timeoutMs = 10000, headers = {}} = {}) {
   const options = {method, headers: {Accept: 'application/json', ...headers}, timeoutMs};
   if (body !== undefined) {
-    options.headers['Content-Type'] = 'application/json';
-    options.body = JSON.stringify(body);
+    const isYaml = typeof body === 'string';
+    options.headers['Content-Type'] = isYaml ? 'application/yaml' : 'application/json';
+    options.body = isYaml ? body : JSON.stringify(body);
   }
   let response;
   try {

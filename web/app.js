@@ -1,19 +1,22 @@
 // app.js — the dashboard: joins the store, the views, the address bar and the keyboard.
 
-import {may} from './access.js';
+import {may, mayAnywhere} from './access.js';
 import {act, childPath, nodePath, remove} from './api.js';
 import {ChildDrawer} from './child.js';
 import {ChildrenTable, commandLine} from './children.js';
 import {ClusterView, updateList} from './cluster.js';
 import {DeploymentsView} from './deployments.js';
-import {confirmAction, toast} from './dialogs.js';
+import {confirmAction, perform} from './dialogs.js';
+import {NewWorkloadDrawer} from './editor.js';
 import {EventsView} from './events.js';
 import {childAddress, clockTime, element, formatDuration, formatNumber, plural, serverNow, setText} from './format.js';
 import {drawJobs, tickJobs} from './jobs.js';
 import {NodeDrawer} from './node.js';
+import {sentenceList} from './plan.js';
 import {countOf, findProblems, healthOf, nodesFact} from './problems.js';
-import {ServicesView} from './services.js';
+import {drawServices, serviceAction} from './services.js';
 import {Store} from './store.js';
+import {WorkloadDrawer} from './workload.js';
 
 const problems_shown = 8;
 const store = new Store();
@@ -25,37 +28,29 @@ const table = new ChildrenTable(store, {
   open: (name) => {
     location.hash = childAddress(name);
   },
-  filtersChanged: (filters) => {
-    const query = new URLSearchParams(Object
-                                          .entries({
-                                            q: filters.query,
-                                            state: filters.state,
-                                            node: filters.node,
-                                            supervisor: filters.supervisor,
-                                            service: filters.service
-                                          })
-                                          .filter(([, value]) => value))
-                      .toString();
+  filtersChanged: ({query: q, ...others}) => {
+    const set = Object.entries({q, ...others}).filter(([, value]) => value);
+    const query = new URLSearchParams(set).toString();
     filtersHash = `#/children${query ? `?${query}` : ''}`;
     if (!drawer.isOpen) history.replaceState(null, '', filtersHash);
-    selectService(filters.service);
   },
 });
 const cluster = new ClusterView(store, {node: nodeAction, commandLine});
 const events = new EventsView(store);
-const deployments = new DeploymentsView(perform);
-const services = new ServicesView(store, perform);
+const deployments = new DeploymentsView(store, () => drawers.workload.refresh());
 const closeDrawer = () => {
   location.hash = behindDrawer();
 };
 const drawers = {
   child: new ChildDrawer(store, {child: childAction, closeDrawer}),
   node: new NodeDrawer(store, {node: nodeAction, closeDrawer}),
+  workload: new WorkloadDrawer(store, deployments, closeDrawer),
+  new: new NewWorkloadDrawer(closeDrawer),
 };
 let drawer = drawers.child; // the one that is open, if any is
 
-// ---- the address bar: #/children?q=…&state=…&node=…&supervisor=…&service=…, #/nodes, #/servers,
-// #/events, #/child/NAME[/TAB], #/node/NAME[/TAB]
+// ---- the address bar: #/children?q=…&state=…&node=…&supervisor=…, #/nodes, #/servers,
+// #/events, #/child/NAME[/TAB], #/node/NAME[/TAB], #/workload/NAME[/TAB], #/new/workload
 
 function behindDrawer() {
   const {view} = document.body.dataset;
@@ -85,17 +80,10 @@ function followAddress() {
       query: wanted.get('q') ?? '',
       state: wanted.get('state') ?? '',
       node: wanted.get('node') ?? '',
-      supervisor: wanted.get('supervisor') ?? '',
-      service: wanted.get('service') ?? ''
+      supervisor: wanted.get('supervisor') ?? ''
     });
-    selectService(table.filters.service);
     filtersHash = `#/children${query ? `?${query}` : ''}`;
   }
-}
-
-function selectService(name) {
-  services.select(name);
-  drawJobs(store, name !== '');
 }
 
 function decode(text) {
@@ -107,18 +95,6 @@ function decode(text) {
 }
 
 // ---- actions: confirm the dangerous ones, then show the server's response
-
-// `done` is the message for a success, or a function that makes it from the response.
-async function perform(request, done) {
-  try {
-    const response = await request();
-    toast(typeof done === 'function' ? done(response) : done);
-    return true;
-  } catch (error) {
-    toast(error.message, 'bad');
-    return false;
-  }
-}
 
 const confirmations = {
   stop: (name) => ({
@@ -139,21 +115,26 @@ const confirmations = {
     danger: true,
     text: 'The child is stopped, and its name and spec are deleted. ' +
         (store.children.get(name)?.deployed
-                ? 'For 24 hours, you can roll this back under Deployments.'
+                ? `For ${formatDuration(store.cluster.retention_ms)}, you can roll this back.`
                 : 'This cannot be undone.')
   }),
 };
 
 async function childAction(kind, name) {
   const {deployed, desired} = store.children.get(name) ?? {};
-  if (kind === 'restart' && deployed && desired === 'running') return services.act(kind, name);
-  let body;
+  if (kind === 'restart' && deployed && desired === 'running') return serviceAction(kind, {name});
+  let body = () => undefined;
+  const send = (query = '') =>
+      (kind === 'remove' ? remove(childPath(name) + query)
+                         : act(`${childPath(name)}/${kind}${query}`, body()));
+  const dryRun = () => send('?dry_run');
   if (kind === 'move') {
     const {node: here, binding} = store.children.get(name) ?? {};
     const nodes = store.nodes.filter((node) => (node.name !== here || binding?.waits) &&
             node.state === 'ready' && node.eligible !== false);
     const field = element('select', {}, element('option', {value: ''}, 'any other node'),
         ...nodes.map((node) => element('option', {}, node.name)));
+    body = () => ({node: field.value || undefined, rebind: Boolean(binding)});
     const confirmed = await confirmAction({
       title: `Move ${name}?`,
       confirm: binding ? 'Move without its data' : 'Move',
@@ -163,12 +144,12 @@ async function childAction(kind, name) {
                     : `The child is stopped on ${here ?? 'its node'}, then started on the other ` +
               'node under the same name.',
       field,
-      fieldLabel: 'To'
+      fieldLabel: 'To',
+      dryRun
     });
     if (!confirmed) return;
-    body = field.value ? {node: field.value} : undefined;
-    if (binding) body = {...body, rebind: true};
-  } else if (confirmations[kind] && !(await confirmAction(confirmations[kind](name)))) {
+  } else if (confirmations[kind] &&
+      !(await confirmAction({...confirmations[kind](name), dryRun}))) {
     return;
   }
   const participles =
@@ -180,9 +161,22 @@ async function childAction(kind, name) {
     resume: `${name} is resumed.`
   };
   const done = outcomes[kind] ?? `${name} is being ${participles[kind] ?? 'removed'}.`;
-  const request = () =>
-      (kind === 'remove' ? remove(childPath(name)) : act(`${childPath(name)}/${kind}`, body));
-  if (await perform(request, done)) store.touchChild(name);
+  if (await perform(send, done)) store.touchChild(name);
+}
+
+const drain_effects = {
+  move: 'moves to another node',
+  stop: 'is stopped',
+  finish: 'is left to finish',
+  remove: 'is removed',
+  blocked: 'cannot leave'
+};
+
+function describeDrain({steps, blocked, data_left_behind}) {
+  const line = ({name, action, reason}) =>
+      `${name} ${drain_effects[action]}${reason ? `: ${reason}` : ''}`;
+  return sentenceList(
+      [blocked && 'The node will not become empty.', data_left_behind, ...steps.map(line)]);
 }
 
 const node_actions = {
@@ -194,9 +188,8 @@ const node_actions = {
     question: (node) => ({
       title: `Drain ${node.name}?`,
       confirm: 'Drain',
-      text: `The node’s children (${node.children ?? 0}) are stopped and then started ` +
-          'on other nodes. Running jobs are left to finish. The node accepts no children until ' +
-          'it is undrained.'
+      text: 'The node accepts no children until it is undrained.',
+      describe: describeDrain
     })
   },
   'confirm-dead': {
@@ -213,6 +206,7 @@ const node_actions = {
     question: (node) => ({
       title: `Forget ${node.name}?`,
       confirm: 'Forget',
+      describe: (body) => sentenceList([body?.data_left_behind]),
       text: 'The node is removed from the list. An agent with this name can register again.'
     })
   },
@@ -220,10 +214,12 @@ const node_actions = {
 
 async function nodeAction(kind, node) {
   const {done, question} = node_actions[kind];
-  if (question && !(await confirmAction({...question(node), danger: true}))) return;
   const path = nodePath(node.name);
-  const request = () => (kind === 'forget' ? remove(path) : act(`${path}/${kind}`));
-  if (await perform(request, `${node.name} ${done}.`)) store.touchNodes();
+  const send = (query = '') =>
+      (kind === 'forget' ? remove(path + query) : act(`${path}/${kind}${query}`));
+  const dryRun = () => send('?dry_run');
+  if (question && !(await confirmAction({...question(node), danger: true, dryRun}))) return;
+  if (await perform(send, `${node.name} ${done}.`)) store.touchNodes();
 }
 
 const problem_rights = {
@@ -231,14 +227,12 @@ const problem_rights = {
   undrain: 'operate',
   scale: 'deploy',
   rollback: 'deploy',
-  promote: 'deploy',
   'confirm-dead': 'admin',
   forget: 'admin'
 };
 
 // What a token's scope must cover; undefined for an action on the cluster.
 function targetOf(action) {
-  if (action.deployment) return {spec: {name: '', supervisor: action.supervisor}};
   return action.service ? store.services.get(action.service) : store.children.get(action.child);
 }
 
@@ -249,7 +243,7 @@ async function problemAction(action) {
       break;
     case 'scale':
     case 'rollback':
-      await services.act(action.kind, action.service, action.revision);
+      await serviceAction(action.kind, targetOf(action), action.revision);
       break;
     case 'promote':
       await deployments.steer('promote', action.deployment);
@@ -277,7 +271,7 @@ async function problemAction(action) {
 // ---- header and problems
 
 function drawProblems() {
-  const problems = findProblems(store, deployments.awaitingPromotion, serverNow());
+  const problems = findProblems(store, serverNow());
   document.getElementById('problems').hidden = problems.length === 0;
   const [total, warnings] = ['bad', 'warn'].map((level) => countOf(problems, level));
   setText(document.getElementById('problems-word'),
@@ -319,7 +313,9 @@ function updateProblem(item, problem) {
   }
   setText(button, problem.action.label);
   const right = problem_rights[problem.action.kind];
-  button.hidden = right !== undefined && !may(right, targetOf(problem.action));
+  button.hidden = problem.action.kind === 'promote'
+      ? !deployments.maySteer(problem.action.deployment)
+      : right !== undefined && !may(right, targetOf(problem.action));
   button.onclick = () => problemAction(problem.action);
 }
 
@@ -336,9 +332,9 @@ function drawHealth(problems, total) {
   setText(document.getElementById('health-word'), health.word);
   setText(document.getElementById('count-children'),
       store.loaded ? formatNumber(store.children.size) : '');
-  const clusterName = store.cluster?.name ?? '';
+  const clusterName = store.cluster?.name ?? location.host;
   setText(document.getElementById('cluster-name'), clusterName);
-  const title = clusterName ? `${clusterName} · brood` : 'brood';
+  const title = `${clusterName} · brood`;
   document.title = total > 0 ? `(${total}) ${title}` : title;
   if (!store.loaded) return;
   const servers = store.cluster?.servers ?? [];
@@ -393,7 +389,8 @@ document.addEventListener('keydown', (event) => {
   const search = document.getElementById('search');
   if (event.key === 'Escape') {
     if (event.target.matches('#drawer input[type=search]') && event.target.value) return;
-    if (drawer.isOpen) closeDrawer();
+    if (event.target.matches('textarea')) event.target.blur();
+    else if (drawer.isOpen) closeDrawer();
     else if (document.activeElement === search && search.value === '') search.blur();
     else if (document.activeElement === search) table.changeFilters({query: ''});
     return;
@@ -427,11 +424,12 @@ store.addEventListener('change', ({detail}) => {
   const all = detail.has('cluster') || detail.has('connection');
   if (detail.has('children') || all) {
     table.refresh();
-    drawJobs(store, table.filters.service !== '');
+    drawJobs(store);
     drawer.refresh();
   }
   if (all) {
-    services.draw();
+    document.getElementById('new-workload').hidden = !mayAnywhere('deploy');
+    drawServices(store);
     cluster.drawServers();
     cluster.drawNodes();
   }
@@ -468,7 +466,6 @@ setInterval(() => {
   table.draw();
   drawer.tick();
   deployments.tick();
-  services.tick();
   tickJobs();
   drawProblems();
   drawConnection();

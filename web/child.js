@@ -4,7 +4,7 @@ import {may} from './access.js';
 import {childPath, request} from './api.js';
 import {Drawer, fieldItems, note} from './drawer.js';
 import {eventItem} from './events.js';
-import {childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, plural, serviceAddress, timeElement} from './format.js';
+import {childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, plural, timeElement, workloadAddress} from './format.js';
 import {describeSchedule} from './jobs.js';
 import {LogView} from './logs.js';
 import {describeRun, runList} from './runs.js';
@@ -142,8 +142,8 @@ export class ChildDrawer extends Drawer {
       port]) => `${label} ${child.address ?? ''}:${port}`);
     const rows = [
       spec.service
-          ? ['Replica of', element('a', {href: serviceAddress(spec.service)}, spec.service)]
-          : null,
+          ? ['Replica of', element('a', {href: workloadAddress(spec.service)}, spec.service)]
+          : ['Workload', element('a', {href: workloadAddress(spec.name)}, spec.name)],
       ['Node', child.node ? element('a', {href: nodeAddress(child.node)}, child.node) : '–'],
       spec.placement?.same_node_as && ['Same node as', childLink(spec.placement.same_node_as)],
       child.binding ? ['Bound to', `its data on ${child.binding.node}`] : null,
@@ -201,8 +201,8 @@ export class ChildDrawer extends Drawer {
       ['Fence', child.fence ? String(child.fence) : '–'],
       [
         'Revision',
-        element(
-            'a', {href: serviceAddress(spec.service ?? spec.name)}, String(child.revision ?? '–'))
+        element('a', {href: workloadAddress(spec.service ?? spec.name, 'revisions')},
+            String(child.revision ?? '–'))
       ],
       [
         'Containment',

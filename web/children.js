@@ -11,8 +11,7 @@ const no_filters = {
   query: '',
   state: '',
   node: '',
-  supervisor: '',
-  service: ''
+  supervisor: ''
 };
 const spare_rows = 8; // above and below what is seen
 
@@ -137,15 +136,14 @@ export class ChildrenTable {
   }
 
   #matches() {
-    const {query, node, supervisor, service} = this.filters;
+    const {query, node, supervisor} = this.filters;
     const words = query.toLowerCase().split(/\s+/).filter(Boolean);
     const found = [];
     for (const child of this.#store.children.values()) {
       // An on-demand service has its card. Its workers appear only in a narrowed list.
-      if (child.key && !service && !node && words.length === 0) continue;
+      if (child.key && !node && words.length === 0) continue;
       if (node && child.node !== node) continue;
       if (supervisor && child.spec.supervisor !== supervisor) continue;
-      if (service && (child.spec.service ?? child.spec.name) !== service) continue;
       if (words.length > 0) {
         const text = this.#textOf(child);
         if (!words.every((word) => text.includes(word))) continue;

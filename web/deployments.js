@@ -2,8 +2,10 @@
 
 import {may} from './access.js';
 import {act, read} from './api.js';
-import {confirmAction} from './dialogs.js';
-import {childLink, element, formatNumber, redraw, setText, stateElement, tickTimes, timeElement} from './format.js';
+import {updateList} from './cluster.js';
+import {confirmAction, perform} from './dialogs.js';
+import {childLink, element, formatNumber, redraw, setText, stateElement, tickTimes, timeElement, workloadAddress} from './format.js';
+import {planList, sentenceList} from './plan.js';
 
 const listed_max = 20;
 const detailed_max = 5; // each costs a request a second while it is under way
@@ -25,6 +27,8 @@ const actions = {
     label: 'Abort…',
     done: 'is aborted',
     fits: isActive,
+    describe: ({done, total, workloads}) =>
+        sentenceList([`${workloads.join(', ')}: ${done} of ${total} steps are done.`]),
     warning: 'The deployment stops. Each child keeps its current spec, old or new.'
   },
   rollback: {
@@ -32,8 +36,9 @@ const actions = {
     done: 'is being rolled back',
     fits: (one) => one.kind !== 'restart' && one.state !== 'rolled_back' && !one.rolling_back &&
         !one.superseded_by,
-    warning: 'The children return to their previous specs. Children that the deployment created ' +
-        'are removed. The effects of its jobs are not undone.'
+    describe: planList,
+    warning: 'Update policies and the settings of supervisors are restored too. ' +
+        'The effects of jobs are not undone.'
   },
 };
 
@@ -43,18 +48,25 @@ export class DeploymentsView {
   #showsAll = false;
   #timer = null;
   #stale = false;
+  #store;
+  #loaded;
 
-  // `perform(request, done)` runs a request and tells the user its outcome.
-  constructor(perform) {
-    this.perform = perform;
+  // `loaded()` is called whenever they have been read.
+  constructor(store, loaded) {
+    this.#store = store;
+    this.#loaded = loaded;
     document.getElementById('deployments-more').addEventListener('click', () => {
       this.#showsAll = !this.#showsAll;
       this.#draw();
     });
   }
 
-  get awaitingPromotion() {
-    return this.#deployments.filter((one) => one.awaits_promotion);
+  // A deployment need not have a supervisor, so the token's scope is checked for each workload.
+  maySteer(id) {
+    const {workloads, supervisor} = this.#deployments.find((one) => one.id === id) ?? {};
+    const {services, children} = this.#store;
+    const find = (name) => services.get(name) ?? children.get(name) ?? {spec: {name, supervisor}};
+    return (workloads?.length ? workloads : ['']).every((name) => may('deploy', find(name)));
   }
 
   // Reads them again soon, one read at a time. Between rollouts it sends no requests.
@@ -96,15 +108,28 @@ export class DeploymentsView {
       return {...(await read(pathOf(one.id))).body, detailed: true};
     }));
     this.#draw();
+    this.#loaded();
+  }
+
+  // Draws the workload's newest deployment into `list` and returns it, if it is a recent one.
+  drawLatest(list, {name, deployment: id}) {
+    const latest = this.#deployments.find((one) => one.id === id || one.workloads.includes(name));
+    if (latest && !latest.detailed && isActive(latest) && !this.#opened.has(latest.id)) {
+      this.#opened.add(latest.id);
+      this.refresh(0);
+    }
+    this.#drawCards(list, latest ? [latest] : []);
+    return latest;
+  }
+
+  #drawCards(list, shown) {
+    updateList(list, shown, ({id}) => id, newCard, (card, one) => this.#fill(card, one));
   }
 
   #draw() {
     const current = this.#deployments.filter((one, at) => at === 0 || isActive(one));
     const shown = this.#showsAll ? this.#deployments : current;
-    const list = document.getElementById('deployment-list');
-    const known = new Map([...list.children].map((card) => [card.dataset.id, card]));
-    const cards = shown.map((one) => this.#fill(known.get(one.id) ?? newCard(one.id), one));
-    redraw(list, shown.map((one) => one.id), () => cards);
+    this.#drawCards(document.getElementById('deployment-list'), shown);
     document.getElementById('deployments').hidden = shown.length === 0;
     const more = document.getElementById('deployments-more');
     const earlier = this.#deployments.length - current.length;
@@ -117,7 +142,7 @@ export class DeploymentsView {
     const state = stateElement(stateOf(one));
     card.dataset.level = state.dataset.level;
     redraw(part('title'), stateOf(one), () => titleOf(one, state));
-    const allowed = may('deploy', {spec: {name: '', supervisor: one.supervisor}});
+    const allowed = this.maySteer(one.id);
     const applicable = Object.keys(actions).filter((name) => allowed && actions[name].fits(one));
     if (!one.detailed && one.failing.length > 0) applicable.unshift('details');
     redraw(part('buttons'), applicable, () => applicable.map((name) => this.#button(name, one.id)));
@@ -135,7 +160,6 @@ export class DeploymentsView {
         one.state !== 'failed' && failing.some((child) => one.reason.endsWith(child.reason));
     setText(part('reason'), shownBelow ? '' : one.reason);
     redraw(part('failing'), failing, () => failing.map(failingItem));
-    return card;
   }
 
   #button(name, id) {
@@ -149,15 +173,17 @@ export class DeploymentsView {
   }
 
   async steer(name, id) {
-    const {label, done, warning} = actions[name];
+    const {label, done, warning, describe} = actions[name];
     const confirm = label.replace('…', '');
-    const confirmation = {title: `${confirm} ${id}?`, text: warning, confirm, danger: true};
+    const dryRun = () => act(`${pathOf(id)}/${name}?dry_run`);
+    const confirmation =
+        {title: `${confirm} ${id}?`, text: warning, confirm, danger: true, dryRun, describe};
     if (warning && !(await confirmAction(confirmation))) return;
-    await this.perform(() => act(`${pathOf(id)}/${name}`), `${id} ${done}.`);
+    await perform(() => act(`${pathOf(id)}/${name}`), `${id} ${done}.`);
   }
 }
 
-function newCard(id) {
+function newCard({id}) {
   const part = (tag, name, ...content) => element(tag, {class: `deployment-${name}`}, ...content);
   return element('li', {class: 'card deployment', 'data-id': id},
       part('div', 'head', part('p', 'title'), part('div', 'buttons')),
@@ -172,7 +198,8 @@ function titleOf(one, state) {
   const message = one.message?.split('\n')[0];
   const who = one.by && one.caller ? `${one.by} (${one.caller})` : one.by ?? one.caller;
   return [
-    element('strong', {}, one.supervisor ? `${one.supervisor} ${one.id}` : one.id), state,
+    element('strong', {}, one.supervisor ? `${one.supervisor} ${one.id}` : one.id),
+    ...one.workloads.map((name) => element('a', {href: workloadAddress(name)}, name)), state,
     one.killed && element('span', {class: 'tag'}, `${one.killed} was killed`),
     one.state_lost && element('span', {class: 'tag'}, `${one.state_lost} lost its state`),
     one.kind !== 'apply' && element('span', {class: 'tag'}, one.kind),

@@ -2,9 +2,11 @@
 
 import {element} from './format.js';
 
-// Resolves to whether the user has confirmed. `field` is an input or a select to show.
+// Resolves to whether the user has confirmed, which is possible only if the server accepts the
+// action. `dryRun()` sends it with ?dry_run, and `describe(body)` makes an element of the response.
+// `field` is an input or a select that the request depends on.
 export function confirmAction(
-    {title, text, confirm, danger = false, field = null, fieldLabel = ''}) {
+    {title, text, confirm, danger, field = null, fieldLabel, dryRun, describe}) {
   const dialog = document.getElementById('dialog');
   const cluster = document.getElementById('cluster-name').textContent;
   const go = element('button',
@@ -12,19 +14,58 @@ export function confirmAction(
   // Not a submit button, because Enter in a field presses the first of those.
   const cancel =
       element('button', {type: 'button', class: 'button', onclick: () => dialog.close()}, 'Cancel');
-  // Not a form that is sent anywhere: method=dialog closes the dialog with the button's value.
-  const form = element('form', {method: 'dialog'}, element('h2', {id: 'dialog-title'}, title),
+  const preview = element('div', {class: 'dialog-preview', 'aria-live': 'polite', tabindex: '0'},
+      element('p', {}, 'Asking the server…'));
+  let newest = null; // the responses to earlier dry runs are ignored
+  let reviewed; // the plan that is shown, as JSON
+
+  // Resolves to whether the server accepts the action, with the plan that was shown already.
+  const check = async () => {
+    const before = reviewed;
+    go.disabled = true;
+    const asked = newest = dryRun().catch((error) => ({error}));
+    const {body, error} = await asked;
+    if (asked !== newest) return false;
+    preview.replaceChildren(
+        error ? element('p', {class: 'dialog-refusal'}, error.message) : describe?.(body) ?? '');
+    go.disabled = Boolean(error);
+    reviewed = JSON.stringify(body?.plan);
+    return !error && reviewed === before;
+  };
+  // The dialog may have been open for long, and a rollback would then undo another release.
+  const onsubmit = async (event) => {
+    event.preventDefault();
+    if (await check() && form.isConnected) dialog.close('yes');
+    else if (!go.disabled)
+      preview.prepend(element('p', {class: 'dialog-refusal'}, 'The plan has changed.'));
+  };
+  field?.addEventListener('input', check);
+  const form = element('form', {onsubmit}, element('h2', {id: 'dialog-title'}, title),
       element('p', {id: 'dialog-text'}, text),
       cluster ? element('p', {}, 'Cluster: ', element('strong', {}, cluster)) : null,
       field && element('label', {class: 'dialog-choice'}, element('span', {}, fieldLabel), field),
-      element('div', {class: 'dialog-buttons'}, cancel, go));
+      preview, element('div', {class: 'dialog-buttons'}, cancel, go));
   dialog.replaceChildren(form);
   dialog.returnValue = '';
   dialog.showModal();
-  (field ?? (danger ? cancel : go)).focus();
+  (field ?? cancel).focus();
+  check();
   return new Promise((resolve) => {
     dialog.addEventListener('close', () => resolve(dialog.returnValue === 'yes'), {once: true});
   });
+}
+
+// Runs `request()`, tells the user the outcome, and resolves to whether it has succeeded. `done` is
+// the message for a success, or a function that makes it from the response.
+export async function perform(request, done) {
+  try {
+    const response = await request();
+    toast(typeof done === 'function' ? done(response) : done);
+    return true;
+  } catch (error) {
+    toast(error.message, 'bad');
+    return false;
+  }
 }
 
 export function toast(text, level = 'good') {

@@ -1,4 +1,4 @@
-// drawer.js — the panel at the right that shows one child or one node: its head, tabs and focus.
+// drawer.js — the panel at the right that shows a child, node or workload: head, tabs and focus.
 
 import {element, redraw, setText, stateElement, tickTimes} from './format.js';
 
@@ -25,6 +25,10 @@ export class Drawer {
     return this.name !== '';
   }
 
+  get title() {
+    return this.name;
+  }
+
   open(name, wantedTab) {
     const ids = Object.keys(this.#tabs);
     const tab = ids.includes(wantedTab) ? wantedTab : ids[0];
@@ -36,6 +40,7 @@ export class Drawer {
     this.tab = tab;
     if (before !== name) this.#build();
     this.#drawer.hidden = false;
+    this.#drawer.dataset.kind = this.#kind;
     document.body.toggleAttribute('data-drawer', true);
     this.#showTab();
     this.refresh();
@@ -56,6 +61,10 @@ export class Drawer {
   enterTab() {}
 
   leaveTab() {}
+
+  refresh() {}
+
+  addEvents() {}
 
   tick() {
     if (this.isOpen) tickTimes(this.#drawer);
@@ -96,9 +105,8 @@ export class Drawer {
       buttons: element('div', {class: 'drawer-buttons'}),
       panel: element(
           'div', {class: 'drawer-panel', id: 'drawer-panel', role: 'tabpanel', tabindex: '-1'}),
-      tabs:
-          element('div', {class: 'tabs', role: 'tablist', 'aria-label': `About the ${this.#kind}`},
-              ...Object.entries(this.#tabs).map(link)),
+      tabs: element('div', {class: 'tabs', role: 'tablist', 'aria-label': this.title},
+          ...Object.entries(this.#tabs).map(link)),
     };
     const close = element('button', {
       type: 'button',
@@ -112,7 +120,7 @@ export class Drawer {
     this.#drawer.replaceChildren(
         element('header', {class: 'drawer-head'},
             element('div', {class: 'drawer-line'},
-                element('h2', {id: 'drawer-title', tabindex: '-1'}, this.name), this.parts.state,
+                element('h2', {id: 'drawer-title', tabindex: '-1'}, this.title), this.parts.state,
                 close),
             element('p', {class: 'drawer-away'}, 'Out of date: the server is not responding.'),
             this.parts.reason, this.parts.buttons),

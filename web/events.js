@@ -1,7 +1,7 @@
 // events.js — the list of recent events, with its filters.
 
 import {updateList} from './cluster.js';
-import {absoluteTime, childLink, clockTime, element, formatNumber, nodeAddress, serviceAddress, setText, stateElement, stateLevel} from './format.js';
+import {absoluteTime, childLink, clockTime, element, formatNumber, nodeAddress, setText, stateElement, stateLevel, workloadAddress} from './format.js';
 
 const page_size = 100;
 const failure_types = new Set([
@@ -73,7 +73,7 @@ export function eventItem(event, {named = true} = {}) {
       : event.topic === 'child'         ? childLink(event.name)
       : event.topic === 'node' ? element('a', {href: nodeAddress(event.name)}, `node ${event.name}`)
       : event.topic === 'service'
-      ? element('a', {href: serviceAddress(event.name)}, `service ${event.name}`)
+      ? element('a', {href: workloadAddress(event.name)}, `service ${event.name}`)
       : element('span', {class: 'event-name'},
             `${event.topic === 'cluster' ? '' : `${event.topic} `}${event.name}`);
   return element('li', {class: 'event'},

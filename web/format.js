@@ -26,7 +26,8 @@ export function redraw(node, facts, content) {
 // For commands that the user copies. It includes the sub-path of a reverse proxy.
 export const serverUrl = new URL('.', location).href.slice(0, -1);
 
-export const serviceAddress = (name) => `#/children?service=${encodeURIComponent(name)}`;
+export const workloadAddress = (name, tab) =>
+    `#/workload/${encodeURIComponent(name)}${tab ? `/${tab}` : ''}`;
 export const childAddress = (name, tab) =>
     `#/child/${encodeURIComponent(name)}${tab ? `/${tab}` : ''}`;
 export const nodeAddress = (name) => `#/node/${encodeURIComponent(name)}`;

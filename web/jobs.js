@@ -10,14 +10,14 @@ export function describeSchedule({spec, schedule}) {
   return schedule.paused ? `${times}, paused` : times;
 }
 
-// Failed jobs come first, then scheduled ones. The list is hidden while a service is selected.
-export function drawJobs(store, hidden) {
+// Failed jobs come first, then scheduled ones.
+export function drawJobs(store) {
   const rank = (job) => (job.failed_run ? 0 : job.schedule ? 1 : 2);
   const jobs = [...store.children.values()]
                    .filter((child) => child.schedule || child.spec.restart === 'temporary')
                    .sort((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1));
   const shown = jobs.slice(0, jobs_shown);
-  document.getElementById('jobs').hidden = hidden || jobs.length === 0;
+  document.getElementById('jobs').hidden = jobs.length === 0;
   setText(document.getElementById('jobs-count'),
       (jobs.length > shown.length ? `${shown.length} of ` : '') + formatNumber(jobs.length));
   redraw(document.getElementById('job-list'),

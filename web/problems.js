@@ -2,7 +2,7 @@
 // server decides what is a problem; the page adds only that it cannot ask the server.
 // Pure: no page, no requests.
 
-import {childAddress, clockTime, formatDuration, formatNumber, nodeAddress, plural, serviceAddress} from './format.js';
+import {childAddress, clockTime, formatDuration, formatNumber, nodeAddress, plural, workloadAddress} from './format.js';
 
 const group_min = 4; // so many problems with the same code become one line
 const names_max = 3; // in one line
@@ -10,11 +10,10 @@ const levels = {error: 'bad', warning: 'warn', info: 'quiet'};
 
 // Returns [{key, level: 'bad'|'warn'|'quiet', title, reason}], the worst first. Optional fields:
 // `href`, `advice`, `restartAt`, `count` (the number of problems that the line stands for) and
-// `action` ({label, kind, …}). `awaitingPromotion` lists the deployments whose canaries have
-// passed.
-export function findProblems(store, awaitingPromotion, now) {
+// `action` ({label, kind, …}).
+export function findProblems(store, now) {
   if (!store.away && !store.loaded) return [];
-  const lines = store.away ? [awayProblem(store)] : serverProblems(store, awaitingPromotion, now);
+  const lines = store.away ? [awayProblem(store)] : serverProblems(store, now);
   return lines.map((line) => ({level: 'bad', count: 1, ...line}));
 }
 
@@ -44,7 +43,7 @@ function awayProblem({connection, cluster, heardAt}) {
   };
 }
 
-function serverProblems(store, awaitingPromotion, now) {
+function serverProblems(store, now) {
   const {items, omitted, error} = store.problems;
   const repeatsNoLeader = (item) => store.leaderless && item.code === 'no_leader';
   const lineOf = (item) => ({
@@ -54,7 +53,7 @@ function serverProblems(store, awaitingPromotion, now) {
     reason: item.detail,
     advice: item.advice,
     href: addresses[item.subject_type]?.(item.subject),
-    ...presenters[item.code]?.(item, store, awaitingPromotion)
+    ...presenters[item.code]?.(item, store)
   });
   return [
     store.leaderless && noLeaderProblem(store, now),
@@ -84,7 +83,7 @@ function noLeaderProblem({cluster, leaderlessSince}, now) {
 const addresses = {
   child: childAddress,
   node: nodeAddress,
-  service: serviceAddress,
+  service: workloadAddress,
   supervisor: (name) => `#/children?supervisor=${encodeURIComponent(name)}`,
 };
 
@@ -107,9 +106,8 @@ function showDeployment({subject}) {
   return {action: {kind: 'deployment', deployment: subject, label: 'Show it'}};
 }
 
-function promote({subject}, store, awaitingPromotion) {
-  const {supervisor} = awaitingPromotion.find(({id}) => id === subject) ?? {};
-  return {action: {kind: 'promote', deployment: subject, supervisor, label: 'Promote'}};
+function promote({subject}) {
+  return {action: {kind: 'promote', deployment: subject, label: 'Promote'}};
 }
 
 // The problem of a service names its replicas.

@@ -1,27 +1,29 @@
-// services.js — the list of services. While the table of children is filtered by a service, only
-// that service is listed, with its actions and revisions.
+// services.js — the list of services, and the actions on a workload.
 
 import {may} from './access.js';
-import {act, read, servicePath} from './api.js';
+import {act, remove, servicePath} from './api.js';
 import {updateList} from './cluster.js';
-import {confirmAction} from './dialogs.js';
-import {commandText, element, formatNumber, redraw, serviceAddress, setText, stateElement, tickTimes, timeElement} from './format.js';
+import {confirmAction, perform} from './dialogs.js';
+import {element, formatNumber, plural, redraw, setText, stateElement, workloadAddress} from './format.js';
+import {planList, sentenceList} from './plan.js';
 
+// An action with a `text` needs a confirmation.
 const actions = {
   scale: {
     label: 'Scale…',
     right: 'deploy',
     fits: (service) => !service.per_node && !service.on_demand && !service.single,
     done: 'is being scaled',
+    describe: planList,
     text: 'A lower count removes the replicas with the highest numbers. ' +
         'The next “brood apply” resets the count to the value in the manifest.'
   },
   restart: {
     label: 'Restart…',
     right: 'operate',
-    fits: (service) =>
-        service.desired === 'running' && !service.deployment && !service.spec.schedule,
+    fits: (service) => service.desired === 'running' && !service.spec.schedule,
     done: 'is being restarted',
+    describe: planList,
     text: 'The replicas are restarted a few at a time. If a replica fails, the restart stops.'
   },
   rollback: {
@@ -29,16 +31,25 @@ const actions = {
     right: 'deploy',
     fits: (service) => service.revision > 1,
     done: 'is being rolled back',
-    text: 'All replicas return to the previous revision that ran well. ' +
-        'If a deployment is in progress, the whole deployment is rolled back.'
+    describe: planList,
+    text: 'The effects of jobs are not undone.'
   },
   stop: {
     label: 'Stop…',
     right: 'operate',
     fits: (service) => service.desired === 'running',
     done: 'is being stopped',
+    describe: ({name, replicas}) => sentenceList([`Stop ${name}: ${plural(replicas, 'replica')}`]),
     text: 'All replicas are stopped at once, and stay stopped until they are started again.'
   },
+  remove: {
+    label: 'Remove…',
+    right: 'deploy',
+    fits: () => true,
+    done: 'is being removed',
+    text: 'All replicas are stopped at once, and the workload is deleted.'
+  },
+  // Last, because it comes and goes during a rollout, and must not move the other buttons.
   start: {
     label: 'Start',
     right: 'operate',
@@ -47,125 +58,63 @@ const actions = {
   },
 };
 
-export class ServicesView {
-  #store;
-  #selected = '';
-  #revisions = {key: '', items: [], error: ''}; // of the selected service, as of `key`
+// The actions to offer, as a list of [kind, label].
+export function buttonsOf(service) {
+  return Object.entries(actions)
+      .filter(([, {fits, right}]) => fits(service) && may(right, service))
+      .map(([kind, {label}]) => [kind, label]);
+}
 
-  // `perform(request, done)` runs a request and tells the user its outcome.
-  constructor(store, perform) {
-    this.#store = store;
-    this.perform = perform;
-  }
-
-  // '' selects none.
-  select(name) {
-    if (name === this.#selected) return;
-    this.#selected = name;
-    this.#store.selectService(name);
-    this.#revisions = {key: '', items: [], error: ''};
-    this.draw();
-  }
-
-  tick() {
-    tickTimes(document.getElementById('services'));
-  }
-
-  draw() {
-    const {services, loaded} = this.#store;
-    const selected = services.get(this.#selected);
-    const shown = this.#selected ? [selected].filter(Boolean) : [...services.values()];
-    document.getElementById('services').hidden = services.size === 0 && !this.#selected;
-    document.getElementById('services-all').hidden = !this.#selected;
-    document.getElementById('services-missing').hidden = !loaded || shown.length > 0;
-    setText(document.getElementById('services-count'), formatNumber(services.size));
-    const list = document.getElementById('service-list');
-    list.toggleAttribute('data-selected', Boolean(selected));
-    updateList(list, shown, (service) => service.name, newCard,
-        (card, service) => this.#fill(card, service, service === selected));
-    if (selected) this.#loadRevisions(selected);
-  }
-
-  async #loadRevisions({name, create_index, revision, ran_well}) {
-    const key = [name, create_index, revision, ran_well].join();
-    if (key === this.#revisions.key) return;
-    const revisions = this.#revisions = {...this.#revisions, key, error: ''};
-    try {
-      revisions.items = (await read(`${servicePath(name)}/revisions`)).body.items;
-      this.draw();
-    } catch (error) {
-      // The next poll draws this, and tries again.
-      Object.assign(revisions, {key: '', error: error.message});
-    }
-  }
-
-  #fill(card, service, isSelected) {
-    const part = (name) => card.querySelector(`.service-${name}`);
-    redraw(part('state'), service.state, () => [stateElement(service.state)]);
-    setText(part('ready'), `${formatNumber(service.ready)}/${formatNumber(service.count)} ready`);
-    setText(part('facts'), factsOf(service));
-    const offered = Object.keys(actions).filter(
-        (kind) => isSelected && actions[kind].fits(service) && may(actions[kind].right, service));
-    redraw(part('buttons'), offered, () => offered.map((kind) => this.#button(kind, service.name)));
-    const {items, error} = isSelected ? this.#revisions : {items: [], error: ''};
-    setText(part('error'), error);
-    redraw(part('revisions'), [items, service.revision, service.mixed],
-        () => items.map((revision) => this.#revisionItem(service, revision)));
-  }
-
-  #button(kind, name, revision) {
-    const onclick = () => this.act(kind, name, revision);
-    return element('button', {type: 'button', class: 'button small', 'data-action': kind, onclick},
-        revision ? 'Roll back to this revision…' : actions[kind].label);
-  }
-
-  #revisionItem(service, {revision, at, deployment, spec, ran_well, returns_to}) {
-    const isCurrent = revision === service.revision;
-    const tags =
-        [isCurrent && 'current', ran_well && 'ran well', returns_to && `back to ${returns_to}`];
-    return element('li', {'data-revision': revision}, element('strong', {}, `Revision ${revision}`),
-        ...tags.filter(Boolean).map((tag) => element('span', {class: 'tag'}, tag)),
-        element(
-            'span', {class: 'card-detail'}, deployment ? `${deployment}, ` : '', timeElement(at)),
-        element('code', {title: commandText(spec.command)}, commandText(spec.command)),
-        (!isCurrent || service.mixed) && may(actions.rollback.right, service)
-            ? this.#button('rollback', service.name, revision)
-            : null);
-  }
-
-  // Asks for a confirmation, then sends the request. `revision` is the target of a rollback.
-  async act(kind, name, revision) {
-    const {label, done, text} = actions[kind];
-    const confirm = label.replace('…', '');
-    const count = this.#store.services.get(name)?.count;
-    const field = kind === 'scale'
-        ? element('input', {type: 'number', min: 0, required: true, value: count})
-        : null;
-    const confirmed = !text || await confirmAction({
-      title: `${confirm} ${name}?`,
-      text: revision ? `All replicas return to revision ${revision}.` : text,
-      confirm,
-      danger: kind === 'stop' || kind === 'rollback',
-      field,
-      fieldLabel: 'Replicas'
-    });
-    if (!confirmed) return;
+// Asks for a confirmation, then sends the request. `revision` is the target of a rollback.
+export async function serviceAction(kind, {name, count}, revision) {
+  const {label, done, text, describe} = actions[kind];
+  const confirm = label.replace('…', '');
+  const field = kind === 'scale'
+      ? element('input', {type: 'number', min: 0, required: true, value: count})
+      : null;
+  const send = (query = '') => {
+    if (kind === 'remove') return remove(servicePath(name) + query);
     const body = field ? {count: field.valueAsNumber} : revision && {revision};
-    await this.perform(() => act(`${servicePath(name)}/${kind}`, body),
-        (response) =>
-            (response.body.action === 'none' ? `${name} needs no change.` : `${name} ${done}.`));
-  }
+    return act(`${servicePath(name)}/${kind}${query}`, body);
+  };
+  const confirmed = !text || await confirmAction({
+    title: `${confirm} ${name}?`,
+    text,
+    confirm,
+    danger: ['stop', 'rollback', 'remove'].includes(kind),
+    field,
+    fieldLabel: 'Replicas',
+    dryRun: () => send('?dry_run'),
+    describe
+  });
+  if (!confirmed) return;
+  await perform(send, ({body}) => `${name} ${body.action === 'none' ? 'needs no change' : done}.`);
+}
+
+export function drawServices(store) {
+  const services = [...store.services.values()].filter((service) => !service.single);
+  document.getElementById('services').hidden = services.length === 0;
+  setText(document.getElementById('services-count'), formatNumber(services.length));
+  updateList(
+      document.getElementById('service-list'), services, ({name}) => name, newCard, fillCard);
+}
+
+function fillCard(card, service) {
+  const part = (name) => card.querySelector(`.service-${name}`);
+  redraw(part('state'), service.state, () => [stateElement(service.state)]);
+  setText(part('ready'), readyText(service));
+  setText(part('facts'), factsOf(service));
 }
 
 function newCard({name}) {
-  const part = (tag, id, ...content) => element(tag, {class: `service-${id}`}, ...content);
   return element('li', {class: 'card service'},
-      part('div', 'head', element('a', {class: 'card-name', href: serviceAddress(name)}, name),
-          part('span', 'state'), part('span', 'ready'), part('span', 'facts')),
-      part('div', 'buttons'), part('p', 'error'), part('ol', 'revisions'));
+      element('a', {class: 'card-name', href: workloadAddress(name)}, name),
+      ...['state', 'ready', 'facts'].map((part) => element('span', {class: `service-${part}`})));
 }
 
-function factsOf(service) {
+export const readyText = ({ready, count}) => `${formatNumber(ready)}/${formatNumber(count)} ready`;
+
+export function factsOf(service) {
   return [
     `revision ${service.revision}`,
     service.outdated && `${formatNumber(service.outdated)} outdated`,

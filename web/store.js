@@ -26,6 +26,7 @@ const pollInterval = () => document.hidden ? poll_hidden_ms : poll_ms;
 export class Store extends EventTarget {
   children = new Map();
   services = new Map();
+  missingService = ''; // the selected workload, if the server does not have it
   nodes = [];
   cluster = null;
   supervisors = [];
@@ -260,6 +261,7 @@ export class Store extends EventTarget {
         });
       }
       this.services = new Map(services.map((service) => [service.name, service]));
+      this.missingService = this.services.has(selected) ? '' : selected;
     } catch (error) {
       this.#servicesStale = true;
       throw error;

@@ -1,4 +1,4 @@
-// usage.js — polls GET /v1/usage, and draws the CPU and memory graphs of a child or a node.
+// usage.js — polls GET /v1/usage, and draws the CPU and memory graphs of the responses.
 
 import {request} from './api.js';
 import {clockTime, element, formatBytes, formatCores, formatDuration} from './format.js';
@@ -26,6 +26,20 @@ export function watchUsage(query, each) {
     stopped = true;
     clearTimeout(timer);
   };
+}
+
+// The sum of several children's usage. All agents sample at the same rate, but not at the same
+// moments, so the histories are aligned at their ends.
+export function totalUsage(children) {
+  const sum = (points, field) => points.reduce(
+      (total, point) => (Number.isFinite(point?.[field]) ? total + point[field] : total), null);
+  const add = (points) =>
+      ({cpu_millis: sum(points, 'cpu_millis'), memory_bytes: sum(points, 'memory_bytes')});
+  const histories = children.map((child) => child.history);
+  const longest = histories.reduce((a, b) => (b.length > a.length ? b : a));
+  const history = longest.map(
+      ({at}, index) => ({at, ...add(histories.map((one) => one.at(index - longest.length)))}));
+  return {...add(children), history};
 }
 
 // `usage` is a child or a node of the response. The limits may be null.

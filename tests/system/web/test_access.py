@@ -197,7 +197,7 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
         shows("#cluster-name", "production")
         browser.click("[data-action=stop]")
         shows("#dialog[open]", "Cluster: production")
-        browser.click("#dialog button[value=yes]")
+        browser.click("#dialog button[value=yes]:enabled")
         shows("#event-list", "by token:bob")
         browser.press("Escape")
         browser.run("document.getElementById('sign-out').click();")

@@ -105,11 +105,16 @@ class Trial:
     def click(self, selector):
         self.browser.click(selector)
 
-    def confirm(self):
-        self.browser.wait(
-            "return document.getElementById('dialog').open;", what="the question is asked"
-        )
-        self.browser.click("#dialog button[value=yes]")
+    def confirm(self, plan=""):
+        self.wait_text("#dialog[open] .dialog-preview", plan)
+        self.browser.click("#dialog button[value=yes]:enabled")
+        self.browser.find("#dialog:not([open])")
+
+    def expect_refusal(self, reason):
+        self.wait_text("#dialog[open] .dialog-refusal", reason)
+        self.browser.find("#dialog button[value=yes]:disabled")
+        self.browser.press("Escape")
+        self.browser.find("#dialog:not([open])")
 
     def shot(self, name):
         if self.screenshots:
@@ -204,7 +209,7 @@ def test_an_on_demand_service_is_one_line_that_leads_to_its_workers(trial):
     trial.api.ask("POST", f"/v1/children/{asleep}/stop")
     trial.wait_text(card, "on demand, 1 asleep")
     trial.click(f"{card} .card-name")
-    trial.wait_cell(awake, "name", awake)
+    trial.wait_text(".replicas", awake)
     trial.go("#/children")
     trial.wait_text("#children-empty", "Select a service")
     trial.shot("service-on-demand")
@@ -468,6 +473,9 @@ def test_a_node_has_a_page_with_its_usage_children_and_events(trial):
     trial.wait_text(".node-children", "dash-tickerrunning")
     trial.wait_text(".node-children", "MiB")
     trial.shot("node")
+    trial.click("#drawer [data-action=drain]")
+    trial.wait_text("#dialog[open] .plan", "dash-ticker moves to another node")
+    trial.browser.press("Escape")
     trial.click("#drawer [data-action=cordon]")
     trial.wait_text("#drawer .fields", "Eligibleno")
     expect(not trial.api.ask("GET", f"/v1/nodes/{node}")["eligible"], "it is still eligible")
@@ -541,9 +549,9 @@ def test_a_refused_action_shows_the_error_from_the_server(trial):
     browser.run(
         "const select = document.querySelector('#dialog select');"
         "select.append(new Option('nowhere', 'no-such-node')); select.value = 'no-such-node';"
+        "select.dispatchEvent(new Event('input'));"
     )
-    browser.click("#dialog button[value=yes]")
-    trial.wait_text("#toasts .toast[data-level=bad]", "no-such-node")
+    trial.expect_refusal("no-such-node")
 
 
 def test_the_table_can_be_navigated_by_keyboard(trial):
@@ -600,7 +608,10 @@ def roll_out(trial, script, **update):
 
 def test_a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
     trial.go("#/children")
-    trial.wait_text(roll_out(trial, "echo 1", stable_ms=0)[1], "succeeded")
+    _, card = roll_out(trial, "echo 1", stable_ms=0)
+    trial.wait_text(card, "dash-websucceeded")
+    trial.click(f"{card} [data-action=rollback]")
+    trial.expect_refusal("only created")
     deployment, card = roll_out(trial, "echo 2", stable_ms=100000)
     trial.wait_text(f"{card} .deployment-steps", "dash-web-0")
     trial.shot("rollout")
@@ -611,7 +622,7 @@ def test_a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
     ):
         trial.browser.click(f"{card} [data-action={action}]")
         if action == "rollback":
-            trial.confirm()
+            trial.confirm("Update dash-web: back to revision 1, 3 replicas, with a restart")
         trial.wait_text(f"{card} .state", shown)
         found = trial.api.ask("GET", f"/v1/deployments/{deployment}")
         expect(state in (None, found["state"]), f"after {action}: {found}")
@@ -669,7 +680,7 @@ SERVICE = '#service-list [data-key="dash-web"]'
 
 
 def wait_service(trial, state, ready):
-    trial.wait_text(f"{SERVICE} .service-head", f"{state}{ready} ready")
+    trial.wait_text(SERVICE, f"{state}{ready} ready")
 
 
 def scripts_of_replicas(trial):
@@ -710,22 +721,22 @@ def test_a_replica_leads_to_its_service_and_cannot_be_removed(trial):
     trial.wait_text("#drawer-panel", "Replica of")
     buttons = trial.browser.texts("#drawer .drawer-buttons button")
     expect(buttons == ["Stop", "Restart", "Move"], f"offered: {buttons}")
-    trial.click('#drawer-panel a[href*="service="]')
-    trial.wait_text(f'{SERVICE} [data-revision="1"]', "ran well")
-    trial.browser.wait(
-        "return document.querySelectorAll('#children-body tr[data-name]').length === 3;"
-    )
-    expect(trial.rows() == [f"dash-web-{i}" for i in range(3)], f"shown: {trial.rows()}")
+    trial.click('#drawer-panel a[href="#/workload/dash-web"]')
+    trial.wait_text(".replicas", "dash-web-2")
+    shown = sorted(trial.browser.texts(".replicas a"))
+    expect(shown == [f"dash-web-{i}" for i in range(3)], f"shown: {shown}")
     trial.shot("service")
 
 
 def test_a_service_is_scaled_restarted_rolled_back_stopped_and_started(trial):
-    def press(action, within=".service-buttons"):
-        trial.click(f"{SERVICE} {within} [data-action={action}]")
+    def press(action, within=".drawer-buttons"):
+        trial.click(f"#drawer {within} [data-action={action}]")
 
     press("scale")
     trial.shot("service-scale")
-    trial.browser.run("document.querySelector('#dialog input').value = 2;")
+    trial.browser.run("document.querySelector('#dialog input').select();")
+    trial.browser.press("2")
+    trial.wait_text("#dialog .plan", "3 → 2 replicas")
     trial.browser.press("Enter")
     wait_service(trial, "ready", "2/2")
 
@@ -735,9 +746,10 @@ def test_a_service_is_scaled_restarted_rolled_back_stopped_and_started(trial):
     trial.wait_text("#deployment-list .deployment-title", "succeededrestart")
     expect(trial.api.child("dash-web-1")["pid"] != before, "the last replica was not restarted")
 
+    trial.click("#tab-revisions")
     press("rollback", within='[data-revision="2"]')
     trial.confirm()
-    trial.wait_text(f"{SERVICE} [data-revision]", "back to 2")
+    trial.wait_text("[data-revision]", "back to 2")
     trial.wait_text("#deployment-list .deployment-title", "succeededrollback")
     expect(scripts_of_replicas(trial) == ["echo 2"] * 2, f"{scripts_of_replicas(trial)}")
 
@@ -753,12 +765,19 @@ def test_a_child_without_a_count_leads_to_its_revisions_and_is_rolled_back(trial
         entry = {"name": "dash-single", "command": ["/bin/sleep", seconds]}
         trial.api.ask("POST", "/v1/apply?wait", {"update": {"stable_ms": 0}, "children": [entry]})
     trial.go("#/child/dash-single")
-    trial.click('#drawer-panel a[href*="service="]')
-    trial.click('#service-list [data-revision="1"] [data-action=rollback]')
-    trial.confirm()
-    trial.wait_text("#service-list [data-revision]", "back to 1")
+    trial.click('#drawer-panel a[href="#/workload/dash-single/revisions"]')
+    trial.click('[data-revision="1"] [data-action=rollback]')
+    trial.wait_text("#dialog[open] del", "1002")
+    # A release that arrives while the dialog is open is not undone unseen.
+    entry["command"][1] = "1003"
+    trial.api.ask("POST", "/v1/apply?wait", {"update": {"stable_ms": 0}, "children": [entry]})
+    trial.click("#dialog button[value=yes]")
+    trial.confirm("The plan has changed")
+    trial.wait_text("[data-revision]", "back to 1")
     expect(trial.api.child("dash-single")["spec"]["command"][1] == "1001", "it is rolled back")
-    trial.api.ask("DELETE", "/v1/services/dash-single?purge&wait")
+    trial.click(".drawer-buttons [data-action=remove]")
+    trial.confirm()
+    trial.wait_text(".drawer-reason", "Workload not found")
 
 
 def test_the_layout_fits_a_phone_in_light_and_dark_mode(trial):
@@ -779,7 +798,7 @@ def test_the_layout_fits_a_phone_in_light_and_dark_mode(trial):
             "child/dash-ticker",
             "child/dash-ticker/logs",
             "node/n1",
-            "children?service=dash-web",
+            "workload/dash-web",
         ):
             trial.go(f"#/{place}")
             browser.wait(
@@ -797,11 +816,12 @@ def test_nothing_was_written_to_the_console(trial):
     # Chromium also writes down each refused request; those that the checks above provoked are in
     # order.
     provoked = (
-        "/dash-sleeper/move - Failed to load",
+        "/dash-sleeper/move?dry_run - Failed to load",
+        "/rollback?dry_run - Failed to load",
         "/dash-broken - Failed to load",
     )
     # These were removed while their pages were open, so any request for them may come too late.
-    removed = re.compile(r"/dash-(broken|cron|room|single|web-2)\b.* status of 404")
+    removed = re.compile(r"[/=]dash-(broken|cron|room|single|web-2)\b.* status of 404")
     messages = [
         entry["message"]
         for entry in trial.browser.console()

@@ -1,0 +1,63 @@
+// plan.js — shows the plans and differences that the server has computed.
+
+import {commandText, element, formatNumber, plural} from './format.js';
+
+function valueText(field, value) {
+  if (field.endsWith('/command') && Array.isArray(value)) return commandText(value);
+  return typeof value === 'string' && value !== '' ? value : JSON.stringify(value);
+}
+
+// `diff` is a SpecDiff of the API.
+export function diffList(diff) {
+  const item = ({field, from, to}) => element('li', {}, element('span', {}, field.slice(1)),
+      from === null ? null : element('del', {}, valueText(field, from)),
+      to === null ? null : element('ins', {}, valueText(field, to)));
+  return element('ul', {class: 'diff'}, ...diff.map(item));
+}
+
+const verbs = {
+  create: 'Create',
+  update: 'Update',
+  delete: 'Remove',
+  none: 'Keep'
+};
+
+function replicasText({action, previous_count: from, count: to}) {
+  if (to === null) return from !== null && plural(from, 'replica');
+  const scales = action === 'update' && from !== null && from !== to;
+  return (scales ? `${formatNumber(from)} → ` : '') + plural(to, 'replica');
+}
+
+function stepItem(step) {
+  const shown = new Set(['count', ...step.diff.map(({field}) => field.split('/')[1])]);
+  const others = step.changes.filter((field) => !shown.has(field));
+  const facts = [
+    step.returns_to && `back to revision ${step.returns_to}`,
+    replicasText(step),
+    step.restarts && 'with a restart',
+    step.reloads && 'with a reload',
+    step.moves && 'on another node',
+    step.reason,
+    others.length > 0 && `changes to “${others.join('”, “')}”`,
+  ].filter(Boolean);
+  return element('li', {}, element('strong', {}, `${verbs[step.action]} ${step.name}`),
+      facts.length > 0 ? `: ${facts.join(', ')}` : '', diffList(step.diff),
+      ...step.warnings.map((text) => element('p', {class: 'card-reason'}, text)));
+}
+
+// The argument is the response to a dry run.
+export function planList({plan, supervisors = []}) {
+  const items = [
+    ...supervisors.filter(({action}) => action !== 'none').map(({action,
+      name}) => element('li', {}, `${verbs[action]} the supervisor ${name}`)),
+    ...plan.filter((step) => step.action !== 'none' || step.warnings.length > 0).map(stepItem)
+  ];
+  return items.length > 0 ? element('ul', {class: 'plan'}, ...items)
+                          : element('p', {}, 'No spec or count changes.');
+}
+
+// A plan that consists of sentences. Values other than text are left out.
+export function sentenceList(lines) {
+  const items = lines.filter(Boolean).map((line) => element('li', {}, line));
+  return element('ul', {class: 'plan'}, ...items);
+}
