@@ -62,12 +62,13 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
         for name in ("nothing", "node/web"):
             check(cluster, NOT_FOUND, command, name)
 
+    cluster.api("PUT", "/v1/supervisors/shop", {"max_restarts": 0})
     with begun(cluster, "logs", "shop", "--follow") as logs:
         read_until(logs, "pid")
         crashes = {"command": ["/bin/sh", "-c", "echo broken; exit 1"]}
         cluster.api("PUT", "/v1/children/bad", dict(crashes, supervisor="shop"), 201)
         read_until(logs, r"bad +\| broken")
-    wait_until("it is a problem", lambda: cluster.problems("error"))
+    cluster.wait_state("bad", "failed")
     for code, subjects in ((FAILED, "bad shop n1"), (DONE, f"web supervisor/db {rollout}")):
         for name in subjects.split():
             done = cluster.run("status", name)
