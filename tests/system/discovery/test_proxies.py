@@ -96,7 +96,7 @@ def test_a_rollout_loses_no_request_behind_traefik_and_caddy(options, cluster):
             "web.yaml",
             ("/srv/web", f"{sys.executable}, {place}/replica.py"),
             ("    count:", f"    env: {{RELEASE: '{number}'}}\n    count:"),
-            *([("stop_delay_ms: 3000", "stop_delay_ms: 0")] if options.no_delay else []),
+            *([("stop_delay: 3s", "stop_delay: 0s")] if options.no_delay else []),
         )
         done = cluster.run("apply", "-f", "-", "--wait", stdin=manifest, timeout=120 * cluster.slow)
         expect(done.returncode == 0, f"release {number}: {done.stdout}{done.stderr}")
