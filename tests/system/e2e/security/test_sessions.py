@@ -2,12 +2,11 @@
 
 import pytest
 
-from tests.lib.cluster import STEADY_LEADER
 from tests.lib.harness import expect, expect_equal
 from tests.system.e2e.security.test_authorization import bearer, new_token
 
 
-@pytest.mark.cluster(closed=True, agents=0, server_flags=STEADY_LEADER)
+@pytest.mark.cluster(closed=True, agents=0)
 def test_a_session_needs_both_halves_and_has_the_rights_of_its_token(cluster):
     leader = cluster.wait_leader()
     follower = min(set(cluster.numbers()) - {leader})
