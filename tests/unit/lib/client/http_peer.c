@@ -115,6 +115,8 @@ static enum MHD_Result handle_request(struct MHD_Connection *connection, const c
                        "{\"code\":\"conflict\",\"title\":\"Busy\",\"detail\":\"\","
                        "\"field\":\"/name\",\"retryable\":true}");
     if (strcmp(url, "/stale") == 0) return respond_stale(connection);
+    if (strcmp(url, "/v1/resolve") == 0)
+        return respond(connection, 200, "{\"kind\":\"child\",\"name\":\"mute\"}");
     if (strcmp(url, "/v1/children/mute/logs") == 0)
         return respond(connection, 503, "{\"code\":\"unavailable\",\"detail\":\"no agent\"}");
     if (strcmp(url, "/v1/children/late/logs") == 0) return respond_late_output(connection);
