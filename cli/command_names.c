@@ -188,6 +188,11 @@ static const struct command *follow(const struct command *parent, const char *wo
     return is_kind(found) ? found : NULL;
 }
 
+bool command_word_is_kind(const char *word)
+{
+    return is_kind(follow(&root_command, word));
+}
+
 static void remove_word(char **word)
 {
     memmove(word, word + 1, g_strv_length(word) * sizeof *word);
@@ -197,7 +202,7 @@ static void remove_word(char **word)
  * their argument may be a workload that is called "node". */
 static void put_noun_first(char **words)
 {
-    if (words[0] == NULL || words[1] == NULL || !is_kind(follow(&root_command, words[1]))) return;
+    if (words[0] == NULL || words[1] == NULL || !command_word_is_kind(words[1])) return;
     char *verb = words[0];
     if (meaning(common_verbs, verb) == NULL && strcmp(verb, "ls") != 0) return;
     words[0] = words[1];

@@ -13,6 +13,8 @@ extern const struct command root_command;
 
 /* Whether the row only groups other commands. */
 bool command_is_noun(const struct command *command);
+/* Whether `word` is any spelling of a kind of object, such as "secret" or "nodes". */
+bool command_word_is_kind(const char *word);
 /* The last word of the command's name if the help of `parent` lists it; otherwise NULL. */
 const char *command_word_under(const struct command *command, const struct command *parent);
 

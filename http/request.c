@@ -152,6 +152,9 @@ static bool find_route(struct request *request, const char *method, struct fault
     case ROUTE_FOUND: break;
     }
     request->body_max = request->route->body_max != 0 ? request->route->body_max : LIMIT_BODY_BYTES;
+    /* YAML takes several times the memory and time of JSON, and even a reader may send it. */
+    if (is_yaml(request_header(request, "Content-Type")))
+        request->body_max = MIN(request->body_max, LIMIT_BODY_BYTES);
     if (!check_body_headers(request, fault)) return false;
     if (!target_check_known(&request->target, routes_common_parameters(request->route),
                             request->route->parameters, fault)) {

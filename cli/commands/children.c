@@ -1,5 +1,6 @@
 /* start, stop, restart, move, rm, signal, reload: operations on services and children by name. */
 #include "cli/command.h"
+#include "cli/command_names.h"
 #include "cli/manifest/manifest_set.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
@@ -164,6 +165,18 @@ static int send_and_await(struct api *api, char **names, int count, const struct
  * Without `except`, the purpose is a removal. Returns the exit code. */
 static int expand_names(const struct invocation *call, const char *except, GPtrArray *names)
 {
+    /* "brood rm secret web KEY" must not remove the workload "web". */
+    const char *first = call->arguments[0];
+    if (call->count > 1 && command_word_is_kind(first)) {
+        g_auto(api_response) response = {0};
+        if (!api_read(call->api, "/v1/services/{}", first, &response)) {
+            if (response.status != 404) return api_fail(&response);
+            return command_fail(EXIT_USAGE,
+                                "'%s' is a kind of object, not the name of a workload, so nothing "
+                                "was changed; see 'brood %s --help'",
+                                first, first);
+        }
+    }
     for (char **text = call->arguments; *text != NULL; text++) {
         g_autoptr(cJSON) meaning = NULL;
         int exit_code = resource_identify(call->api, *text, false, &meaning);

@@ -231,9 +231,10 @@ static uint64_t advance_inputs(struct log_stream *log, const struct state *state
 {
     uint64_t deadline_ms = UINT64_MAX;
     guint over = 0, idle = 0;
-    bool may_grow =
-        log->merges && log->query.follow && selection_exists(log->query.request->about, state);
-    if (may_grow) update_inputs(log, state);
+    bool follows = log->merges && log->query.follow;
+    bool may_grow = follows && selection_exists(log->query.request->about, state);
+    /* Children outlive the record of their rollout, and can still leave the token's scope. */
+    if (follows) update_inputs(log, state);
     for (guint i = 0; i < log->inputs->len; i++) {
         struct input *input = input_at(log, i);
         uint64_t next_ms = log_source_advance(input->source, state);

@@ -8,7 +8,6 @@
 #include <math.h>
 
 #define NUMBER_SIZE_MAX 60 /* cJSON reads a number in a buffer of 64 bytes */
-#define FEW_KEYS 16        /* up to so many, comparing all pairs beats a hash table */
 
 struct scan {
     const char *text;
@@ -116,29 +115,16 @@ static bool scan_number(struct scan *scan)
     return true;
 }
 
-static bool refuse_repeated(const struct json_path *path, const char *key, struct fault *fault)
-{
-    return json_path_refuse_key(path, key, fault, "duplicate key '%s'", key);
-}
-
+/* The sender chooses the keys, so this uses a tree, whose cost does not depend on them. */
 static bool check_keys(const cJSON *object, const struct json_path *path, struct fault *fault)
 {
-    g_autoptr(GHashTable) seen = NULL;
-    size_t count = 0;
-    for (const cJSON *item = object->child; item != NULL; item = item->next, count++) {
-        if (count < FEW_KEYS) {
-            for (const cJSON *other = object->child; other != item; other = other->next)
-                if (strcmp(other->string, item->string) == 0)
-                    return refuse_repeated(path, item->string, fault);
-            continue;
-        }
-        if (seen == NULL) {
-            seen = g_hash_table_new(g_str_hash, g_str_equal);
-            for (const cJSON *other = object->child; other != item; other = other->next)
-                g_hash_table_add(seen, other->string);
-        }
-        if (!g_hash_table_add(seen, item->string))
-            return refuse_repeated(path, item->string, fault);
+    g_autoptr(GTree) seen = g_tree_new((GCompareFunc)g_strcmp0);
+    int count = 0;
+    JSON_EACH (item, object) {
+        g_tree_insert(seen, item->string, NULL);
+        if (g_tree_nnodes(seen) != ++count)
+            return json_path_refuse_key(path, item->string, fault, "duplicate key '%s'",
+                                        item->string);
     }
     return true;
 }

@@ -7,6 +7,7 @@
 
 #define DEPTH_MAX 32
 #define ANCHORS_MAX 1000
+#define ALIASES_MAX 50000
 #define NODES_MAX 250000              /* nested aliases would otherwise grow exponentially */
 #define BYTES_MAX (16u * 1024 * 1024) /* of all strings, for the same reason */
 
@@ -109,14 +110,26 @@ static cJSON *with_source(const struct reader *reader, const yaml_node_t *node, 
     return value;
 }
 
-/* Adds the members of `merged`, a map or a list of maps, whose keys are not `seen` yet. */
-static bool merge(cJSON *object, const cJSON *merged, GHashTable *seen)
+/* Returns whether `key` is new. The sender chooses the keys, so they are kept in a tree, whose cost
+ * does not depend on them. */
+static bool add_key(GTree *seen, const char *key)
 {
-    for (const cJSON *map = cJSON_IsArray(merged) ? merged->child : merged; map; map = map->next) {
+    int count = g_tree_nnodes(seen);
+    g_tree_insert(seen, (char *)key, NULL);
+    return g_tree_nnodes(seen) > count;
+}
+
+/* Moves the members of `merged`, a map or a list of maps, whose keys are not `seen` yet. */
+static bool merge(cJSON *object, cJSON *merged, GTree *seen)
+{
+    for (cJSON *map = cJSON_IsArray(merged) ? merged->child : merged; map; map = map->next) {
         if (!cJSON_IsObject(map)) return false;
-        JSON_EACH (item, map)
-            if (g_hash_table_add(seen, item->string))
-                cJSON_AddItemToObject(object, item->string, cJSON_Duplicate(item, true));
+        for (cJSON *item = map->child, *next; item != NULL; item = next) {
+            next = item->next;
+            /* Unlike cJSON_AddItemToObject, this keeps the key to which `seen` points. */
+            if (add_key(seen, item->string))
+                cJSON_AddItemToArray(object, cJSON_DetachItemViaPointer(map, item));
+        }
     }
     return true;
 }
@@ -124,14 +137,14 @@ static bool merge(cJSON *object, const cJSON *merged, GHashTable *seen)
 static cJSON *mapping_read(struct reader *reader, const yaml_node_t *node, unsigned depth)
 {
     g_autoptr(cJSON) object = cJSON_CreateObject(), merged = NULL;
-    g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GTree) seen = g_tree_new((GCompareFunc)g_strcmp0);
     for (yaml_node_pair_t *pair = node->data.mapping.pairs.start;
          pair < node->data.mapping.pairs.top; pair++) {
         const yaml_node_t *key = yaml_document_get_node(reader->document, pair->key);
         char *name = key->type == YAML_SCALAR_NODE ? (char *)key->data.scalar.value : NULL;
         if (name == NULL || strlen(name) != key->data.scalar.length)
             return refuse(reader, key, "a key must be a string without NUL bytes");
-        if (!g_hash_table_add(seen, name)) return refuse(reader, key, "duplicate key");
+        if (!add_key(seen, name)) return refuse(reader, key, "duplicate key");
         cJSON *value = with_source(reader, key, node_read(reader, pair->value, depth + 1));
         if (value == NULL) return NULL;
         reader->bytes += strlen(name);
@@ -180,7 +193,7 @@ static bool check_tokens(const char *text, const struct reader *reader)
     g_auto(yaml_parser_t) parser = {0};
     yaml_token_t token;
     const char *wrong = NULL;
-    int depth = 0, anchors = 0;
+    int depth = 0, anchors = 0, aliases = 0;
     if (!yaml_parser_initialize(&parser)) g_error("cannot start the YAML parser: out of memory");
     yaml_parser_set_input_string(&parser, (const unsigned char *)text, reader->size);
     while (wrong == NULL && yaml_parser_scan(&parser, &token) && token.type != YAML_NO_TOKEN) {
@@ -192,6 +205,8 @@ static bool check_tokens(const char *text, const struct reader *reader)
         if (depth > DEPTH_MAX) wrong = "nested too deeply";
         if (type == YAML_ANCHOR_TOKEN && ++anchors > ANCHORS_MAX)
             wrong = "more than " G_STRINGIFY(ANCHORS_MAX) " anchors";
+        if (type == YAML_ALIAS_TOKEN && ++aliases > ALIASES_MAX)
+            wrong = "more than " G_STRINGIFY(ALIASES_MAX) " aliases";
         if (type == YAML_TAG_DIRECTIVE_TOKEN || (type == YAML_TAG_TOKEN && reader->plain != NULL))
             wrong = "tags are not supported";
         if (wrong != NULL)

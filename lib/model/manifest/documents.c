@@ -147,10 +147,11 @@ static bool may_join(const cJSON *to, const cJSON *from)
     for (size_t i = 0; i < G_N_ELEMENTS(both); i++) {
         JSON_EACH (child, both[i]) {
             const cJSON *copies = json_member(child, "count");
-            count += cJSON_IsNumber(copies) ? copies->valuedouble : 1;
+            count += cJSON_IsNumber(copies) ? MAX(copies->valuedouble, 0) : 1;
+            if (count > LIMIT_MANIFEST_CHILDREN) return false;
         }
     }
-    return count <= LIMIT_MANIFEST_CHILDREN;
+    return true;
 }
 
 static void move_child(cJSON *from, cJSON *child, cJSON *to)

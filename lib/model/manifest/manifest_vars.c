@@ -9,7 +9,9 @@
 #include "lib/model/spec/expansion.h"
 #include <string.h>
 
-#define VARS_MAX 1000
+/* Each declaration and each reference searches the list of variables. */
+#define VARS_MAX 250
+#define REFERENCES_MAX 100000
 #define NAME_LETTERS G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "_"
 
 /* ---------------------------------------------------------------- names and values */
@@ -150,7 +152,7 @@ static const ProtobufCMessageDescriptor *scope_of(const cJSON *value,
 struct filling {
     const cJSON *vars, *manifest;
     GArray *mistakes;
-    size_t added_bytes;
+    size_t added_bytes, references;
     struct fault *fault;
 };
 
@@ -187,6 +189,9 @@ static bool fill_string(struct filling *filling, cJSON *string, bool in_spec,
         g_autofree char *name = g_strndup(rest, strchr(rest, '}') != NULL ? strcspn(rest, "}") : 0);
         const char *value = json_string(filling->vars, name);
         if (value == NULL) return refuse_unfilled(filling, name, at);
+        if (++filling->references > REFERENCES_MAX)
+            return json_path_refuse(at, filling->fault, "more than %d references to variables",
+                                    REFERENCES_MAX);
         filling->added_bytes += strlen(value);
         if (filling->added_bytes > LIMIT_MANIFEST_BYTES)
             return json_path_refuse(at, filling->fault,

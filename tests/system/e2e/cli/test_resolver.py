@@ -85,6 +85,8 @@ def test_operations_on_a_supervisor_or_file_affect_nothing_else(cluster):
         return [cluster.child(name)["epoch"] for name in children]
 
     others = epochs("migrate", "vault-0")
+    for words in ("rm secret vault KEY", "rm data vault", "stop rollout vault"):
+        check(cluster, USAGE, *words.split())
     check(cluster, DONE, "stop", "supervisor/shop")
     expect_equal(names(cluster, "ps", "--state", "stopped"), {"shop-0", "db"}, "stopped")
     for command in ("start", "restart"):

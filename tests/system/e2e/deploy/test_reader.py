@@ -119,6 +119,14 @@ def test_one_report_is_enough_to_correct_a_manifest(cluster):
     many = "name: a\n" + "".join(f"unknown{n}: 1\n" for n in range(60))
     expect_equal(len(errors_of(cluster, many)), 50, "the number of errors")
 
+    for text, advice in (
+        (f"vars: {{a: ''}}\ncommand: [x, '{'${a}' * 100001}']", "100000 references"),
+        (f"command: [&a x{', *a' * 50001}]", "50000 aliases"),
+    ):
+        problem = cluster.api("POST", "/v1/apply", f"name: a\n{text}", 400, headers=YAML)
+        expect(advice in problem["detail"], problem["detail"])
+    cluster.api("POST", "/v1/apply", "#" * (2**20 + 1), 413, headers=YAML)
+
     folder = pathlib.Path(cluster.directory, "manifests")
     folder.mkdir()
     (folder / "a.yaml").write_text("name: a\nsupervisor: s\ncommand: [x]\nshutdown: 40d\n")

@@ -359,6 +359,10 @@ def check_reads(cluster, shop):
     expect_equal(listed("/v1/names"), listed("/v1/children"), "its names")
     expect_equal(listed("/v1/groups"), ["both", "front"], "its groups")
     expect_equal(listed("/v1/groups/both", "members"), ["web"], "its members of a shared group")
+    rollout = cluster.api("GET", "/v1/deployments?about=bank")["items"][0]["id"]
+    for route in ("resolve", "children", "logs", "events", "usage", "status", "deployments"):
+        for name in ("ledger", "supervisor/bank", rollout):
+            cluster.api("GET", f"/v1/{route}?about={name}", status=403, headers=shop)
     cluster.api("DELETE", "/v1/children/teller?wait", status=200)
     cluster.api("GET", "/v1/children/teller/events", status=404, headers=shop)
     events = cluster.get("/v1/events?follow=false", headers=shop).text
