@@ -20,7 +20,7 @@ ROW(RECOVERY_AWAITS_WITNESS, ERROR, NODE, "The recovery is waiting for a witness
 ROW(RECOVERY_AWAITS_NODE, ERROR, NODE, "The recovery is waiting for a node",
     "bring the node back; if the machine is off, run 'brood node confirm-dead {}'")
 ROW(NODES_UNCONFIRMED, ERROR, CLUSTER, "The recovered list of nodes is not confirmed",
-    "reconnect or turn off each node that 'brood node ls' does not list, then run 'brood node ls "
+    "reconnect or turn off each node that 'brood node ls' does not list, then run 'brood node "
     "confirm-list'")
 
 /* Workloads. */

@@ -156,11 +156,17 @@ struct filling {
     struct fault *fault;
 };
 
+/* The manifest has not been validated yet, so this also accepts the singular. */
+static bool names_secrets(const struct json_path *at)
+{
+    return at != NULL && at->key != NULL && g_str_has_prefix(at->key, "secret");
+}
+
 static bool refuse_unfilled(const struct filling *filling, const char *name,
                             const struct json_path *at)
 {
     /* In a secret, the name may be part of a password. */
-    if (at->parent != NULL && g_strcmp0(at->parent->key, "secrets") == 0) name = "...";
+    if (names_secrets(at) || names_secrets(at->parent)) name = "...";
     g_autofree char *hint = suggestion(filling->vars, name);
     const char *why = g_str_has_prefix(name, "BROOD_")
                           ? "brood does not set it for this field; write $${ for a literal ${"

@@ -119,6 +119,8 @@ def test_one_report_is_enough_to_correct_a_manifest(cluster):
     many = "name: a\n" + "".join(f"unknown{n}: 1\n" for n in range(60))
     expect_equal(len(errors_of(cluster, many)), 50, "the number of errors")
 
+    for text in ("secrets: {A: '${word}'}", "secret: {A: '${word}'}", "secrets: A=${word}"):
+        expect("word" not in str(errors_of(cluster, f"name: a\n{text}")), f"{text} is disclosed")
     for text, advice in (
         (f"vars: {{a: ''}}\ncommand: [x, '{'${a}' * 100001}']", "100000 references"),
         (f"command: [&a x{', *a' * 50001}]", "50000 aliases"),
