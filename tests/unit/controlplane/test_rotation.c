@@ -217,8 +217,7 @@ START_TEST(a_ca_stays_valid_when_the_clock_is_set_back)
 {
     begin_rotation();
     const Brood__Authority *authority = state_authority(state);
-    const char *pem =
-        _i == 0 ? authority->certificate : authority->predecessors[0]->cross_certificate;
+    const char *pem = _i == 0 ? authority->certificate : authority->predecessor->cross_certificate;
     g_auto(gnutls_x509_crt_t) parsed = NULL;
     ck_assert_int_eq(gnutls_x509_crt_init(&parsed), 0);
     ck_assert_int_eq(gnutls_x509_crt_import(parsed, DATUM(pem), GNUTLS_X509_FMT_PEM), 0);
