@@ -267,11 +267,18 @@ static const char *nearest_command(const struct command *noun, const char *word)
     return name;
 }
 
+static bool is_about_workloads(const struct command *noun)
+{
+    return g_strv_contains((const char *const[]){"", "child", "job", "rollout", NULL}, noun->name);
+}
+
 const char *command_suggest(const struct command *noun, const char *word)
 {
-    if (noun != &root_command) return nearest_command(noun, word);
-    const char *equivalent = meaning(equivalents, word);
-    return equivalent != NULL ? equivalent : nearest_command(NULL, word);
+    /* Other tools have some of the top-level verbs under a noun, as in "rollout restart". */
+    const struct command *top = find_under(&root_command, word);
+    if (top != NULL && !command_is_noun(top) && is_about_workloads(noun)) return top->name;
+    const char *equivalent = is_about_workloads(noun) ? meaning(equivalents, word) : NULL;
+    return equivalent ?: nearest_command(noun != &root_command ? noun : NULL, word);
 }
 
 /* ---------------------------------------------------------------- options */

@@ -95,11 +95,20 @@ static int fail_option(const struct command *command, char *const *words, const 
 
 /* ---------------------------------------------------------------- running it */
 
+static bool has_verbs(const struct command *command)
+{
+    for (size_t i = 0; commands[i] != NULL; i++)
+        if (command_word_under(commands[i], command) != NULL) return true;
+    return false;
+}
+
 static int check_arguments(const struct invocation *call)
 {
     const struct command *command = call->command;
     if (global_options.markdown && !command->has_markdown)
         return command_fail(EXIT_USAGE, "brood %s does not support -o markdown", command->name);
+    if (call->count > 0 && command->arguments.max == 0 && has_verbs(command))
+        return fail_unknown(command, call->arguments[0]);
     if (call->count > command->arguments.max) {
         return command_fail(EXIT_USAGE, "unexpected argument '%s'; usage: brood %s %s",
                             call->arguments[command->arguments.max], command->name, command->usage);

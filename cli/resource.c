@@ -23,6 +23,19 @@ bool resource_is_workload(const cJSON *meaning)
     return json_is(meaning, "kind", "service") || json_is(meaning, "kind", "child");
 }
 
+int resource_strip_kind(struct api *api, const char **name)
+{
+    const char *slash = strchr(*name, '/');
+    if (slash == NULL) return EXIT_DONE;
+    g_autoptr(cJSON) meaning = NULL;
+    int exit_code = resource_identify(api, *name, false, &meaning);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (!resource_is_workload(meaning))
+        return command_fail(EXIT_NOT_FOUND, "'%s' is not a service or child", *name);
+    *name = slash + 1;
+    return EXIT_DONE;
+}
+
 void resource_clear(struct resource *resource)
 {
     g_clear_pointer(&resource->service, cJSON_Delete);
@@ -33,6 +46,8 @@ int resource_resolve(struct api *api, struct resource *resource)
 {
     g_auto(api_response) response = {0};
     resource_clear(resource);
+    int exit_code = resource_strip_kind(api, &resource->name);
+    if (exit_code != EXIT_DONE) return exit_code;
     if (!api_read(api, "/v1/services/{}", resource->name, &response))
         return response.status == 404 ? EXIT_DONE : api_fail(&response);
     if (json_true(response.json, "single")) resource->single = g_steal_pointer(&response.json);
@@ -54,6 +69,8 @@ char *resource_path(const struct resource *resource, const char *suffix)
 int resource_get(struct api *api, struct resource *resource, struct api_response *response)
 {
     resource_clear(resource);
+    int exit_code = resource_strip_kind(api, &resource->name);
+    if (exit_code != EXIT_DONE) return exit_code;
     if (!api_read(api, "/v1/services/{}", resource->name, response)) {
         if (response->status != 404) return api_fail(response);
     } else if (!json_true(response->json, "single")) {

@@ -21,6 +21,10 @@ int resource_identify(struct api *api, const char *text, bool stale, cJSON **mea
 /* Pure. Whether that response describes a service or a child. */
 bool resource_is_workload(const cJSON *meaning);
 
+/* If `*name` has the form KIND/NAME, checks that it means a service or a child, and advances it to
+ * NAME. Returns the exit code; an error has been printed. */
+int resource_strip_kind(struct api *api, const char **name);
+
 struct resource {
     const char *name; /* borrowed */
     cJSON *service;   /* as it was when the name was resolved; NULL: the name is not a service's */

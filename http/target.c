@@ -135,6 +135,15 @@ static void consider_all(struct nearest *nearest, const char *const *list)
         nearest_consider(nearest, *list);
 }
 
+/* Both arguments may be NULL. For g_free. */
+static char *describe_unknown(const char *meant, const char *const *own)
+{
+    if (meant != NULL) return g_strdup_printf("is unknown; did you mean '%s'?", meant);
+    if (own == NULL || *own == NULL) return g_strdup("is unknown");
+    g_autofree char *list = g_strjoinv(", ", (char **)own);
+    return g_strconcat("is unknown; this operation accepts ", list, NULL);
+}
+
 bool target_check_known(const struct target *target, const char *const *common,
                         const char *const *own, struct fault *fault)
 {
@@ -144,10 +153,7 @@ bool target_check_known(const struct target *target, const char *const *common,
         if (is_in(common, name) || is_in(own, name)) continue;
         consider_all(&nearest, own);
         consider_all(&nearest, common);
-        g_autofree char *what =
-            nearest.known == NULL
-                ? g_strdup("is unknown")
-                : g_strdup_printf("is unknown; did you mean '%s'?", nearest.known);
+        g_autofree char *what = describe_unknown(nearest.known, own);
         return parameter_fault(fault, name, what);
     }
     return true;

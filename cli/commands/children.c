@@ -395,8 +395,8 @@ const struct command remove_command = {
 
 static int run_signal(const struct invocation *call)
 {
-    const char *name = call->arguments[0], *given = call->arguments[1];
-    resource_autoclear struct resource resource = {.name = name};
+    const char *given = call->arguments[1];
+    resource_autoclear struct resource resource = {.name = call->arguments[0]};
     int exit_code = resource_resolve(call->api, &resource);
     if (exit_code != EXIT_DONE) return exit_code;
     g_autofree char *upper = g_ascii_strup(given, -1);
@@ -410,7 +410,7 @@ static int run_signal(const struct invocation *call)
     struct api_request request = {.method = "POST", .path = path, .body = text};
     if (!api_send(call->api, &request, &response)) return api_fail(&response);
     g_autofree char *outcome = g_strconcat(signal, " sent", NULL);
-    return show_outcome(name, response.body, outcome);
+    return show_outcome(resource.name, response.body, outcome);
 }
 
 const struct command signal_command = {

@@ -1,6 +1,7 @@
 /* export: prints the current specs as manifests for apply. */
 #include "cli/command.h"
 #include "cli/output/show.h"
+#include "cli/resource.h"
 #include "lib/model/manifest/manifest_vars.h"
 #include "lib/model/manifest/readable.h"
 #include <stdio.h>
@@ -15,6 +16,8 @@ static const struct cli_option export_options[] = {
 /* `name` is NULL for all workloads. */
 static int get_manifests(struct api *api, const char *name, cJSON *manifests)
 {
+    int exit_code = name != NULL ? resource_strip_kind(api, &name) : EXIT_DONE;
+    if (exit_code != EXIT_DONE) return exit_code;
     const struct api_filter filters[] = {{"name", name}, {"supervisor", supervisor}, {0}};
     g_autofree char *path = api_list_path("/v1/export", filters);
     g_auto(api_response) response = {0};

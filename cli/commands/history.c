@@ -180,9 +180,8 @@ const struct command history_command = {
 
 static int diff_generations(struct api *api, const struct invocation *call, cJSON **report)
 {
-    const char *name = call->arguments[0];
     g_auto(api_response) response = {0};
-    resource_autoclear struct resource resource = {.name = name};
+    resource_autoclear struct resource resource = {.name = call->arguments[0]};
     int exit_code = get_generations(api, &resource, &response);
     if (exit_code != EXIT_DONE) return exit_code;
     uint64_t current = (uint64_t)json_number(newest(&response), "revision");
@@ -195,7 +194,7 @@ static int diff_generations(struct api *api, const struct invocation *call, cJSO
         if (ends[i] == NULL) return EXIT_NOT_FOUND;
     }
     cJSON *step = cJSON_CreateObject(), *diff = diff_of(ends[0], ends[1]);
-    cJSON_AddStringToObject(step, "name", name);
+    cJSON_AddStringToObject(step, "name", resource.name);
     cJSON_AddStringToObject(step, "action", diff->child != NULL ? "update" : "none");
     cJSON_AddItemToObject(step, "diff", diff);
     *report = cJSON_CreateObject();

@@ -30,11 +30,9 @@ static bool add_text(cJSON *manifests, const char *path, const char *text, size_
     struct fault fault = {0};
     cJSON *document = json_parse_source(text, size, line, &fault);
     if (document != NULL) return manifests_add(manifests, document, error);
-    size_t start = 0;
-    while (start < size && g_ascii_isspace(text[start]))
-        start++;
-    bool looks_like_json = start < size && (text[start] == '{' || text[start] == '[');
-    if (strcmp(path, "-") == 0 && !looks_like_json)
+    /* Pipes and temporary files have no extension. YAML rarely starts with a quoted key. */
+    bool looks_like_json = text[strspn(text, " \t\r\n[{")] == '"';
+    if (!looks_like_json && !g_str_has_suffix(path, ".json"))
         return add_yaml(manifests, text, size, line, error);
     return error_set(error, ERROR_INVALID, "%s", fault.detail);
 }

@@ -217,6 +217,16 @@ static bool check_tokens(const char *text, const struct reader *reader)
     return wrong == NULL;
 }
 
+/* libyaml describes an error in terms of its grammar. Returns what to change, or "". Messages never
+ * quote the text, because it may contain secrets. */
+static const char *syntax_advice(const yaml_parser_t *parser, const char *text, size_t size)
+{
+    if (parser->error == YAML_READER_ERROR) return "";
+    if (memchr(text, '\n', size) == NULL)
+        return "; the text has no line breaks (with curl, use --data-binary instead of -d)";
+    return "; indent with spaces, and quote values that contain ': ' or one of *@%{}[]";
+}
+
 static cJSON *parse(const char *text, size_t size, struct reader reader)
 {
     reader.size = size;
@@ -234,8 +244,10 @@ static cJSON *parse(const char *text, size_t size, struct reader reader)
         if (!good) return NULL;
         if (is_end) return g_steal_pointer(&documents);
     }
-    error_set(reader.error, ERROR_INVALID, "line %zu: %s", parser.problem_mark.line + 1,
-              parser.problem == NULL ? "invalid YAML" : parser.problem);
+    error_set(reader.error, ERROR_INVALID, "line %zu: %s (column %zu)%s",
+              parser.problem_mark.line + 1,
+              parser.problem == NULL ? "invalid YAML" : parser.problem,
+              parser.problem_mark.column + 1, syntax_advice(&parser, text, size));
     return NULL;
 }
 

@@ -87,7 +87,9 @@ bool manifests_add(cJSON *manifests, cJSON *document, GError **error)
     g_autoptr(cJSON) content = unwrap(document);
     if (cJSON_IsArray(content)) return add_list(manifests, content, error);
     if (!cJSON_IsObject(content))
-        return error_set(error, ERROR_INVALID, "the document must be an object or a list");
+        return error_set(error, ERROR_INVALID,
+                         "the document must be an object or a list in YAML or JSON; "
+                         "for other formats, see 'brood import --help'");
     reader_drop_extensions(content);
     cJSON *children = json_member(content, "children");
     if (cJSON_GetArraySize(content) == 1 && cJSON_IsArray(children))

@@ -36,7 +36,7 @@ static const struct foreign_term terms[] = {
     {SPEC, "image build driver containers template", NULL,
      "brood runs programs: name one in 'command', and deliver its files with 'artifacts'"},
     {"Release", "services processes programs apps tasks", "children",
-     "write a list of specs with names, 'children: [{name: web, ...}]'"},
+     "write a list of specs with names, 'children: [{name: web, ...}]', or use 'brood import'"},
     {"Limits", "cpu cpus", NULL, "use 'cpu_millis', where 1000 is one core"},
     {CHECK, "test exec", "type", "write 'type: command' and 'command: [PROGRAM, ...]'"},
     {CHECK, "httpget tcpsocket url", "type", "use 'type: http' or 'type: tcp', 'port' and 'path'"},

@@ -5,6 +5,8 @@
 #include "lib/model/nearest.h"
 #include "lib/model/spec/signals.h"
 
+#define LISTED_FIELDS_MAX 20 /* more would not fit in an error message */
+
 const struct reader_shape reader_manifests = {{&brood__release__descriptor},
                                               {"manifests", "prune", "adopt"}};
 const struct reader_shape reader_manifest = {
@@ -88,6 +90,16 @@ static char *guess_field(const struct reader_shape *shape, const char *key)
     return g_strdup(nearest.known ?: nested);
 }
 
+/* The fields of a message as a manifest writes them, separated by commas. For g_free. */
+static char *list_fields(const ProtobufCMessageDescriptor *type)
+{
+    GString *list = g_string_new(NULL);
+    for (unsigned i = 0; i < type->n_fields; i++)
+        g_string_append_printf(list, "%s%.*s", i > 0 ? ", " : "",
+                               (int)reader_stem_size(type->fields[i].name), type->fields[i].name);
+    return g_string_free(list, FALSE);
+}
+
 /* Reports an unknown field. Returns the field that was meant, for g_free, or NULL. */
 static char *refuse_field(struct reader *reader, const struct reader_shape *shape, cJSON *item,
                           const struct json_path *at)
@@ -100,6 +112,9 @@ static char *refuse_field(struct reader *reader, const struct reader_shape *shap
         json_set_type(item, cJSON_Invalid);
     } else if (meant != NULL) {
         REFUSE(reader, at, "unknown field '%.64s'; did you mean '%s'?", at->key, meant);
+    } else if (shape->others[0] == NULL && shape->messages[0]->n_fields <= LISTED_FIELDS_MAX) {
+        g_autofree char *fields = list_fields(shape->messages[0]);
+        REFUSE(reader, at, "unknown field '%.64s'; the fields here are %s", at->key, fields);
     } else {
         REFUSE(reader, at, "unknown field '%.64s'", at->key);
     }

@@ -96,7 +96,10 @@ static bool set_one(cJSON *vars, const char *name, const char *value, struct fau
 bool manifest_vars_load(cJSON *vars, const char *text, size_t size, GError **error)
 {
     g_autoptr(cJSON) documents = yaml_parse_source(text, size, 1, error);
-    if (documents == NULL) return false;
+    if (documents == NULL) {
+        g_prefix_error(error, "expected YAML, with lines such as 'NAME: VALUE': ");
+        return false;
+    }
     const cJSON *map = documents->child;
     if (map != NULL && (!cJSON_IsObject(map) || map->next != NULL))
         return error_set(error, ERROR_INVALID,

@@ -127,7 +127,7 @@ def test_cli_errors_suggest_the_correct_command_or_field(cluster):
     says(2, "did you mean 'brood status'?", "alerts")
     says(2, "did you mean 'brood logs'?", "log", "web")
     says(2, "brood: --ttl: 'soon'", "register", "db", "10.0.0.9", "--ttl", "soon")
-    says(2, "unexpected argument 'stop'", "agent", "stop")
+    says(2, "unknown command 'agent stop'", "agent", "stop")
     says(
         FAILED,
         'write ["sleep","1000"]',

@@ -58,6 +58,15 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
     for name in ("web", "shop"):
         expect_equal(names(cluster, "deployments", "watch", name), {rollout}, name)
         check(cluster, CONFLICT, "deployments", "abort", name)
+    for verb, *rest in (
+        ["scale", "2"],
+        ["export"],
+        ["secret"],
+        ["history", "1"],
+        ["diff", "1", "1"],
+    ):
+        check(cluster, DONE, verb, "service/web", *rest)
+        check(cluster, NOT_FOUND, verb, "supervisor/db", *rest)
     for command in ("ps", "top", "logs", "show", "status", "stop", "promote"):
         for name in ("nothing", "node/web"):
             check(cluster, NOT_FOUND, command, name)
@@ -147,3 +156,26 @@ def test_a_large_rollout_prints_few_lines(cluster):
     output = check(cluster, DONE, "apply", file, "--stable", "0")
     expect(output.count("\n") < 25 and "succeeded" in output, output)
     expect_equal(check(cluster, DONE, "stop", "web").count("\n"), 1, "the lines of stop")
+
+
+def test_an_error_leads_to_the_right_form(cluster, tmp_path):
+    file = tmp_path / "no-extension"
+    for text, advice in {
+        "{name: a, command: [x], health: {http: /}}\n": "the fields here are type, ",
+        "name: a\nschedule: */5 * * * *\n": "quote values",
+        "name: acommand: [x]": "--data-binary",
+        'job "a" {}\n': "brood import",
+        '{"name": }': "invalid JSON",
+    }.items():
+        file.write_text(text)
+        done = cluster.run("apply", str(file))
+        expect(done.returncode != DONE and advice in done.stderr, done)
+    for line, advice in {
+        "rollout restart web": "'brood restart'",
+        "job plan web.yaml": "'brood diff -f FILE'",
+        "server members": "Commands:",
+    }.items():
+        done = cluster.run(*line.split())
+        expect(done.returncode == USAGE and advice in done.stderr, done)
+    problem = cluster.api("GET", "/v1/events?newer=5m", None, 400)
+    expect("since_time" in problem["detail"], problem)
