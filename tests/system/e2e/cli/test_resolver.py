@@ -96,6 +96,9 @@ def test_operations_on_a_supervisor_or_file_affect_nothing_else(cluster):
     others = epochs("migrate", "vault-0")
     for words in ("rm secret vault KEY", "rm data vault", "stop rollout vault"):
         check(cluster, USAGE, *words.split())
+    check(cluster, NOT_FOUND, "job", "rm", "migrate", "vault")
+    deploy(cluster, "cron", {"name": "yearly", "command": ["/bin/true"], "schedule": "0 0 1 1 *"})
+    check(cluster, DONE, "job", "rm", "yearly")
     check(cluster, DONE, "stop", "supervisor/shop")
     expect_equal(names(cluster, "ps", "--state", "stopped"), {"shop-0", "db"}, "stopped")
     for command in ("start", "restart"):
