@@ -31,9 +31,11 @@ START_TEST(every_blocking_route_declares_its_interest)
         bool reads =
             routes[i].method == HTTP_GET && (routes[i].where == ON_LEADER_OR_STALE ||
                                              g_str_has_suffix(routes[i].pattern, "/assignments"));
-        /* Problems and outcomes also change with the time, and Prometheus polls for its targets. */
+        /* Problems and outcomes also change with the time, Prometheus polls for its targets, and a
+         * name is resolved only once. */
         bool is_polled = g_str_equal(routes[i].pattern, "/v1/problems") ||
                          g_str_equal(routes[i].pattern, "/v1/status") ||
+                         g_str_equal(routes[i].pattern, "/v1/resolve") ||
                          g_str_has_suffix(routes[i].pattern, "/outcome") ||
                          g_str_has_prefix(routes[i].pattern, "/v1/targets/");
         ck_assert_msg((reads && !is_polled) == (routes[i].interest != NULL), "%s",
