@@ -244,10 +244,11 @@ static cJSON *parse(const char *text, size_t size, struct reader reader)
         if (!good) return NULL;
         if (is_end) return g_steal_pointer(&documents);
     }
+    const char *advice = syntax_advice(&parser, text, size);
     error_set(reader.error, ERROR_INVALID, "line %zu: %s (column %zu)%s",
               parser.problem_mark.line + 1,
               parser.problem == NULL ? "invalid YAML" : parser.problem,
-              parser.problem_mark.column + 1, syntax_advice(&parser, text, size));
+              parser.problem_mark.column + 1, advice);
     return NULL;
 }
 
