@@ -260,7 +260,7 @@ paths:
       responses:
         "200":
           description: "The children whose files are not in use"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Sweep"}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/StoredSweep"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}

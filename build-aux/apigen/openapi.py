@@ -101,7 +101,7 @@ class Components:
         self.returned = set()  # the messages that occur in responses
         self.lists, self.enums = {}, {}
         for name, form in references(document):
-            self.use_name(name, form)
+            self.use_name(name if name in self.messages else name.removeprefix("Stored"), form)
 
     def use_name(self, name, form):
         item = self.schema.messages.get(".brood." + name.removesuffix("List"))

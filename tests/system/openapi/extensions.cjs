@@ -4,6 +4,7 @@ module.exports = () => ({
     typeExtension: {
         oas3: (types) => ({
             ...types,
+            Schema: { ...types.Schema, properties: { ...types.Schema.properties, "x-one-of": types.Schema.properties.oneOf } },
             MediaType: {
                 ...types.MediaType,
                 properties: { ...types.MediaType.properties, "x-schema-with": "NamedSchemas", "x-alternative-schema": "Schema" },
