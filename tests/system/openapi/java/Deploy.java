@@ -17,12 +17,12 @@ public class Deploy {
             .command(SLEEP)
             .secrets(Map.of("PASSWORD", "correct horse"))
             .limits(new Limits().memoryBytes(MEMORY_BYTES));
-        Child put = children.putChild("db", spec, null, null, null, null, null, "running", null, 0L);
+        Child put = children.putChild("db", spec, null, null, null, null, null, null, null, "running", null, 0L);
         assert put.getState() == ChildState.RUNNING : put;
         assert put.getSpec().getSecrets().get("PASSWORD").getSet() : put;
 
         ChildList list = children.listChildren(
-            null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, "db");
+            null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, "db");
         assert list.getItems().get(0).getSpec().getLimits().getMemoryBytes() == MEMORY_BYTES : list;
     }
 
@@ -37,8 +37,8 @@ public class Deploy {
             .supervisor("shop")
             .update(new UpdatePolicy().stableMs(0L))
             .addChildrenItem(new ManifestEntry().name("web").count(2).command(SLEEP));
-        Plan plan = api.applyManifest(manifest, true, null, null, null, null, null, null, null, null);
-        Plan done = api.applyManifest(manifest, null, null, null, null, plan.getPlanId(), "running", null, null, null);
+        Plan plan = api.applyManifest(manifest, true, null, null, null, null, null, null, null, null, null);
+        Plan done = api.applyManifest(manifest, null, null, null, null, plan.getPlanId(), null, null, null, "running", null);
         assert done.getResult().getState() == Deployment.StateEnum.SUCCEEDED : done;
     }
 
