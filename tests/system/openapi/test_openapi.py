@@ -166,4 +166,5 @@ def java_client(options):
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1, server_flags=["--lease-ms", "5000"])
 def test_a_generated_java_client_deploys(java_client, cluster):
     restore(cluster)
+    cluster.api("PATCH", "/v1/cluster", {"confirm_nodes": True})
     call("java", "-ea", "-cp", f"{JAR}:client", "Deploy", cluster.url(), timeout=120)
