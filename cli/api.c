@@ -75,7 +75,8 @@ static bool open_tls(struct api *api, const struct context *target, const char *
             *exit_code = command_fail(EXIT_FAILED, "cannot load the CA: %s", g_strerror(errno));
             return false;
         }
-        authority = copy = g_strdup_printf("/proc/self/fd/%d", api->authority_fd);
+        copy = g_strdup_printf("/proc/self/fd/%d", api->authority_fd);
+        authority = copy;
     }
     const struct tls_files files = {
         .authority = authority, .certificate = target->certificate, .key = target->key};

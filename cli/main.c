@@ -187,8 +187,8 @@ int main(int argc, char **argv)
         wants_help = wants_help || has_word(words, "--help") || has_word(words, "-h");
         call.command = command_default(found, words);
         if (call.command == NULL && word != NULL) return command_finish(fail_unknown(found, word));
+        if (call.command == NULL && !wants_help) return print_noun(found, EXIT_USAGE);
     }
     if (wants_help) return print_help(found);
-    if (call.command == NULL) return print_noun(found, EXIT_USAGE);
     return command_finish(parse_and_run(&call, line));
 }

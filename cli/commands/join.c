@@ -207,6 +207,7 @@ static int run_join(const struct invocation *call)
     g_auto(setup_host) host = {0};
     int exit_code = read_token(call, &token);
     if (exit_code != EXIT_DONE) return exit_code;
+    g_assert(token.servers != NULL);
     if (!host_open(&host, &error) ||
         !host_configure(&host, options.server, token.servers[0], &error))
         return host_fail(error);

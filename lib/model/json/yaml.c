@@ -122,6 +122,7 @@ static bool add_key(GTree *seen, const char *key)
 /* Moves the members of `merged`, a map or a list of maps, whose keys are not `seen` yet. */
 static bool merge(cJSON *object, cJSON *merged, GTree *seen)
 {
+    if (merged == NULL) return true;
     for (cJSON *map = cJSON_IsArray(merged) ? merged->child : merged; map; map = map->next) {
         if (!cJSON_IsObject(map)) return false;
         for (cJSON *item = map->child, *next; item != NULL; item = next) {
