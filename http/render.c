@@ -129,11 +129,11 @@ static void fill_place(const struct child_record *child, const struct node_recor
 static Brood__ReloadStatus reload_of(const struct child_record *child)
 {
     Brood__ReloadStatus reload = BROOD__RELOAD_STATUS__INIT;
-    bool pending = child->rare->reloaded_index < child->rare->reload_index;
-    bool failed = !pending && child->rare->reload_error != NULL;
-    MESSAGE_SET(&reload, index, child->rare->reload_index);
+    bool pending = child->assigned->reloaded_index < child->assigned->reload_index;
+    bool failed = !pending && child->assigned->reload_error != NULL;
+    MESSAGE_SET(&reload, index, child->assigned->reload_index);
     reload.state = (char *)(pending ? "pending" : failed ? "failed" : "done");
-    if (failed) reload.reason = child->rare->reload_error;
+    if (failed) reload.reason = child->assigned->reload_error;
     return reload;
 }
 
@@ -208,11 +208,11 @@ char *render_child_text(const struct child_record *child, const struct node_reco
         message.last_exit = &last_exit;
     }
     MESSAGE_SET(&message, ready, is_ready(child));
-    if (child->rare->status_text != NULL) message.status_text = child->rare->status_text;
+    if (child->assigned->status_text != NULL) message.status_text = child->assigned->status_text;
     MESSAGE_SET(&message, create_index, child->create_index);
     MESSAGE_SET(&message, modify_index, child->modify_index);
-    message.limits_in_force = child->rare->limits_in_force;
-    message.n_limits_in_force = child->rare->n_limits_in_force;
+    message.limits_in_force = child->assigned->limits_in_force;
+    message.n_limits_in_force = child->assigned->n_limits_in_force;
     message.has_failure = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
     message.failure = child->failure;
     if (child->prefetch != NULL) MESSAGE_SET(&message, running_revision, child->prefetch->revision);
@@ -230,9 +230,9 @@ char *render_child_text(const struct child_record *child, const struct node_reco
                                                                : NULL);
     message.key = (char *)child_key(child);
     message.handoff_reason = child->rare->handoff_error;
-    MESSAGE_SET(&message, move_waits, child->rare->move_waits);
-    message.move_waits_for = child->rare->move_waits_for;
-    if (child->rare->reload_index != 0) message.reload = &reload;
+    MESSAGE_SET(&message, move_waits, child->assigned->move_waits);
+    message.move_waits_for = child->assigned->move_waits_for;
+    if (child->assigned->reload_index != 0) message.reload = &reload;
     message.binding = fill_binding(child, &binding);
     fill_runs(child, &message);
     message.schedule = fill_schedule(child, &schedule);

@@ -99,8 +99,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child, bool n
     MESSAGE_SET(assignment, want,
                 child->want_down ? BROOD__ASSIGNMENT__WANT__DOWN : BROOD__ASSIGNMENT__WANT__UP);
     MESSAGE_SET(assignment, index, child->wanted_index);
-    assignment->has_stop_within_ms = child->rare->stop_within_ms >= 0;
-    assignment->stop_within_ms = child->rare->stop_within_ms;
+    assignment->has_stop_within_ms = child->assigned->stop_within_ms >= 0;
+    assignment->stop_within_ms = child->assigned->stop_within_ms;
     MESSAGE_SET(assignment, restarts, child->restarts);
     add_order(assignment, child, node_empties);
     if (child->rare->streak > 0) MESSAGE_SET(assignment, streak, child->rare->streak);
@@ -121,11 +121,11 @@ static Brood__Assignment *assignment_of(const struct child_record *child, bool n
         waiting->text = g_strdup(handoff_state_text(child->handoff_state));
         MESSAGE_SET(waiting, conflict, child->rare->handoff_conflict);
     }
-    assignment->signal = g_strdup(child->rare->signal);
-    assignment->has_signal_index = child->rare->signal != NULL;
-    assignment->signal_index = child->rare->signal_index;
-    if (child->rare->reload_index != 0)
-        MESSAGE_SET(assignment, reload_index, child->rare->reload_index);
+    assignment->signal = g_strdup(child->assigned->signal);
+    assignment->has_signal_index = child->assigned->signal != NULL;
+    assignment->signal_index = child->assigned->signal_index;
+    if (child->assigned->reload_index != 0)
+        MESSAGE_SET(assignment, reload_index, child->assigned->reload_index);
     add_recovery(assignment, child);
     return assignment;
 }

@@ -89,7 +89,7 @@ static void drop_finished(struct rebalance *rebalance, const struct state *state
         struct moving *moving = g_ptr_array_index(rebalance->moving, i);
         const struct child_record *child = state_child(state, moving->name);
         if (moving->waits) moving->since_ms = now_ms;
-        moving->waits = child != NULL && child->rare->move_waits;
+        moving->waits = child != NULL && child->assigned->move_waits;
         if (moving->waits ? now_ms - rebalance->moved_ms > MOVE_MAX_MS
                           : is_over(state, moving, now_ms)) {
             g_ptr_array_remove_index(rebalance->moving, i);

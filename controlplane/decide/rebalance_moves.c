@@ -44,7 +44,7 @@ static void place_free(void *data)
 
 bool rebalance_is_leaving(const struct child_record *child)
 {
-    return child->want_down || child->rare->handoff_index != 0 || child->rare->move_waits;
+    return child->want_down || child->rare->handoff_index != 0 || child->assigned->move_waits;
 }
 
 /* A child that is being moved counts on its target node. */
@@ -352,7 +352,7 @@ struct rebalance_moves *rebalance_moves_new(const struct state *state, const cha
      */
     EACH_NODE (node, state, NULL)
         EACH_CHILD (child, walk_assigned(state, node->name, state_rebalance_index(state)))
-            if (!child->rare->move_waits) count_moving(child, &search);
+            if (!child->assigned->move_waits) count_moving(child, &search);
     EACH_CHILD (child, walk_waiting_moves(state))
         count_moving(child, &search);
     EACH_CHILD (child, walk_children(state, after))

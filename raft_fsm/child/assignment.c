@@ -217,7 +217,7 @@ static bool note_outcomes(struct state *state, const struct child_record *child,
                           const Brood__ChildStatus *status)
 {
     if (status == NULL) return false;
-    if (status->reloaded_index > child->rare->reloaded_index) {
+    if (status->reloaded_index > child->assigned->reloaded_index) {
         const char *error = status->reload_trouble;
         state_note_child(state, child, error != NULL ? "reload_failed" : "reloaded",
                          error != NULL ? error : "");
@@ -293,25 +293,8 @@ static struct child_record *without_node(struct state *state, const struct child
     data_apply_end(next, status);
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
-    child_set_prefetch(next, NULL);
-    child_end_move_wait(next);
-    shared_string_set(&next->previous_node, child->node);
-    shared_string_set(&next->node, NULL);
-    string_set(&next->rare->misplaced, NULL);
-    next->rare->misplaced_by = 0;
-    next->want_down = next->held = false;
-    next->rare->stop_within_ms = -1;
-    next->pid = 0;
-    next->ready = next->unkillable = false;
-    next->rare->awaits_dependents = false;
-    STRINGS_CLEAR(next->rare, limits_in_force);
-    string_set(&next->rare->status_text, NULL);
-    string_set(&next->rare->last_failure, NULL);
-    next->rare->restart_at_ms = 0;
-    next->rare->signal_index = 0;
-    string_set(&next->rare->signal, NULL);
-    next->rare->reload_index = next->rare->reloaded_index = 0;
-    string_set(&next->rare->reload_error, NULL);
+    child_clear_assignment(next);
+    next->rare->restart_at_ms = 0; /* from now on, the servers decide when it restarts */
     return next;
 }
 
@@ -425,11 +408,11 @@ static bool is_unchanged(const struct child_record *child, const Brood__ChildSta
            child->pid == status->pid && child->ready == status->ready &&
            child->unkillable == status->unkillable &&
            child->rare->restart_at_ms == status->restart_at && child->failure == status->failure &&
-           child->rare->reloaded_index == status->reloaded_index &&
+           child->assigned->reloaded_index == status->reloaded_index &&
            g_strcmp0(child->reported_reason, status->reason != NULL ? status->reason : "") == 0 &&
            (status->last_exit == NULL || child->exit_at_ms == status->last_exit->at) &&
-           g_strcmp0(child->rare->status_text, status->status_text) == 0 &&
-           g_strcmp0(child->rare->last_failure, status->last_failure) == 0 &&
+           g_strcmp0(child->assigned->status_text, status->status_text) == 0 &&
+           g_strcmp0(child->assigned->last_failure, status->last_failure) == 0 &&
            same_ports(child, status);
 }
 

@@ -215,7 +215,7 @@ static const char *apply_move(struct state *state, const struct child_record *ol
     bool rebinds = data_set_rebind(state, next, node, command->rebind && !has_its_data);
     if (is_there && !rebinds) {
         bool was_rebound = child_binding(old) != NULL && child_binding(old)->rebind;
-        if (!old->rare->move_waits && !was_rebound) return NULL;
+        if (!old->assigned->move_waits && !was_rebound) return NULL;
         child_cancel_move(state, next);
         return "move";
     }
@@ -245,13 +245,13 @@ bool child_request_apply(struct state *state, const struct child_record *old,
     case BROOD__CHILD_REQUEST__KIND__RESTART: event = apply_restart(state, old, next); break;
     case BROOD__CHILD_REQUEST__KIND__MOVE: event = apply_move(state, old, next, command); break;
     case BROOD__CHILD_REQUEST__KIND__SIGNAL:
-        string_set(&next->rare->signal, command->signal);
-        next->rare->signal_index = state->revision;
+        string_set(&next->assigned->signal, command->signal);
+        next->assigned->signal_index = state->revision;
         next->wanted_index = state->revision;
         event = "signal";
         break;
     case BROOD__CHILD_REQUEST__KIND__RELOAD:
-        next->rare->reload_index = next->wanted_index = state->revision;
+        next->assigned->reload_index = next->wanted_index = state->revision;
         event = "reload";
         break;
     case BROOD__CHILD_REQUEST__KIND__TRIGGER: event = schedule_trigger(state, next); break;

@@ -218,7 +218,7 @@ static void update_assigned(struct state *state, struct child_record *next,
         return;
     }
     next->assigned_generation = next->generation; /* the agent adopts the new policies */
-    if (step->reloads) next->rare->reload_index = state->revision;
+    if (step->reloads) next->assigned->reload_index = state->revision;
     if (step->moves) child_plan_stop(state, next, STOP_FOR(PLACEMENT), step->reason);
 }
 

@@ -72,24 +72,26 @@ void child_settle(const struct state *state, struct child_record *next)
     if (next->prefetch != NULL) {
         g_autofree char *reason = prefetch_reason(next);
         shared_string_set(&next->reason, reason);
-    } else if (next->rare->move_waits && child_is_left_to_finish(next)) {
+    } else if (next->assigned->move_waits && child_is_left_to_finish(next)) {
         shared_string_set(&next->reason, MOVE_REASON_DRAIN ", but the job is allowed to finish");
-    } else if (next->rare->move_after != NULL) {
+    } else if (next->assigned->move_after != NULL) {
         g_autofree char *reason =
             g_strdup_printf(MOVE_REASON_DRAIN "; waiting for '%s', which depends on it, to leave",
-                            next->rare->move_after);
+                            next->assigned->move_after);
         shared_string_set(&next->reason, reason);
-    } else if (next->rare->move_unplaced) {
+    } else if (next->assigned->move_unplaced) {
         shared_string_set(&next->reason,
                           MOVE_REASON_DRAIN ", but it keeps running because no other node fits");
-    } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->rare->move_waits_for != NULL) {
+    } else if (next->state == BROOD__CHILD_STATE__RUNNING &&
+               next->assigned->move_waits_for != NULL) {
         g_autofree char *reason = move_wait_reason(state, next);
         shared_string_set(&next->reason, reason);
     } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->reason[0] == '\0') {
         g_autofree char *overlap = overlap_reason(next);
-        shared_string_set(&next->reason, overlap != NULL                 ? overlap
-                                         : next->rare->misplaced != NULL ? next->rare->misplaced
-                                                                         : "");
+        shared_string_set(&next->reason, overlap != NULL ? overlap
+                                         : next->assigned->misplaced != NULL
+                                             ? next->assigned->misplaced
+                                             : "");
     }
 }
 
@@ -109,9 +111,9 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
     int64_t left_ms = drain_left_ms(state, state_node(state, next->node));
     if (left_ms >= 0 && (stop_within_ms < 0 || left_ms < stop_within_ms)) stop_within_ms = left_ms;
     if (stop_within_ms >= 0 && !child_is_member(next)) { /* a member may have had to wait */
-        next->rare->stop_within_ms = next->rare->stop_within_ms < 0
-                                         ? stop_within_ms
-                                         : MIN(next->rare->stop_within_ms, stop_within_ms);
+        next->assigned->stop_within_ms = next->assigned->stop_within_ms < 0
+                                             ? stop_within_ms
+                                             : MIN(next->assigned->stop_within_ms, stop_within_ms);
     }
     child_settle(state, next);
 }

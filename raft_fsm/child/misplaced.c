@@ -83,16 +83,16 @@ static void review_node(struct state *state, const char *node, enum place_change
      * neighbours change often. */
     EACH_CHILD (child, walk_assigned(state, node, 0)) {
         bool affected = change == PLACE_NEIGHBOURS ? child->spec->apart : child->spec->constrained;
-        if ((affected || child->rare->misplaced != NULL) && !child->want_down)
+        if ((affected || child->assigned->misplaced != NULL) && !child->want_down)
             g_ptr_array_add(children, child_ref(child));
     }
     EACH_POINTER (const struct child_record, child, children) {
         uint64_t cause;
         g_autofree char *reason = misplaced_reason(state, child, &cause);
-        if (cause == child->rare->misplaced_by) continue;
+        if (cause == child->assigned->misplaced_by) continue;
         struct child_record *next = child_copy(child);
-        string_set(&next->rare->misplaced, reason);
-        next->rare->misplaced_by = cause;
+        string_set(&next->assigned->misplaced, reason);
+        next->assigned->misplaced_by = cause;
         child_settle(state, next);
         child_store(state, next, "state");
     }

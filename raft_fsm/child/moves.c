@@ -24,9 +24,9 @@ int64_t drain_left_ms(const struct state *state, const struct node_record *node)
 
 void child_end_move_wait(struct child_record *next)
 {
-    next->rare->move_waits = next->rare->move_unplaced = false;
-    string_set(&next->rare->move_waits_for, NULL);
-    string_set(&next->rare->move_after, NULL);
+    next->assigned->move_waits = next->assigned->move_unplaced = false;
+    string_set(&next->assigned->move_waits_for, NULL);
+    string_set(&next->assigned->move_after, NULL);
 }
 
 void child_cancel_move(const struct state *state, struct child_record *next)
@@ -43,7 +43,7 @@ char *move_wait_reason(const struct state *state, const struct child_record *chi
     return g_strdup_printf("%s; waiting for '%s' to become ready, to keep '%s' available",
                            state_node(state, child->node)->draining ? MOVE_REASON_DRAIN
                                                                     : "a move is pending",
-                           child->rare->move_waits_for, child->spec->service);
+                           child->assigned->move_waits_for, child->spec->service);
 }
 
 /* Whether a drain may stop the child only if it fits on another node. A bound child has no other
@@ -125,10 +125,10 @@ static void move_or_wait(struct state *state, struct child_record *next, struct 
         if (next->rare->move_to == NULL) child_book_node(next, clearance.destination);
         return;
     }
-    next->rare->move_waits = true;
-    next->rare->move_unplaced = clearance.unplaced;
-    string_set(&next->rare->move_waits_for, clearance.peer);
-    string_set(&next->rare->move_after, clearance.dependent);
+    next->assigned->move_waits = true;
+    next->assigned->move_unplaced = clearance.unplaced;
+    string_set(&next->assigned->move_waits_for, clearance.peer);
+    string_set(&next->assigned->move_after, clearance.dependent);
     child_settle(state, next);
 }
 
@@ -164,7 +164,7 @@ void moves_advance(struct state *state)
     budget_open(&budget, state, NULL, NULL);
     EACH_POINTER (const struct child_record, child, children) {
         const struct node_record *node = state_node(state, child->node);
-        if (!child->rare->move_waits) { /* a per-node member that waits for its removal */
+        if (!child->assigned->move_waits) { /* a per-node member that waits for its removal */
             if (budget_peek(&budget, child, budget_limit(state, child)) == NULL)
                 per_node_touch(state, node->name);
             continue;
@@ -172,9 +172,9 @@ void moves_advance(struct state *state)
         /* A restart of its siblings, or the shutdown of its node, stops it in its own way. */
         if (child->rare->turn == TURN(WAITS) || node->leaving) continue;
         struct clearance clearance = ask_to_move(&budget, child, orders_get(orders, state, node));
-        bool is_news = !clearance.waits || clearance.unplaced != child->rare->move_unplaced;
-        if (!is_news && g_strcmp0(clearance.peer, child->rare->move_waits_for) == 0 &&
-            g_strcmp0(clearance.dependent, child->rare->move_after) == 0)
+        bool is_news = !clearance.waits || clearance.unplaced != child->assigned->move_unplaced;
+        if (!is_news && g_strcmp0(clearance.peer, child->assigned->move_waits_for) == 0 &&
+            g_strcmp0(clearance.dependent, child->assigned->move_after) == 0)
             continue;
         struct child_record *next = child_copy(child);
         move_or_wait(state, next, clearance);
@@ -202,9 +202,9 @@ static void review_follower(struct state *state, struct budget *budget,
         child->rare->pinned_node != NULL || node->leaving)
         return;
     bool leaves = follower_must_leave(state, child);
-    if (!leaves && (child->rare->misplaced != NULL || follower_is_left_behind(state, child)))
+    if (!leaves && (child->assigned->misplaced != NULL || follower_is_left_behind(state, child)))
         place_touch(state, child->node, PLACE_TERMS);
-    if (leaves == child->rare->move_waits) return;
+    if (leaves == child->assigned->move_waits) return;
     struct child_record *next = child_copy(child);
     if (leaves) move_or_wait(state, next, ask_to_move(budget, child, NULL));
     else child_cancel_move(state, next);
@@ -271,7 +271,7 @@ static void drain_child(struct state *state, struct drain *drain, const struct c
     } else {
         move_or_wait(state, next, clearance);
     }
-    bool waited = child->rare->move_waits && next->rare->move_waits;
+    bool waited = child->assigned->move_waits && next->assigned->move_waits;
     child_store(state, next, waited ? NULL : "drain");
 }
 
@@ -306,7 +306,7 @@ static bool leaves_later(const struct state *state, const struct child_record *c
 void drain_review_member(struct state *state, const struct child_record *child)
 {
     const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
-    if (node == NULL || !node->draining || child->rare->move_waits || !is_undecided(child) ||
+    if (node == NULL || !node->draining || child->assigned->move_waits || !is_undecided(child) ||
         leaves_later(state, child))
         return;
     struct child_record *next = child_copy(child);
@@ -371,7 +371,7 @@ void node_undrain(struct state *state, struct node_record *next)
     state_store_node(state, next, "state");
     g_autoptr(GPtrArray) children = state_assigned(state, next->name, 0);
     EACH_POINTER (const struct child_record, child, children) {
-        if (!child->rare->move_waits) continue;
+        if (!child->assigned->move_waits) continue;
         struct child_record *staying = child_copy(child);
         /* A move that was requested for the child itself still stands. */
         if (child->rare->move_to == NULL && child->rare->avoid_node == NULL)

@@ -1,6 +1,6 @@
 /* moves.h — drains and moves under the availability budget. A replica that may not be stopped yet
- * keeps running with rare->move_waits set, and is reviewed whenever one of its peers changes. A job
- * on a draining node waits in the same way until it has finished, and any other child until it
+ * keeps running with assigned->move_waits set, and is reviewed whenever one of its peers changes. A
+ * job on a draining node waits in the same way until it has finished, and any other child until it
  * fits on another node and its dependents have left. */
 #ifndef BROOD_RAFT_FSM_CHILD_MOVES_H
 #define BROOD_RAFT_FSM_CHILD_MOVES_H

@@ -111,9 +111,9 @@ static char *failure_of(const struct state *state, const struct child_record *ch
         return g_strdup("it was stopped on request before it became stable");
     if (child_has_quit(state, child))
         return g_strdup("it exited successfully, but is expected to keep running");
-    if (child->state == BROOD__CHILD_STATE__STARTING && child->rare->last_failure != NULL &&
+    if (child->state == BROOD__CHILD_STATE__STARTING && child->assigned->last_failure != NULL &&
         child->prefetch == NULL)
-        return g_strdup(child->rare->last_failure);
+        return g_strdup(child->assigned->last_failure);
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE || !child->has_exit ||
         child->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
         return g_strdup(child->reason);
@@ -127,9 +127,9 @@ static char *failure_of(const struct state *state, const struct child_record *ch
 static bool reload_has_failed(const struct step *step, const struct child_record *child)
 {
     const Brood__Deployment *head = step->change->deployment->head;
-    return child->rare->reload_error != NULL &&
-           child->rare->reloaded_index == child->rare->reload_index &&
-           child->rare->reload_index >= head->create_index && !head->rolling_back;
+    return child->assigned->reload_error != NULL &&
+           child->assigned->reloaded_index == child->assigned->reload_index &&
+           child->assigned->reload_index >= head->create_index && !head->rolling_back;
 }
 
 /* A job without dependencies or a policy is only started: it may run for longer than any deadline.
@@ -186,9 +186,9 @@ static void judge(struct state *state, struct step *step)
             child->name);
         step_fail(state, step, NULL, reason);
     } else if (reload_has_failed(step, child)) {
-        step_fail(state, step, child, child->rare->reload_error);
+        step_fail(state, step, child, child->assigned->reload_error);
     } else if (step->state == STEP(STARTING) &&
-               child->rare->reloaded_index >= child->rare->reload_index) {
+               child->assigned->reloaded_index >= child->assigned->reload_index) {
         judge_starting(state, step, child);
     }
 }
@@ -234,8 +234,8 @@ static void retry(struct state *state, const struct step *step)
     }
     bool is_down = child->state == BROOD__CHILD_STATE__FAILED ||
                    child->state == BROOD__CHILD_STATE__BACKOFF || has_quit(state, step, child);
-    bool is_stale = child->rare->reload_error != NULL &&
-                    child->rare->reloaded_index == child->rare->reload_index;
+    bool is_stale = child->assigned->reload_error != NULL &&
+                    child->assigned->reloaded_index == child->assigned->reload_index;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->spec->scheduled) return;
     if (is_down) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
     else if (is_stale) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);

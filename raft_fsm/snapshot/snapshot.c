@@ -399,6 +399,7 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     MESSAGE_SET(message, since_ms, child->since_ms);
     if (child->memory_bytes != 0) MESSAGE_SET(message, memory_bytes, child->memory_bytes);
     message->key = (char *)child_key(child);
+    message->assigned = child->assigned;
     message->rare = child->rare;
     if (child->deployed) MESSAGE_SET(message, deployed, true);
     if (child->handoff_state != NULL)

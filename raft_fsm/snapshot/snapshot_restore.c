@@ -211,6 +211,7 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     /* Last, because the two calls above set these too. */
     child->has_run = message->has_run;
     child->deployed = message->deployed;
+    child_set_assigned(child, g_steal_pointer(&message->assigned));
     child_set_rare(child, g_steal_pointer(&message->rare));
 }
 

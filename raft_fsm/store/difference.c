@@ -16,7 +16,7 @@ enum difference child_difference(const struct child_record *child)
     bool is_job = spec_is_job(child->spec);
     if (child->state == CHILD(UNKNOWN)) return DIFFERENCE_UNKNOWN;
     if (child->state == CHILD(STOPPING))
-        return rare->awaits_dependents ? DIFFERENCE_QUEUED : DIFFERENCE_STOPPING;
+        return child->assigned->awaits_dependents ? DIFFERENCE_QUEUED : DIFFERENCE_STOPPING;
     if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
         return child_is_member(child) ? DIFFERENCE_ABSENT : DIFFERENCE_NONE;
     if (rare->turn == TURN(WAITS)) return DIFFERENCE_QUEUED;
@@ -31,9 +31,9 @@ enum difference child_difference(const struct child_record *child)
     case CHILD(RUNNING):
         if (!is_job && (child->prefetch != NULL || child_pending_revision(child) != 0))
             return DIFFERENCE_OUTDATED;
-        if (!is_job && (rare->misplaced != NULL || rare->move_unplaced))
+        if (!is_job && (child->assigned->misplaced != NULL || child->assigned->move_unplaced))
             return DIFFERENCE_MISPLACED;
-        if (!is_job && rare->move_waits) return DIFFERENCE_QUEUED;
+        if (!is_job && child->assigned->move_waits) return DIFFERENCE_QUEUED;
         return child_assigned_spec(child)->has_time_limit ? DIFFERENCE_WORKING : DIFFERENCE_NONE;
     default: return child->failure == FAILURE(HEALTH) ? DIFFERENCE_FAILING : DIFFERENCE_STARTING;
     }

@@ -50,7 +50,7 @@ const char *child_check_invariants(const struct child_record *child)
     }
     if (child->prefetch != NULL && (child->node == NULL || child->want_down))
         return "a child is waiting for artifacts, although it has no node or is stopping";
-    if (child->rare->move_waits &&
+    if (child->assigned->move_waits &&
         (child->node == NULL || child->want_down || child->rare->handoff_index != 0))
         return "a child is waiting to be moved, although it has no node or is already leaving";
     if (child->rare->pinned_node != NULL && child->node != NULL &&

@@ -84,11 +84,28 @@ void child_set_handoff_state(struct child_record *child, const char *text, uint6
 /* --------------------------------------------------------------- children */
 
 static const Brood__ChildRare rare_defaults = BROOD__CHILD_RARE__INIT;
+static const Brood__ChildAssigned assigned_defaults = BROOD__CHILD_ASSIGNED__INIT;
 
-/* The usual case, the defaults, costs one allocation. */
-static Brood__ChildRare *rare_copy(const Brood__ChildRare *rare)
+/* Returns an editable copy of a group of fields. The usual case, the shared defaults, costs one
+ * allocation. */
+static void *group_copy(const ProtobufCMessage *group, const ProtobufCMessage *defaults)
 {
-    return rare == &rare_defaults ? g_memdup2(rare, sizeof *rare) : message_copy(&rare->base);
+    if (group != defaults) return message_copy(group);
+    return g_memdup2(defaults, defaults->descriptor->sizeof_message);
+}
+
+/* If `group` equals the shared defaults, frees it and returns these. Otherwise returns `group`. */
+static void *group_share(ProtobufCMessage *group, const ProtobufCMessage *defaults)
+{
+    if (memcmp(group, defaults, defaults->descriptor->sizeof_message) != 0) return group;
+    g_free(group);
+    return (void *)defaults;
+}
+
+void child_set_assigned(struct child_record *child, Brood__ChildAssigned *assigned)
+{
+    if (child->assigned != &assigned_defaults) message_free(child->assigned);
+    child->assigned = assigned;
 }
 
 void child_set_rare(struct child_record *child, Brood__ChildRare *rare)
@@ -113,7 +130,8 @@ struct child_record *child_record_new(const char *name, struct spec *spec)
     struct child_record *child = child_alloc(name, NULL);
     child->spec = spec;
     child->reason = child->reported_reason = "";
-    child->rare = rare_copy(&rare_defaults);
+    child->rare = group_copy(&rare_defaults.base, &rare_defaults.base);
+    child->assigned = group_copy(&assigned_defaults.base, &assigned_defaults.base);
     return child;
 }
 
@@ -124,9 +142,8 @@ void child_compact(struct child_record *child, struct string_cache *strings)
     string_cache_share(strings, &child->previous_node);
     string_cache_share(strings, &child->reported_reason);
     string_cache_share(strings, &child->exit_signal);
-    if (memcmp(child->rare, &rare_defaults, sizeof rare_defaults) != 0) return;
-    g_free(child->rare);
-    child->rare = (Brood__ChildRare *)&rare_defaults;
+    child->rare = group_share(&child->rare->base, &rare_defaults.base);
+    child->assigned = group_share(&child->assigned->base, &assigned_defaults.base);
 }
 
 static struct child_record *copy_with_key(const struct child_record *child, const char *key)
@@ -142,7 +159,8 @@ static struct child_record *copy_with_key(const struct child_record *child, cons
     shared_string_ref(copy->previous_node);
     shared_string_ref(copy->reported_reason);
     shared_string_ref(copy->exit_signal);
-    copy->rare = rare_copy(child->rare);
+    copy->rare = group_copy(&child->rare->base, &rare_defaults.base);
+    copy->assigned = group_copy(&child->assigned->base, &assigned_defaults.base);
     handoff_state_ref(copy->handoff_state);
     copy->prefetch = NULL;
     child_set_prefetch(copy, child->prefetch);
@@ -199,6 +217,7 @@ void child_unref(struct child_record *child)
     shared_string_unref(child->previous_node);
     shared_string_unref(child->reported_reason);
     shared_string_unref(child->exit_signal);
+    child_set_assigned(child, NULL);
     child_set_rare(child, NULL);
     child_set_prefetch(child, NULL);
     handoff_state_unref(child->handoff_state);
@@ -292,15 +311,30 @@ void child_copy_status(struct child_record *child, const Brood__ChildStatus *sta
         child->has_run = true;
     child->rare->restart_at_ms = status->has_restart_at ? status->restart_at : 0;
     child->ready = status->ready;
-    string_set(&child->rare->status_text, status->status_text);
-    string_set(&child->rare->last_failure, status->last_failure);
-    child->rare->reloaded_index = status->reloaded_index;
-    string_set(&child->rare->reload_error, status->reload_trouble);
+    string_set(&child->assigned->status_text, status->status_text);
+    string_set(&child->assigned->last_failure, status->last_failure);
+    child->assigned->reloaded_index = status->reloaded_index;
+    string_set(&child->assigned->reload_error, status->reload_trouble);
     child->unkillable = status->unkillable;
-    child->rare->awaits_dependents = status->awaits_dependents;
+    child->assigned->awaits_dependents = status->awaits_dependents;
     child->failure = status->failure;
-    STRINGS_SET(child->rare, limits_in_force, status->limits_in_force, status->n_limits_in_force);
+    STRINGS_SET(child->assigned, limits_in_force, status->limits_in_force,
+                status->n_limits_in_force);
     if (status->state == BROOD__CHILD_STATE__RUNNING) STRINGS_CLEAR(child->rare, tried_nodes);
+}
+
+void child_clear_assignment(struct child_record *child)
+{
+    child_set_assigned(child, group_copy(&assigned_defaults.base, &assigned_defaults.base));
+    child_set_prefetch(child, NULL);
+    shared_string_set(&child->previous_node, child->node);
+    shared_string_set(&child->node, NULL);
+    /* These are outside the group, so that a plain running child can share its defaults. */
+    child->want_down = false;
+    child->held = false;
+    child->pid = 0;
+    child->ready = false;
+    child->unkillable = false;
 }
 
 void child_set_prefetch(struct child_record *child, const struct prefetch *prefetch)
@@ -338,7 +372,7 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
     if (rare->handoff_index != 0) return WAITING_FOR(HANDOFF);
     if (child->state == BROOD__CHILD_STATE__STOPPING) return WAITING_FOR(STOP);
     if (child_awaits_data(child)) return WAITING_FOR(DATA);
-    if (child->no_node_fits || rare->move_unplaced) return WAITING_FOR(NODE);
+    if (child->no_node_fits || child->assigned->move_unplaced) return WAITING_FOR(NODE);
     if (rare->turn == TURN(WAITS)) return WAITING_FOR(SIBLING);
     if (child->state == BROOD__CHILD_STATE__BACKOFF) return WAITING_FOR(BACKOFF);
     if (child->state == BROOD__CHILD_STATE__PENDING || child->state == BROOD__CHILD_STATE__LOST)
@@ -346,9 +380,9 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
     if (child->node == NULL && rare->schedule != NULL && !rare->schedule->paused &&
         child->desired == BROOD__DESIRED__DESIRED_RUNNING)
         return WAITING_FOR(SCHEDULE);
-    if (rare->move_waits || child->prefetch != NULL) {
+    if (child->assigned->move_waits || child->prefetch != NULL) {
         if (child_is_left_to_finish(child)) return WAITING_FOR(RUN_END);
-        if (rare->move_after != NULL) return WAITING_FOR(DEPENDENTS);
+        if (child->assigned->move_after != NULL) return WAITING_FOR(DEPENDENTS);
         bool fetches = child->prefetch != NULL && !child->prefetch->done;
         return fetches ? WAITING_FOR(ARTIFACTS) : WAITING_FOR(BUDGET);
     }

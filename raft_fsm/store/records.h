@@ -20,8 +20,12 @@ struct child_record *child_with_key(struct child_record *child, const char *key)
 /* The same with another spec, to ask where that would fit. Takes ownership of `spec`. */
 struct child_record *child_copy_with_spec(const struct child_record *child, struct spec *spec);
 /* Finishes editing: the record replaces its own data with shared copies where possible. Invalidates
- * earlier pointers to its shared strings and to its `rare`. */
+ * earlier pointers to its shared strings and to its `rare` and `assigned`. */
 void child_compact(struct child_record *child, struct string_cache *strings);
+/* Resets everything that lasts as long as an assignment. Its node becomes the previous node. */
+void child_clear_assignment(struct child_record *child);
+/* Replaces `assigned`, and takes ownership of the message. */
+void child_set_assigned(struct child_record *child, Brood__ChildAssigned *assigned);
 /* Replaces `rare`, and takes ownership of the message. */
 void child_set_rare(struct child_record *child, Brood__ChildRare *rare);
 /* Copies what an agent reported: state, pid, ports, last exit and so on. */

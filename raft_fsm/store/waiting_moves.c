@@ -43,8 +43,8 @@ static GPtrArray *peer_sets(const struct child_record *child)
     GPtrArray *sets = child_groups(child);
     const char *service = child->spec->service;
     if (service != NULL && !child_in_group(child, service)) g_ptr_array_add(sets, (char *)service);
-    if (child->rare->move_unplaced) g_ptr_array_add(sets, (char *)UNPLACED_MOVES);
-    if (child->rare->move_after != NULL &&
+    if (child->assigned->move_unplaced) g_ptr_array_add(sets, (char *)UNPLACED_MOVES);
+    if (child->assigned->move_after != NULL &&
         !g_ptr_array_find_with_equal_func(sets, child->node, g_str_equal, NULL))
         g_ptr_array_add(sets, (char *)child->node);
     return sets;
@@ -52,14 +52,15 @@ static GPtrArray *peer_sets(const struct child_record *child)
 
 bool child_waits_to_leave(const struct child_record *child)
 {
-    return child->rare->move_waits || (child->rare->misplaced != NULL &&
-                                       child->rare->pinned_node != NULL && child_is_member(child));
+    return child->assigned->move_waits ||
+           (child->assigned->misplaced != NULL && child->rare->pinned_node != NULL &&
+            child_is_member(child));
 }
 
 void waiting_moves_add(struct waiting_moves *moves, const struct child_record *child)
 {
     g_autoptr(GPtrArray) sets = peer_sets(child);
-    if (child->rare->move_waits) g_tree_insert(moves->all, child->name, (void *)child);
+    if (child->assigned->move_waits) g_tree_insert(moves->all, child->name, (void *)child);
     for (guint i = 0; i < sets->len; i++) {
         GTree *waiting = g_hash_table_lookup(moves->by_peers, sets->pdata[i]);
         if (waiting == NULL) {
@@ -116,7 +117,7 @@ void waiting_moves_note_child(struct waiting_moves *moves, const struct child_re
     if (old != NULL && old->node != NULL && (next == NULL || !is_same_in_order(old, next)))
         waiting_moves_touch(moves, old->node);
     if (old != NULL && next != NULL) {
-        if (next->rare->move_waits && child_is_left_to_finish(old) &&
+        if (next->assigned->move_waits && child_is_left_to_finish(old) &&
             !child_is_left_to_finish(next))
             g_tree_insert(moves->touched, g_strdup(next->name), NULL);
         if (is_same_to_peers(old, next)) return;

@@ -598,7 +598,7 @@ static bool visit_child(const struct child_record *child, struct settling *settl
             settling->why = g_strdup_printf("%s is called running on %s and does not live there",
                                             child->name, child->node);
         } else if (follower_is_left_behind(settling->state, child) &&
-                   child->rare->misplaced == NULL) {
+                   child->assigned->misplaced == NULL) {
             settling->why = g_strdup_printf("%s has not followed its target", child->name);
         }
     } else if (waits_for_memory_or_target(settling->state, child)) {

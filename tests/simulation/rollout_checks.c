@@ -201,9 +201,10 @@ static bool may_move(const Brood__Command *command, const struct child_record *c
 {
     if (command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE &&
         command->node_change->kind == BROOD__NODE_CHANGE__KIND__DRAIN)
-        return child->rare->move_waits || strcmp(command->node_change->name, child->node) == 0;
-    return child->rare->move_waits || (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST &&
-                                       strcmp(command->child_request->name, child->name) == 0);
+        return child->assigned->move_waits || strcmp(command->node_change->name, child->node) == 0;
+    return child->assigned->move_waits ||
+           (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST &&
+            strcmp(command->child_request->name, child->name) == 0);
 }
 
 /* False if the entry has not stopped the replica `old`, or not voluntarily: it may also have
@@ -575,8 +576,8 @@ static void observe_replica(const struct child_record *replica, void *state)
           json_enum_name(&brood__child_state__descriptor, (int)replica->state),
           replica->node != NULL ? replica->node : "no node", replica->reason);
     if (replica->reported_state == BROOD__CHILD_STATE__RUNNING) ready_for(replica);
-    if (replica->rare->move_unplaced) coverage_count(COVERED_DRAIN_UNPLACED);
-    if (replica->rare->move_waits) coverage_count(COVERED_MOVE_WAITED);
+    if (replica->assigned->move_unplaced) coverage_count(COVERED_DRAIN_UNPLACED);
+    if (replica->assigned->move_waits) coverage_count(COVERED_MOVE_WAITED);
 }
 
 static void observe_service(const struct service_record *service, void *state)

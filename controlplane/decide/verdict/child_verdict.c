@@ -96,7 +96,7 @@ static void judge_running(struct judgement *judgement, const struct child_record
         find(judgement, child, child->prefetch->error != NULL ? OUTCOME(FAILED) : OUTCOME(PENDING));
     } else if (child->state != CHILD_STATE(RUNNING)) {
         judge_absent(judgement, child, goal);
-    } else if (goal == GOAL_MOVED && child->rare->move_waits) {
+    } else if (goal == GOAL_MOVED && child->assigned->move_waits) {
         find(judgement, child, OUTCOME(PENDING));
     } else if (!child->spec->has_readiness && !child->is_worker && !goal_is_of_deployment(goal)) {
         judgement->processes += child_fencing_token(child);
@@ -144,14 +144,15 @@ static void judge_completed(struct judgement *judgement, const struct child_reco
 
 static void judge_reloaded(struct judgement *judgement, const struct child_record *child)
 {
-    const Brood__ChildRare *rare = child->rare;
-    if (rare->reload_index == 0)
+    const Brood__ChildAssigned *assigned = child->assigned;
+    if (assigned->reload_index == 0)
         judgement_find(judgement, OUTCOME(FAILED), 0, "%s: exited during the reload", child->name);
-    else if (rare->reloaded_index < rare->reload_index)
+    else if (assigned->reloaded_index < assigned->reload_index)
         judgement_find(judgement, OUTCOME(PENDING), 0, "%s: the reload is still pending",
                        child->name);
-    else if (rare->reload_error != NULL)
-        judgement_find(judgement, OUTCOME(FAILED), 0, "%s: %s", child->name, rare->reload_error);
+    else if (assigned->reload_error != NULL)
+        judgement_find(judgement, OUTCOME(FAILED), 0, "%s: %s", child->name,
+                       assigned->reload_error);
 }
 
 static bool reports_kills(enum goal goal)
@@ -204,7 +205,7 @@ static void judge_replica(const struct child_record *replica, struct judgement *
                         !worker_is_in_transit(replica) && !child_is_asleep(replica);
     if (expected->goal == GOAL_STOPPED) is_concerned = true;
     if (expected->goal == GOAL_REMOVED) is_concerned = replica->create_index <= expected->since;
-    if (expected->goal == GOAL_RELOADED) is_concerned = replica->rare->reload_index != 0;
+    if (expected->goal == GOAL_RELOADED) is_concerned = replica->assigned->reload_index != 0;
     if (is_concerned && access_child(expected->token, BROOD__RULE__RIGHT__READ, replica, NULL))
         judge_child(judgement, replica, expected->goal);
 }

@@ -12,7 +12,7 @@
 
 static bool is_on_its_way(const struct child_record *child)
 {
-    if (child->rare->move_unplaced) return false;
+    if (child->assigned->move_unplaced) return false;
     return (child->state == CHILD_STATE(STARTING) && !child_awaits_data(child)) ||
            child->state == CHILD_STATE(STOPPING);
 }
@@ -33,7 +33,7 @@ static bool note_if_bound(struct judgement *judgement, const struct child_record
 static char *describe_wait(const struct state *state, const struct child_record *child,
                            bool *is_stuck)
 {
-    const char *awaited = child->rare->move_waits_for;
+    const char *awaited = child->assigned->move_waits_for;
     const struct child_record *peer = awaited != NULL ? state_child(state, awaited) : NULL;
     *is_stuck = false;
     if (child->state == CHILD_STATE(UNKNOWN))
@@ -70,15 +70,16 @@ static void judge_remaining(struct judgement *judgement, const struct node_recor
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = children->pdata[i];
         /* One child stands for all that wait for the same peer, or for a node. */
-        char *peer = child->rare->move_unplaced ? (char *)"" : child->rare->move_waits_for;
+        char *peer = child->assigned->move_unplaced ? (char *)"" : child->assigned->move_waits_for;
         note_if_bound(judgement, child);
         moves = moves || is_on_its_way(child);
-        if (child->rare->move_after != NULL) { /* the outcome is that of its dependent */
+        if (child->assigned->move_after != NULL) { /* the outcome is that of its dependent */
             judgement_note(judgement, "%s is waiting for %s, which depends on it", child->name,
-                           child->rare->move_after);
+                           child->assigned->move_after);
             continue;
         }
-        if (!child->rare->move_waits || (peer != NULL && !g_hash_table_add(peers, peer))) continue;
+        if (!child->assigned->move_waits || (peer != NULL && !g_hash_table_add(peers, peer)))
+            continue;
         bool is_stuck;
         g_autofree char *wait = describe_wait(judgement->state, child, &is_stuck);
         judgement_note(judgement, "%s", wait);

@@ -67,7 +67,7 @@ static void add_place(const struct child_record *replica, GString *text)
 {
     g_string_append_printf(text, "%s%s%s%s", text->len > 0 ? " " : "",
                            replica->node != NULL ? replica->node : "-",
-                           replica->want_down ? "!" : "", replica->rare->move_waits ? "?" : "");
+                           replica->want_down ? "!" : "", replica->assigned->move_waits ? "?" : "");
 }
 
 #define ck_web(expected)                                                                           \
@@ -283,7 +283,7 @@ START_TEST(a_drain_moves_one_replica_at_a_time_also_after_a_restore)
     ck_web("n2 n1? n1?");
     must(report(state, "web-0", BROOD__CHILD_STATE__RUNNING, false));
     ck_web("n2 n1! n1?");
-    ck_assert_str_eq(child("web-2")->rare->move_waits_for, "web-1");
+    ck_assert_str_eq(child("web-2")->assigned->move_waits_for, "web-1");
     ck_assert_ptr_null(overridden());
 }
 END_TEST
@@ -362,7 +362,7 @@ START_TEST(a_replica_is_asked_for_its_state_only_at_its_turn)
     must(report_handoff(state, "web-0", BROOD__HANDOFF_RESPONSE__KIND__RESUME, "{}"));
     arrive("web-0");
     ck_assert_uint_ne(child("web-1")->rare->handoff_index, 0);
-    ck_assert(child("web-1")->want_down && !child("web-1")->rare->move_waits);
+    ck_assert(child("web-1")->want_down && !child("web-1")->assigned->move_waits);
 }
 END_TEST
 
@@ -376,7 +376,7 @@ START_TEST(undrain_cancels_the_waits_of_the_drain_but_not_a_requested_move)
     ck_web("n1! n1 n1?");
     ck_assert_str_eq(child("web-1")->reason, "");
     arrive("web-0");
-    ck_assert(child("web-2")->want_down && child("web-2")->rare->stop_within_ms == -1);
+    ck_assert(child("web-2")->want_down && child("web-2")->assigned->stop_within_ms == -1);
 }
 END_TEST
 
@@ -391,7 +391,7 @@ START_TEST(a_waiting_move_is_ended_by_a_stop_a_restart_or_a_move_to_its_own_node
     must(child_request("web-1", REQUEST(MOVE), "n3"));
     ck_web("n1! n1?");
     must(child_request("web-1", kinds[_i], "n1"));
-    ck_assert(!child("web-1")->rare->move_waits);
+    ck_assert(!child("web-1")->assigned->move_waits);
     arrive("web-0");
     ck_web(places[_i]);
 }
@@ -431,10 +431,10 @@ START_TEST(a_deadline_overrides_the_budget_while_each_replica_still_has_its_time
     ck_assert_uint_eq(tick_deadlines(NOW_MS + 38999), 0);
     ck_assert_uint_eq(tick_deadlines(NOW_MS + 39000), 1);
     ck_web("n1! n1! n1!");
-    ck_assert_int_eq(child("web-2")->rare->stop_within_ms, 21000);
+    ck_assert_int_eq(child("web-2")->assigned->stop_within_ms, 21000);
     ck_assert(
         g_str_has_prefix(overridden(), "the deadline of the drain is near: stopping 'web-1'"));
-    ck_assert(child("api-1")->rare->move_waits);
+    ck_assert(child("api-1")->assigned->move_waits);
     ck_assert_uint_eq(tick_deadlines(NOW_MS + 54999), 0);
     ck_assert_uint_eq(tick_deadlines(NOW_MS + 55000), 1);
     ck_assert(child("api-1")->want_down);
@@ -447,7 +447,7 @@ START_TEST(the_deadline_also_bounds_a_restart_of_a_waiting_replica)
     run_web("n1 n1", "");
     drain(false, 60000);
     must(child_request("web-1", REQUEST(RESTART), NULL));
-    ck_assert_int_eq(child("web-1")->rare->stop_within_ms, 60000);
+    ck_assert_int_eq(child("web-1")->assigned->stop_within_ms, 60000);
 }
 END_TEST
 

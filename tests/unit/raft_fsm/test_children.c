@@ -37,13 +37,13 @@ START_TEST(running_children_share_common_data_until_one_differs)
     ck_assert_ptr_eq(state_child(state, "web")->node, db->node);
     ck_assert_ptr_eq(state_child(state, "web")->rare, db->rare);
     struct apply_result result = apply(state, child_request("web", KIND(SIGNAL), NULL));
-    ck_assert_str_eq(result.child->rare->signal, "SIGHUP");
-    ck_assert_ptr_null(db->rare->signal);
+    ck_assert_str_eq(result.child->assigned->signal, "SIGHUP");
+    ck_assert_ptr_null(db->assigned->signal);
 
     g_autoptr(GByteArray) bytes = bytes_of(state);
     struct state *restored = snapshot_restore(bytes->data, bytes->len, NULL);
     ck_assert_ptr_eq(state_child(restored, "db")->rare, db->rare);
-    ck_assert_str_eq(state_child(restored, "web")->rare->signal, "SIGHUP");
+    ck_assert_str_eq(state_child(restored, "web")->assigned->signal, "SIGHUP");
     state_free(restored);
     apply_result_clear(&result);
 }
@@ -166,7 +166,7 @@ START_TEST(a_stopping_child_accepts_signals_and_a_new_stop_timeout)
     g_free(command->child_request->signal);
     command->child_request->signal = g_strdup("SIGQUIT");
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    ck_assert_uint_eq(state_child(state, "web")->rare->signal_index, state_revision(state));
+    ck_assert_uint_eq(state_child(state, "web")->assigned->signal_index, state_revision(state));
     command = put_child("web", "/bin/true");
     command->put_child->spec->has_shutdown_ms = true;
     command->put_child->spec->shutdown_ms = 300;
@@ -262,12 +262,12 @@ START_TEST(the_status_text_is_kept_until_the_child_exits)
     Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__RUNNING, false);
     command->report->report->children[0]->status_text = g_strdup("serving");
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    ck_assert_str_eq(state_child(state, "web")->rare->status_text, "serving");
+    ck_assert_str_eq(state_child(state, "web")->assigned->status_text, "serving");
     uint64_t index = state_child(state, "web")->modify_index;
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
     state = snapshot_restore(bytes->data, bytes->len, NULL);
-    ck_assert_str_eq(state_child(state, "web")->rare->status_text, "serving");
+    ck_assert_str_eq(state_child(state, "web")->assigned->status_text, "serving");
     command = report(state, "web", BROOD__CHILD_STATE__RUNNING, false);
     command->report->report->children[0]->status_text = g_strdup("serving");
     command->report->report->children[0]->incarnation -= 1; /* the same process */
@@ -275,7 +275,7 @@ START_TEST(the_status_text_is_kept_until_the_child_exits)
     ck_assert_uint_eq(state_child(state, "web")->modify_index, index); /* no news */
     command = report(state, "web", BROOD__CHILD_STATE__FAILED, true);
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    ck_assert_ptr_null(state_child(state, "web")->rare->status_text);
+    ck_assert_ptr_null(state_child(state, "web")->assigned->status_text);
 }
 END_TEST
 

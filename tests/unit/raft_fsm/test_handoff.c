@@ -129,7 +129,7 @@ START_TEST(a_drain_hands_over_within_its_deadline)
     command->node_change->deadline_ms = 3000;
     ck_done(command);
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "1"));
-    ck_assert_int_eq(web()->rare->stop_within_ms, 3000);
+    ck_assert_int_eq(web()->assigned->stop_within_ms, 3000);
     ck_assert_str_eq(waiting(), "1");
 }
 END_TEST

@@ -75,7 +75,7 @@ START_TEST(no_operation_stops_a_second_member_unless_it_is_forced)
     message_autofree Brood__DrainPlan *plan = drain_plan(state, state_node(state, "n2"), &request);
     ck_assert(plan->blocked);
     DO(NODE("n2", DRAIN));
-    ck_assert_pstr_eq(member(1)->rare->move_waits_for, db[0]);
+    ck_assert_pstr_eq(member(1)->assigned->move_waits_for, db[0]);
     DO(NODE("n2", UNDRAIN));
     DO(DB("'restart'"));
     DO(DB("'rollback'"));
@@ -127,7 +127,7 @@ START_TEST(a_member_waits_past_the_deadline_of_a_drain_and_then_stops_gracefully
     DO(NODE("n1", UNDRAIN));
     start(0);
     ck_assert(member(1)->want_down);
-    ck_assert_int_eq(member(1)->rare->stop_within_ms, -1);
+    ck_assert_int_eq(member(1)->assigned->stop_within_ms, -1);
     DO(forced_drain("n3"));
     ck_assert(member(2)->want_down);
 }

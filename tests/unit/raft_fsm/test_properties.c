@@ -370,7 +370,7 @@ static void find_stray_follower(const struct child_record *child, const struct s
 {
     if (!follower_is_left_behind(state, child)) return;
     ck_assert_msg(child->want_down || child->rare->handoff_index != 0 ||
-                      child->rare->misplaced != NULL || child->rare->turn == TURN(WAITS),
+                      child->assigned->misplaced != NULL || child->rare->turn == TURN(WAITS),
                   "'%s' does not follow its target", child->name);
 }
 

@@ -289,7 +289,7 @@ START_TEST(a_drain_waits_for_a_job)
     DO(run_job("a", 0));
     begin_attempt();
     DO(drain(false));
-    ck_assert(!job()->want_down && job()->rare->move_waits);
+    ck_assert(!job()->want_down && job()->assigned->move_waits);
     END(COMPLETED);
     EXPECT_RUNS("1/succeeded");
 }
@@ -340,7 +340,7 @@ START_TEST(a_drain_waits_for_a_job_whose_target_has_left)
     begin_attempt();
     DO(drain(false));
     DO(report(state, "db", BROOD__CHILD_STATE__STOPPED, true));
-    ck_assert(!job()->want_down && job()->rare->move_waits);
+    ck_assert(!job()->want_down && job()->assigned->move_waits);
     if (_i == 1) DO(drain(true));
     if (_i == 0) END(COMPLETED);
     else END(STOPPED);

@@ -256,10 +256,10 @@ START_TEST(a_new_neighbour_or_label_can_make_a_child_misplaced)
     apply_code(state, command);
     run_on("web", "n1");
     run_child(state, "noisy", "n1");
-    ck_assert_ptr_nonnull(state_child(state, "alone")->rare->misplaced);
-    ck_assert_ptr_null(state_child(state, "web")->rare->misplaced);
+    ck_assert_ptr_nonnull(state_child(state, "alone")->assigned->misplaced);
+    ck_assert_ptr_null(state_child(state, "web")->assigned->misplaced);
     add_node("n1", "c");
-    ck_assert_ptr_nonnull(state_child(state, "web")->rare->misplaced);
+    ck_assert_ptr_nonnull(state_child(state, "web")->assigned->misplaced);
 }
 END_TEST
 

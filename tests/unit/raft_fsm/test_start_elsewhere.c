@@ -185,12 +185,12 @@ START_TEST(a_snapshot_keeps_tried_nodes_and_enforced_limits)
     state = snapshot_restore(bytes->data, bytes->len, NULL);
     const struct child_record *web = state_child(state, "web"), *db = state_child(state, "db");
     ck_assert(child_has_tried(web, "n1") && child_has_tried(web, "n2"));
-    ck_assert_str_eq(db->rare->limits_in_force[0], "memory:cgroup1");
+    ck_assert_str_eq(db->assigned->limits_in_force[0], "memory:cgroup1");
     ck_assert_ptr_null(db->rare->tried_nodes);
     ck_assert_int_eq(apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__LOST)),
                      FAULT_NONE);
     db = state_child(state, "db");
-    ck_assert_ptr_null(db->rare->limits_in_force);
+    ck_assert_ptr_null(db->assigned->limits_in_force);
     ck_assert_int_eq((int)db->failure, BROOD__CHILD_STATUS__FAILURE__LOST);
 }
 END_TEST
