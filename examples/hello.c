@@ -1,5 +1,5 @@
-/* hello.c — a worker that says hi at random intervals, hands off its delay when it is moved, and
- * crashes when it is told to:
+/* hello.c — a worker that says hi at random intervals, and crashes when it is told to. It stores
+ * its delay with each reply and before a planned stop, so the next process continues with it:
  *
  *     brood child call hello-c '{"type":"status"}'
  *     brood child call hello-c '{"type":"crash"}'
@@ -15,6 +15,7 @@
 #define DELAY_MAX_MS 5000
 
 struct worker {
+    struct brood *brood;
     const char *name;
     int delay_ms;
     bool crash;
@@ -34,11 +35,19 @@ static void on_message(const char *body, void *data)
     worker->crash = strstr(body, "\"crash\"") != NULL;
 }
 
+static void store_delay(const struct worker *worker)
+{
+    char state[32];
+    snprintf(state, sizeof state, "{\"delay_ms\":%d}", worker->delay_ms);
+    if (brood_set_state(worker->brood, state) != 0) abort();
+}
+
 static char *on_call(const char *body, void *data)
 {
     const struct worker *worker = data;
     char reply[256];
     on_message(body, data);
+    store_delay(worker);
     snprintf(reply, sizeof reply, "{\"name\":\"%s\",\"pid\":%d,\"delay_ms\":%d%s}", worker->name,
              (int)getpid(), worker->delay_ms, worker->crash ? ",\"crashing\":true" : "");
     return strdup(reply);
@@ -77,8 +86,8 @@ int main(void)
     setvbuf(stdout, NULL, _IOLBF, 0);
     srandom((unsigned)time(NULL) ^ (unsigned)getpid());
     worker.delay_ms = 1 + (int)(random() % DELAY_MAX_MS);
-    struct brood *brood = brood_open();
-    if (brood == NULL) {
+    worker.brood = brood_open();
+    if (worker.brood == NULL) {
         fprintf(stderr, "no channel: run this program under brood, with \"channel\": true\n");
         return EXIT_FAILURE;
     }
@@ -90,7 +99,7 @@ int main(void)
             next_ms = now_ms() + worker.delay_ms;
             continue;
         }
-        if (brood_step(brood, &callbacks, (int)left_ms) < 0) {
+        if (brood_step(worker.brood, &callbacks, (int)left_ms) < 0) {
             perror("cannot use the channel");
             return EXIT_FAILURE;
         }

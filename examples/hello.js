@@ -28,7 +28,8 @@ function takeMessage(message) {
   if (message.id === undefined) {
     end();
   } else {
-    say({ type: 'reply', id: message.id, body: crash ? status({ crashing: true }) : status() }, end);
+    const body = crash ? status({ crashing: true }) : status();
+    say({ type: 'reply', id: message.id, body, state: { delay_ms: delayMs } }, end);
   }
 }
 

@@ -38,6 +38,7 @@ def take(line):
                     "type": "reply",
                     "id": message["id"],
                     "body": status(crashing=True) if crash else status(),
+                    "state": {"delay_ms": delay_ms},
                 }
             )
         if crash:

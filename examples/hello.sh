@@ -32,7 +32,7 @@ while IFS= read -r line <&3; do
         '{"type":"message","id":'*)
             id=${line#'{"type":"message","id":'}
             body="{\"name\":\"$BROOD_NAME\",\"pid\":$$,\"delay_ms\":$delay_ms$crashing}"
-            echo "{\"type\":\"reply\",\"id\":${id%%,*},\"body\":$body}" >&4
+            echo "{\"type\":\"reply\",\"id\":${id%%,*},\"body\":$body,\"state\":{\"delay_ms\":$delay_ms}}" >&4
             ;;
         esac
         [ -z "$crashing" ] || kill -ABRT $$

@@ -15,6 +15,9 @@
 
 struct brood {
     int fd;
+    char *new_state; /* set but not sent yet, or NULL */
+    bool has_new_alarm;
+    int64_t new_alarm_at_ms;
     bool skipping;         /* the line that is coming is too long */
     size_t size, consumed; /* bytes read into `bytes`, and bytes already processed */
     char bytes[LINE_MAX_BYTES];
@@ -49,11 +52,9 @@ struct brood *brood_open(void)
     if (path != NULL && (fstat((int)number, &status) != 0 || !S_ISSOCK(status.st_mode)))
         number = connect_to(path);
     if (number < 0 || fcntl((int)number, F_SETFD, FD_CLOEXEC) != 0) return NULL;
-    struct brood *brood = malloc(sizeof *brood);
+    struct brood *brood = calloc(1, sizeof *brood);
     if (brood == NULL) return NULL;
     brood->fd = (int)number;
-    brood->skipping = false;
-    brood->size = brood->consumed = 0;
     unsetenv("BROOD_CHANNEL_FD");
     unsetenv("BROOD_CHANNEL_SOCKET");
     return brood;
@@ -63,6 +64,7 @@ void brood_close(struct brood *brood)
 {
     if (brood == NULL) return;
     close(brood->fd);
+    free(brood->new_state);
     free(brood);
 }
 
@@ -105,6 +107,8 @@ static enum brood_kind kind_of(const char *type, bool has_id, bool failed)
 {
     if (strcmp(type, "\"message\"") == 0) return has_id ? BROOD_CALL : BROOD_MESSAGE;
     if (strcmp(type, "\"result\"") == 0) return failed ? BROOD_FAILURE : BROOD_RESULT;
+    if (strcmp(type, "\"alarm\"") == 0) return BROOD_ALARM;
+    if (strcmp(type, "\"saved\"") == 0) return BROOD_SAVED;
     if (strcmp(type, "\"begin_handoff\"") == 0) return BROOD_BEGIN_HANDOFF;
     if (strcmp(type, "\"end_handoff\"") == 0) return BROOD_END_HANDOFF;
     if (strcmp(type, "\"resolve_conflict\"") == 0)
@@ -117,7 +121,7 @@ static enum brood_kind kind_of(const char *type, bool has_id, bool failed)
  * not a message, such as a partial line whose writer died. */
 static int parse(char *line, struct brood_event *event)
 {
-    const char *type = NULL, *id = "0", *value = NULL;
+    const char *type = NULL, *id = "0", *alarm_at = "0", *value = NULL;
     bool failed = false;
     for (bool more = *line == '{'; more;) {
         char *member = line + 1;
@@ -127,6 +131,7 @@ static int parse(char *line, struct brood_event *event)
         *line = '\0';
         match(member, "\"type\":", &type);
         match(member, "\"id\":", &id);
+        match(member, "\"alarm_at\":", &alarm_at);
         match(member, "\"body\":", &value);
         match(member, "\"state\":", &value);
         if (value == NULL) match(member, "\"reason\":", &value);
@@ -134,6 +139,7 @@ static int parse(char *line, struct brood_event *event)
     }
     if (type == NULL) return 0;
     event->id = strtoull(id, NULL, 10);
+    event->alarm_at_ms = strtoll(alarm_at, NULL, 10);
     event->kind = kind_of(type, event->id != 0, failed);
     event->value = value != NULL ? strdup(value) : NULL;
     return value != NULL && event->value == NULL ? -1 : 1;
@@ -210,66 +216,149 @@ static int send_all(const struct brood *brood, const char *text, size_t size)
     return 0;
 }
 
-/* Sends a line with further `members`, which end with the label of `value`. A value that is too
- * large is sent too: the agent then tells whoever is waiting for it. */
-static int send_line(const struct brood *brood, const char *type, uint64_t id, const char *members,
-                     const char *value)
+/* A line that is being composed. */
+struct line {
+    FILE *stream;
+    char *text;
+    size_t size;
+    bool too_large;
+};
+
+/* An `id` of 0 is omitted. Returns 0, after which line_send must be called, or -1 with errno. */
+static int line_begin(struct line *line, const char *type, uint64_t id)
 {
-    char *line;
+    *line = (struct line){.text = NULL};
+    line->stream = open_memstream(&line->text, &line->size);
+    if (line->stream == NULL) return -1;
+    fprintf(line->stream, "{\"type\":\"%s\"", type);
+    if (id != 0) fprintf(line->stream, ",\"id\":%llu", (unsigned long long)id);
+    return 0;
+}
+
+/* A value that is too large is sent too: the agent then tells whoever is waiting for it. */
+static void line_add_value(struct line *line, const char *name, const char *value)
+{
     if (value == NULL) value = "null";
-    int size = asprintf(&line, "{\"type\":\"%s\",\"id\":%llu%s%s}\n", type, (unsigned long long)id,
-                        members, value);
-    if (size < 0) return -1;
-    for (int i = 0; i < size - 1; i++)
-        if (line[i] == '\n') line[i] = ' '; /* in valid JSON it can only be white space */
-    int result = send_all(brood, line, (size_t)size);
-    free(line);
-    if (result != 0 || strlen(value) <= BROOD_BODY_MAX) return result;
+    if (strlen(value) > BROOD_BODY_MAX) line->too_large = true;
+    fprintf(line->stream, ",\"%s\":%s", name, value);
+}
+
+/* Adds nothing if `text` is NULL. */
+static void line_add_string(struct line *line, const char *name, const char *text)
+{
+    if (text == NULL) return;
+    fprintf(line->stream, ",\"%s\":\"", name);
+    for (const unsigned char *at = (const unsigned char *)text; *at != '\0'; at++)
+        fprintf(line->stream, *at < ' ' || *at == '"' || *at == '\\' ? "\\u%04x" : "%c", *at);
+    fputc('"', line->stream);
+}
+
+/* Sends and releases the line. */
+static int line_send(const struct brood *brood, struct line *line)
+{
+    fputs("}\n", line->stream);
+    bool incomplete = ferror(line->stream) != 0;
+    int closed = fclose(line->stream);
+    if (incomplete || closed != 0 || line->text == NULL) {
+        free(line->text);
+        errno = ENOMEM;
+        return -1;
+    }
+    for (size_t i = 0; i < line->size - 1; i++)
+        if (line->text[i] == '\n') line->text[i] = ' '; /* in JSON it can only be white space */
+    int result = send_all(brood, line->text, line->size);
+    free(line->text);
+    if (result != 0 || !line->too_large) return result;
     errno = EMSGSIZE;
     return -1;
 }
 
-static void print_string_member(FILE *stream, const char *name, const char *text)
+/* Changes that could not be sent are kept, so that no later reply goes out without them. */
+static int line_send_with_changes(struct brood *brood, struct line *line)
 {
-    fprintf(stream, ",\"%s\":\"", name);
-    for (const unsigned char *at = (const unsigned char *)text; *at != '\0'; at++)
-        fprintf(stream, *at < ' ' || *at == '"' || *at == '\\' ? "\\u%04x" : "%c", *at);
-    fputc('"', stream);
+    if (brood->new_state != NULL) line_add_value(line, "state", brood->new_state);
+    if (brood->has_new_alarm && brood->new_alarm_at_ms == 0) line_add_value(line, "alarm_at", NULL);
+    else if (brood->has_new_alarm)
+        fprintf(line->stream, ",\"alarm_at\":%lld", (long long)brood->new_alarm_at_ms);
+    int result = line_send(brood, line);
+    if (result != 0 && errno != EMSGSIZE) return result;
+    free(brood->new_state);
+    brood->new_state = NULL;
+    brood->has_new_alarm = false;
+    return result;
 }
 
-int brood_call(struct brood *brood, uint64_t id, const char *to, const char *key, const char *body,
-               unsigned timeout_ms)
+int brood_set_state(struct brood *brood, const char *state)
 {
-    char *members = NULL;
-    size_t size;
-    FILE *stream = open_memstream(&members, &size);
-    if (stream == NULL) return -1;
-    print_string_member(stream, "to", to);
-    if (key != NULL) print_string_member(stream, "key", key);
-    fprintf(stream, ",\"timeout_ms\":%u,\"body\":", timeout_ms);
-    int result = fclose(stream) == 0 ? send_line(brood, "call", id, members, body) : -1;
-    free(members);
-    return result;
+    char *copy = strdup(state != NULL ? state : "null");
+    if (copy == NULL) return -1;
+    free(brood->new_state);
+    brood->new_state = copy;
+    return 0;
+}
+
+void brood_set_alarm(struct brood *brood, int64_t at_ms)
+{
+    brood->has_new_alarm = true;
+    brood->new_alarm_at_ms = at_ms;
+}
+
+int brood_save(struct brood *brood, uint64_t id)
+{
+    struct line line;
+    if (line_begin(&line, "save", id) != 0) return -1;
+    return line_send_with_changes(brood, &line);
+}
+
+static int save_if_changed(struct brood *brood)
+{
+    if (brood->new_state == NULL && !brood->has_new_alarm) return 0;
+    return brood_save(brood, 0);
+}
+
+int brood_call(struct brood *brood, const struct brood_request *request)
+{
+    struct line line;
+    if (line_begin(&line, "call", request->id) != 0) return -1;
+    line_add_string(&line, "to", request->to);
+    line_add_string(&line, "key", request->key);
+    line_add_string(&line, "idempotency_key", request->idempotency_key);
+    if (request->timeout_ms != 0) fprintf(line.stream, ",\"timeout_ms\":%u", request->timeout_ms);
+    line_add_value(&line, "body", request->body);
+    return line_send(brood, &line);
 }
 
 int brood_reply(struct brood *brood, const struct brood_event *call, const char *body)
 {
-    return send_line(brood, "reply", call->id, ",\"body\":", body);
+    struct line line;
+    if (line_begin(&line, "reply", call->id) != 0) return -1;
+    line_add_value(&line, "body", body);
+    return line_send_with_changes(brood, &line);
+}
+
+/* Unsent changes go first, because the process may be stopped right after its answer. */
+static int answer_handoff(struct brood *brood, const char *type, uint64_t id, const char *state)
+{
+    struct line line;
+    if (save_if_changed(brood) != 0) return -1;
+    if (line_begin(&line, type, id) != 0) return -1;
+    if (state != NULL) line_add_value(&line, "state", state);
+    return line_send(brood, &line);
 }
 
 int brood_resume(struct brood *brood, const struct brood_event *handoff, const char *state)
 {
-    return send_line(brood, "resume", handoff->id, ",\"state\":", state);
+    return answer_handoff(brood, "resume", handoff->id, state != NULL ? state : "null");
 }
 
 int brood_restart(struct brood *brood, const struct brood_event *handoff)
 {
-    return send_line(brood, "restart", handoff->id, "", "");
+    return answer_handoff(brood, "restart", handoff->id, NULL);
 }
 
 int brood_ignore(struct brood *brood, const struct brood_event *handoff)
 {
-    return send_line(brood, "ignore", handoff->id, "", "");
+    return answer_handoff(brood, "ignore", handoff->id, NULL);
 }
 
 /* ---- the loop */
@@ -305,7 +394,8 @@ static int dispatch(struct brood *brood, const struct brood_callbacks *callbacks
     case BROOD_CALL: return handle_call(brood, callbacks, event);
     case BROOD_BEGIN_HANDOFF: return handle_handoff(brood, callbacks, event);
     case BROOD_END_HANDOFF:
-        if (callbacks->end_handoff != NULL) callbacks->end_handoff(event->value, data);
+        if (callbacks->end_handoff != NULL && event->value != NULL)
+            callbacks->end_handoff(event->value, data);
         break;
     case BROOD_RESOLVE_CONFLICT:
         if (callbacks->resolve_conflict != NULL) callbacks->resolve_conflict(event->value, data);
@@ -315,9 +405,15 @@ static int dispatch(struct brood *brood, const struct brood_callbacks *callbacks
         if (callbacks->result != NULL)
             callbacks->result(event->id, event->kind == BROOD_RESULT, event->value, data);
         break;
+    case BROOD_ALARM:
+        if (callbacks->alarm != NULL) callbacks->alarm(data);
+        return brood_reply(brood, event, NULL);
+    case BROOD_SAVED:
+        if (callbacks->saved != NULL) callbacks->saved(event->id, data);
+        break;
     case BROOD_OTHER: break;
     }
-    return 0;
+    return save_if_changed(brood);
 }
 
 int brood_step(struct brood *brood, const struct brood_callbacks *callbacks, int timeout_ms)

@@ -1,5 +1,5 @@
-/* brood.h — lets a program that brood runs receive messages and calls, hand off its state when it
- * is moved, and report readiness. A thin layer over a socket that carries one line of JSON per
+/* brood.h — lets a program that brood runs receive messages and calls, store its state and an
+ * alarm, and report readiness. A thin layer over a socket that carries one line of JSON per
  * message. Build with: cc worker.c $(pkg-config --cflags --libs brood)
  *
  * The child's spec must say "channel": true. One thread at a time may use a `struct brood`. Values
@@ -34,16 +34,19 @@ enum brood_kind {
     BROOD_CALL,          /* value: its body; respond with brood_reply */
     BROOD_BEGIN_HANDOFF, /* this process is about to be stopped; value: the reason, a JSON string.
                             Respond with brood_resume, brood_restart or brood_ignore */
-    BROOD_END_HANDOFF,   /* value: the state that the former process of this name handed over */
+    BROOD_END_HANDOFF,   /* value: the stored state. If there is one, this is the first event */
     BROOD_RESOLVE_CONFLICT, /* value: the state of another process that ran under this name */
     BROOD_RESULT,           /* value: the reply to the brood_call with this id */
     BROOD_FAILURE,          /* that call has failed; value: {"code", "detail", "delivered"} */
-    BROOD_OTHER,            /* from a later release; ignore it */
+    BROOD_ALARM, /* the alarm is due; it is repeated until you respond with brood_reply */
+    BROOD_SAVED, /* the brood_save with this id has been committed */
+    BROOD_OTHER, /* from a later release; ignore it */
 };
 struct brood_event {
     enum brood_kind kind;
     uint64_t id;
-    char *value; /* NULL: none */
+    char *value;         /* NULL: none */
+    int64_t alarm_at_ms; /* BROOD_END_HANDOFF: the stored alarm, or 0 */
 };
 /* Waits up to `timeout_ms` (-1: forever) for the next event. Returns 1 if `event` was filled
  * (release it with brood_event_clear), 0 if no event arrived, or -1 with errno if the channel is
@@ -59,11 +62,33 @@ int brood_resume(struct brood *brood, const struct brood_event *handoff, const c
 int brood_restart(struct brood *brood, const struct brood_event *handoff);
 int brood_ignore(struct brood *brood, const struct brood_event *handoff);
 
-/* Calls the child `to`, or, if `key` is not NULL, that worker of the on-demand service `to`. Both
- * are plain strings. Does not wait: BROOD_RESULT or BROOD_FAILURE follows with `id`, which the
- * caller chooses from 1 to 2^53 - 1. If the agent crashes, neither may follow. Returns as above. */
-int brood_call(struct brood *brood, uint64_t id, const char *to, const char *key, const char *body,
-               unsigned timeout_ms);
+struct brood_request {
+    uint64_t id;     /* chosen by the caller, from 1 to 2^53 - 1 */
+    const char *to;  /* the name of a child or of an on-demand service */
+    const char *key; /* selects a worker of that service; NULL for a child */
+    /* If a call with this key has stored a state, a repetition gets its reply. May be NULL. */
+    const char *idempotency_key;
+    const char *body;    /* JSON, unlike the other strings */
+    unsigned timeout_ms; /* 0 selects the default */
+};
+/* Calls another child without waiting: BROOD_RESULT or BROOD_FAILURE follows with the request's id.
+ * If the agent crashes, neither may follow. Returns as above. */
+int brood_call(struct brood *brood, const struct brood_request *request);
+
+/* ---- the stored state
+ *
+ * A change is sent with the next brood_reply or brood_save. The caller gets that reply only after
+ * the change is committed. If the change is refused, brood restarts this process from the stored
+ * state. Set the state directly before the reply to the call that changed it. */
+
+/* Replaces the state with a copy of `state`, which is JSON, or NULL for null. Returns 0, or -1 with
+ * ENOMEM; the program should then exit instead of replying. */
+int brood_set_state(struct brood *brood, const char *state);
+/* Replaces the alarm. `at_ms` is in milliseconds since 1970; 0 cancels the alarm. */
+void brood_set_alarm(struct brood *brood, int64_t at_ms);
+/* Sends the changes outside a call, without waiting. Unless `id` is 0, BROOD_SAVED follows with
+ * that id. Returns as brood_reply. */
+int brood_save(struct brood *brood, uint64_t id);
 
 /* ---- or a loop with callbacks, each of which may be NULL */
 
@@ -72,15 +97,19 @@ struct brood_callbacks {
     void (*message)(const char *body, void *data);
     char *(*call)(const char *body, void *data); /* returns the reply, which the library frees */
     /* Returns the state for the next process, which the library frees. With NULL, or without this
-     * callback, the next process starts fresh. `reason` is a JSON string, or NULL. */
+     * callback, the stored state remains. `reason` is a JSON string, or NULL. */
     char *(*begin_handoff)(const char *reason, void *data);
     void (*end_handoff)(const char *state, void *data);
     void (*resolve_conflict)(const char *state, void *data);
     /* The outcome of a brood_call: `value` is the reply if `ok`, and otherwise the error. */
     void (*result)(uint64_t id, bool ok, const char *value, void *data);
+    void (*alarm)(void *data);
+    void (*saved)(uint64_t id, void *data);
 };
-/* Waits at most `timeout_ms` for an event and handles it; returns as brood_receive. A program's
- * whole loop may be: while (brood_step(brood, &callbacks, -1) >= 0) {} */
+/* Waits at most `timeout_ms` for an event and handles it; returns as brood_receive. A state or
+ * an alarm that the callback has set is sent when it returns. A program's whole loop may be:
+ *
+ *     while (brood_step(brood, &callbacks, -1) >= 0) {} */
 int brood_step(struct brood *brood, const struct brood_callbacks *callbacks, int timeout_ms);
 
 /* ---- readiness, systemd's way */

@@ -83,6 +83,7 @@ class Worker:
             (reply["type"], reply["id"]) == ("reply", number),
             f"the reply to call {number}: {reply}",
         )
+        assert reply["state"] == {"delay_ms": reply["body"]["delay_ms"]}
         return reply["body"]
 
 

@@ -213,13 +213,90 @@ END_TEST
 
 START_TEST(a_call_is_one_line_and_has_a_result_or_an_error)
 {
-    ck_assert_int_eq(brood_call(brood, 1, "room", "a\"b", "[1,\n2]", 50), 0);
+    struct brood_request request = {.id = 2, .to = "ledger", .idempotency_key = "k"};
+    ck_assert_int_eq(brood_call(brood, &request), 0);
+    expect_answer("{\"type\":\"call\",\"id\":2,\"to\":\"ledger\",\"idempotency_key\":\"k\","
+                  "\"body\":null}\n");
+    request = (struct brood_request){
+        .id = 1, .to = "room", .key = "a\"b", .body = "[1,\n2]", .timeout_ms = 50};
+    ck_assert_int_eq(brood_call(brood, &request), 0);
     expect_answer("{\"type\":\"call\",\"id\":1,\"to\":\"room\",\"key\":\"a\\u0022b\","
                   "\"timeout_ms\":50,\"body\":[1, 2]}\n");
     say("{\"type\":\"result\",\"id\":1,\"body\":{\"error\":1}}\n");
     expect_event(BROOD_RESULT, 1, "{\"error\":1}");
     say("{\"type\":\"result\",\"id\":2,\"error\":{}}\n");
     expect_event(BROOD_FAILURE, 2, "{}");
+}
+END_TEST
+
+START_TEST(a_change_is_sent_once_with_the_next_reply_or_save)
+{
+    struct brood_event call = {.id = 8};
+    ck_assert_int_eq(brood_set_state(brood, "1"), 0);
+    ck_assert_int_eq(brood_set_state(brood, "2"), 0);
+    brood_set_alarm(brood, 1800000000000);
+    ck_assert_int_eq(brood_reply(brood, &call, "3"), 0);
+    expect_answer(
+        "{\"type\":\"reply\",\"id\":8,\"body\":3,\"state\":2,\"alarm_at\":1800000000000}\n");
+    ck_assert_int_eq(brood_reply(brood, &call, "3"), 0);
+    expect_answer("{\"type\":\"reply\",\"id\":8,\"body\":3}\n");
+    brood_set_alarm(brood, 0);
+    ck_assert_int_eq(brood_save(brood, 5), 0);
+    expect_answer("{\"type\":\"save\",\"id\":5,\"alarm_at\":null}\n");
+    ck_assert_int_eq(brood_set_state(brood, NULL), 0);
+    ck_assert_int_eq(brood_restart(brood, &call), 0);
+    expect_answer("{\"type\":\"save\",\"state\":null}\n");
+    expect_answer("{\"type\":\"restart\",\"id\":8}\n");
+}
+END_TEST
+
+static void store_message(const char *body, void *data)
+{
+    ck_assert_int_eq(brood_set_state(data, body), 0);
+}
+
+static void repeat_alarm(void *data)
+{
+    brood_set_alarm(data, 60);
+}
+
+static void on_saved(uint64_t id, void *data)
+{
+    (void)data;
+    snprintf(heard, sizeof heard, "saved %d", (int)id);
+}
+
+START_TEST(the_callback_loop_sends_what_a_callback_has_set)
+{
+    struct brood_callbacks callbacks = {
+        .data = brood, .message = store_message, .alarm = repeat_alarm, .saved = on_saved};
+    say("{\"type\":\"message\",\"body\":1}\n{\"type\":\"saved\",\"id\":5}\n"
+        "{\"type\":\"alarm\",\"id\":9}\n");
+    for (int i = 0; i < 3; i++)
+        ck_assert_int_eq(brood_step(brood, &callbacks, 10000), 1);
+    expect_answer("{\"type\":\"save\",\"state\":1}\n");
+    expect_answer("{\"type\":\"reply\",\"id\":9,\"body\":null,\"alarm_at\":60}\n");
+    ck_assert_str_eq(heard, "saved 5");
+}
+END_TEST
+
+START_TEST(the_first_event_has_the_stored_alarm)
+{
+    struct brood_event event;
+    say("{\"type\":\"end_handoff\",\"alarm_at\":1800000000000,\"state\":{\"alarm_at\":1}}\n");
+    ck_assert_int_eq(brood_receive(brood, &event, 10000), 1);
+    ck_assert_int_eq(event.alarm_at_ms, 1800000000000);
+    brood_event_clear(&event);
+}
+END_TEST
+
+START_TEST(an_oversized_state_fails_its_reply)
+{
+    static char large[BROOD_BODY_MAX + 2];
+    memset(large, '1', sizeof large - 1);
+    ck_assert_int_eq(brood_set_state(brood, large), 0);
+    ck_assert_int_eq(brood_reply(brood, &(struct brood_event){.id = 1}, NULL), -1);
+    ck_assert_int_eq(errno, EMSGSIZE);
 }
 END_TEST
 
@@ -279,6 +356,10 @@ int main(void)
     tcase_add_test(tests, values_pass_unchanged_and_truncated_lines_are_skipped);
     tcase_add_test(tests, an_oversized_reply_does_not_end_the_callback_loop);
     tcase_add_test(tests, a_call_is_one_line_and_has_a_result_or_an_error);
+    tcase_add_test(tests, a_change_is_sent_once_with_the_next_reply_or_save);
+    tcase_add_test(tests, the_callback_loop_sends_what_a_callback_has_set);
+    tcase_add_test(tests, the_first_event_has_the_stored_alarm);
+    tcase_add_test(tests, an_oversized_state_fails_its_reply);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
