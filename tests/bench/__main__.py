@@ -19,6 +19,7 @@ import threading
 import time
 
 from tests.bench import blob_figures  # noqa: F401
+from tests.bench import call_figures  # noqa: F401
 from tests.bench import crash_figures  # noqa: F401
 from tests.bench import etcd_figures  # noqa: F401
 from tests.bench import failover_figures  # noqa: F401
@@ -262,7 +263,8 @@ def measure(bench, name):
     """Runs a group. False if it broke off."""
     bench.group = name
     bench.skipped.setdefault(name, set())
-    if name in ("http_figures", "etcd_figures", "tls_figures") and not shutil.which("wrk"):
+    needs_wrk = ("http_figures", "etcd_figures", "tls_figures", "call_figures", "durable_figures")
+    if name in needs_wrk and not shutil.which("wrk"):
         bench.skip("wrk is not installed (Debian: wrk)")
         return True
     shared.measured = "other" if bench.is_other else "this"
@@ -326,6 +328,9 @@ def main():
     )
     parser.add_argument(
         "--nomad", type=os.path.abspath, help="the Nomad binary that nomad_figures compares with"
+    )
+    parser.add_argument(
+        "--workerd", type=os.path.abspath, help="the binary that durable_figures compares with"
     )
     parser.add_argument(
         "--per-node",

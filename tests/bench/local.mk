@@ -6,6 +6,9 @@ tests_bench_records_SOURCES = tests/bench/records.c
 tests_bench_records_LDADD = $(AGENT_LIBS)
 noinst_PROGRAMS += tests/bench/spawns
 tests_bench_spawns_SOURCES = tests/bench/spawns.c
+noinst_PROGRAMS += tests/bench/counter
+tests_bench_counter_SOURCES = tests/bench/counter.c
+tests_bench_counter_LDADD = $(LIBBROOD_LIBS)
 tests_bench_fixed_SOURCES = tests/bench/fixed.c
 tests_bench_fixed_LDADD = $(MHD_LIBS) $(UV_LIBS)
 if HAVE_CHECK
@@ -13,7 +16,8 @@ noinst_PROGRAMS += tests/bench/sleepers
 tests_bench_sleepers_SOURCES = tests/bench/sleepers.c tests/unit/raft_fsm/build.c
 tests_bench_sleepers_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 endif
-EXTRA_DIST += tests/bench/run tests/bench/targets tests/bench/put.lua tests/bench/etcd-put.lua
+EXTRA_DIST += tests/bench/run tests/bench/targets tests/bench/put.lua tests/bench/etcd-put.lua \
+	tests/bench/call.lua tests/bench/workerd.capnp tests/bench/workerd-counter.js
 
 .PHONY: bench
 bench: all
