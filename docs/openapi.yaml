@@ -4932,7 +4932,7 @@ components:
         rebind: {"type": "boolean", "description": "Allows moving a child that is bound to its data. The data stays behind, and the child is bound to whatever data the target node has. The target may be the child's current node. Requires the right `deploy`."}
     Name:
       type: "object"
-      required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "service", "groups", "external"]
+      required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "service", "key", "groups", "external"]
       properties:
         name: {"type": "string"}
         node: {"type": "string", "nullable": true}
@@ -4946,6 +4946,7 @@ components:
         meta: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Map of strings, from the spec or the registration."}
         ttl_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "For external names only."}
         service: {"type": "string", "nullable": true, "description": "For a replica: its service."}
+        key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
         groups: {"type": "array", "items": {"type": "string"}, "description": "The groups that the child is a member of."}
         external: {"type": "boolean", "description": "The name is registered for a program that brood does not run."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
@@ -5050,6 +5051,7 @@ components:
       description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
       additionalProperties: false
       properties:
+        key_pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a new key must match."}
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker with a channel sleeps after this time without a message. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "x-default": 10000, "description": "The limit on all workers."}
@@ -5711,8 +5713,9 @@ components:
       type: "object"
       nullable: true
       description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
-      required: ["idle_ms", "max_running", "max_workers", "max_state_bytes"]
+      required: ["key_pattern", "idle_ms", "max_running", "max_workers", "max_state_bytes"]
       properties:
+        key_pattern: {"type": "string", "maxLength": 200, "description": "A regular expression that all of a new key must match."}
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "A worker with a channel sleeps after this time without a message. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "description": "The limit on all workers."}

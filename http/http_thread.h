@@ -10,6 +10,7 @@
 #include "http/auth/foreign_agents.h"
 #include "http/http_server.h"
 #include "http/metrics.h"
+#include "http/refusal_counts.h"
 #include "http/request.h"
 #include "lib/client/client.h"
 #include "lib/httpd/driver.h"
@@ -76,6 +77,7 @@ struct http_server {
     struct controlplane *plane;
     uint64_t opened_ms; /* since 1970 */
     struct agent_facts *agent_facts;
+    struct refusal_counts *refusal_counts;
     struct foreign_agents *foreign_agents;
     struct blob_store *blobs;
     struct blob_upkeep *blob_upkeep;

@@ -335,38 +335,66 @@ static void append_durations(GString *out, const struct http_server *server)
 /* ------------------------------------------------------------------ services */
 
 static const struct {
-    const char *name, *help;
-} service_gauges[] = {
-    {"brood_service_replicas_wanted", "Replicas that a service should run; 0 while it is stopped."},
-    {"brood_service_replicas_ready", "Replicas of a service that are ready."},
-    {"brood_service_replicas_outdated", "Replicas that have an earlier revision of their service."},
+    const char *name, *type, *help;
+    bool only_on_demand;
+} service_metrics[] = {
+    {"brood_service_replicas_wanted", "gauge",
+     "Replicas that a service should run; 0 while it is stopped.", false},
+    {"brood_service_replicas_ready", "gauge", "Replicas of a service that are ready.", false},
+    {"brood_service_replicas_outdated", "gauge",
+     "Replicas that have an earlier revision of their service.", false},
+    {"brood_service_workers", "gauge", "Keys of an on-demand service.", true},
+    {"brood_service_max_workers", "gauge", "The limit on keys.", true},
+    {"brood_service_running", "gauge", "Workers of an on-demand service that are awake.", true},
+    {"brood_service_max_running", "gauge", "The limit on workers that are awake.", true},
+    {"brood_service_state_bytes", "gauge", "Stored state of an on-demand service.", true},
+    {"brood_service_max_state_bytes", "gauge", "The limit on stored state.", true},
+    {"brood_service_refusals_total", "counter",
+     "Requests that this server has refused at the limits of an on-demand service.", true},
 };
 
-/* `data` has a GString for each gauge, because a metric's lines must be contiguous. */
+struct service_writer {
+    struct refusal_counts *refusal_counts;
+    GString *lines[G_N_ELEMENTS(service_metrics)]; /* a metric's lines must be contiguous */
+};
+
 static bool write_service(const Brood__Service *service, void *data)
 {
-    GString **lines = data;
+    struct service_writer *writer = data;
     uint32_t wanted = strcmp(service->desired, "running") == 0 ? service->count : 0;
-    const uint32_t values[G_N_ELEMENTS(service_gauges)] = {wanted, service->ready,
-                                                           service->outdated};
-    for (size_t i = 0; i < G_N_ELEMENTS(service_gauges); i++) {
-        g_string_append_printf(lines[i], "%s{name=\"%s\",supervisor=\"%s\"} %u\n",
-                               service_gauges[i].name, service->name, service->spec->supervisor,
-                               values[i]);
+    Brood__OnDemand limits = BROOD__ON_DEMAND__INIT;
+    if (service->spec->on_demand != NULL) limits = *service->spec->on_demand;
+    struct worker_refusals refusals =
+        refusal_counts_get(writer->refusal_counts, service->name, service->create_index);
+    const uint64_t values[G_N_ELEMENTS(service_metrics)] = {wanted,
+                                                            service->ready,
+                                                            service->outdated,
+                                                            service->replicas + service->sleeping,
+                                                            limits.max_workers,
+                                                            service->replicas,
+                                                            limits.max_running,
+                                                            service->state_bytes,
+                                                            limits.max_state_bytes,
+                                                            refusals.count};
+    for (size_t i = 0; i < G_N_ELEMENTS(service_metrics); i++) {
+        if (service_metrics[i].only_on_demand && !service->on_demand) continue;
+        g_string_append_printf(
+            writer->lines[i], "%s{name=\"%s\",supervisor=\"%s\"} %" G_GUINT64_FORMAT "\n",
+            service_metrics[i].name, service->name, service->spec->supervisor, values[i]);
     }
     return true;
 }
 
 static void append_services(GString *out, struct request *request)
 {
-    GString *lines[G_N_ELEMENTS(service_gauges)];
-    for (size_t i = 0; i < G_N_ELEMENTS(lines); i++)
-        lines[i] = g_string_new(NULL);
-    services_each(request, NULL, write_service, lines);
-    for (size_t i = 0; i < G_N_ELEMENTS(lines); i++) {
-        append_head(out, service_gauges[i].name, "gauge", service_gauges[i].help);
-        g_string_append(out, lines[i]->str);
-        g_string_free(lines[i], TRUE);
+    struct service_writer writer = {.refusal_counts = request->thread->server->refusal_counts};
+    for (size_t i = 0; i < G_N_ELEMENTS(service_metrics); i++)
+        writer.lines[i] = g_string_new(NULL);
+    services_each(request, NULL, write_service, &writer);
+    for (size_t i = 0; i < G_N_ELEMENTS(service_metrics); i++) {
+        append_head(out, service_metrics[i].name, service_metrics[i].type, service_metrics[i].help);
+        g_string_append(out, writer.lines[i]->str);
+        g_string_free(writer.lines[i], TRUE);
     }
 }
 

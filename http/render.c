@@ -250,6 +250,7 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     fill_ports(child, ports, pointers);
     message.name = child->name;
     message.service = child->spec->service;
+    message.key = (char *)child_key(child);
     message.node = (char *)child->node;
     message.address = node != NULL ? node->registration->address : NULL;
     message.n_ports = child->port_count;

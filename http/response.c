@@ -230,12 +230,23 @@ bool response_problem(struct request *request, enum fault_code code, const char 
     return response_fault(request, &fault);
 }
 
+/* The state machine throttles requests only at the limits of an on-demand service. */
+static void count_throttled(struct request *request)
+{
+    if (request->dry_run || request->arguments[0] == NULL) return;
+    const struct state *state = request_read_lock_again(request);
+    refusal_counts_add(request->thread->server->refusal_counts, state, request->arguments[0],
+                       shared_state_steady_ms(request->thread->plane->state));
+    request_read_unlock(request);
+}
+
 void response_refusal(struct request *request, const struct apply_result *result)
 {
     g_autofree char *text = NULL;
     Brood__Problem problem = problem_from_fault(&result->fault);
     Brood__JsonValue object = BROOD__JSON_VALUE__INIT;
 
+    if (result->fault.code == FAULT_THROTTLED) count_throttled(request);
     if (result->child != NULL) {
         struct child_view view = child_view_acquire(request_read_lock(request), result->child);
         request_read_unlock(request);

@@ -8,6 +8,7 @@
 #include "agent/start/port_owner.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/manifest/worker_key.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
@@ -400,6 +401,17 @@ static char *channel_socket_path(const struct launch *launch)
     return g_steal_pointer(&path);
 }
 
+/* The servers check a key when they wake it, but a release can give a running worker a new spec. */
+static bool check_key(const Brood__Assignment *assignment, struct start_failure *failure)
+{
+    struct fault fault;
+    if (assignment->key == NULL) return true;
+    if (worker_key_check_path(assignment->spec, assignment->key, &fault)) return true;
+    *failure =
+        start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false, "%s", fault.detail);
+    return false;
+}
+
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure)
@@ -407,6 +419,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     g_assert(account != NULL || assignment->spec->user == NULL);
     const Brood__ChildSpec *spec = assignment->spec;
     if (!check_secrets(spec, failure)) return false;
+    if (!check_key(assignment, failure)) return false;
     if (account == NULL) account = own_account(launch, failure);
     if (account == NULL) return false;
     g_autofree char *data_dir = launch_data_directory(launch, spec->name);

@@ -28,6 +28,8 @@ ROW(SUPERVISOR_FAILED, ERROR, SUPERVISOR, "A supervisor has stopped its children
     "fix the cause, then start the supervisor's children")
 ROW(CHILD_DOWN, ERROR, CHILD, "A child is down", "brood show {}")
 ROW(SERVICE_INCOMPLETE, ERROR, SERVICE, "A service lacks replicas", "brood show {}; brood nodes")
+ROW(WORKERS_REFUSED, ERROR, SERVICE, "An on-demand service refuses requests at a limit",
+    "raise the limit, delete keys, or shorten on_demand.idle or on_demand.expire")
 ROW(CHILD_STUCK, ERROR, CHILD, "A child has not stopped in time",
     "brood show {}; check its node's disk and its agent's log")
 ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
@@ -55,6 +57,8 @@ ROW(NOTIFIER_FAILING, ERROR, NAME, "A notifier cannot deliver messages",
     "try its webhook or program with 'brood cluster notify --test'; if the notifier no longer "
     "exists, run "
     "'brood name rm {}'")
+ROW(WORKER_LIMIT_NEAR, WARNING, SERVICE, "A limit of an on-demand service is at least 80 % used",
+    "raise the limit, delete keys, or shorten on_demand.idle or on_demand.expire")
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
 ROW(CHILD_INCIDENT, WARNING, CHILD, "A child has recently lost its state or a message",
     "brood logs {}")

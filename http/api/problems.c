@@ -119,6 +119,26 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
     }
 }
 
+/* Examines the first on-demand service whose name follows `after` (NULL: the first of all). Returns
+ * its name for g_free, or NULL if there is none. */
+static char *add_worker_limits(struct problem_list *list, struct http_thread *thread,
+                               const struct state *state, const Brood__Token *viewer,
+                               const char *after)
+{
+    EACH_SERVICE (service, state, after) {
+        if (service->count != COUNT_ON_DEMAND ||
+            !selection_has_service(problem_list_selection(list), service) ||
+            !access_service(viewer, BROOD__RULE__RIGHT__READ, service, NULL))
+            continue;
+        struct worker_refusals refusals = refusal_counts_get(thread->server->refusal_counts,
+                                                             service->name, service->create_index);
+        worker_problems_find(list, state, service, refusals,
+                             shared_state_steady_ms(thread->plane->state));
+        return g_strdup(service->name);
+    }
+    return NULL;
+}
+
 Brood__ClusterProblems *problems_find(struct request *request, const Brood__Token *viewer,
                                       Brood__ClusterProblem__Severity lowest)
 {
@@ -137,6 +157,13 @@ Brood__ClusterProblems *problems_find(struct request *request, const Brood__Toke
         request_read_unlock(request);
     }
     problem_search_free(search);
+    char *service = NULL;
+    do {
+        g_autofree char *after = service;
+        state = request_read_lock(request);
+        service = add_worker_limits(list, request->thread, state, viewer, after);
+        request_read_unlock(request);
+    } while (service != NULL);
     request->shown_index = index; /* later changes may be missing from the first steps */
     return problem_list_finish(list, lowest);
 }

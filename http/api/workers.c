@@ -55,7 +55,7 @@ static void submit(struct request *request, bool removes, write_done done)
     state_try(request_read_lock(request), command, &tried);
     request_read_unlock(request);
     if (tried.changed || removes) request_write(request, command, done);
-    else if (tried.fault.code != FAULT_NONE) response_fault(request, &tried.fault);
+    else if (tried.fault.code != FAULT_NONE) response_refusal(request, &tried);
     else done(request, &tried);
     apply_result_clear(&tried);
 }

@@ -39,6 +39,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/manifest/readable.c lib/model/manifest/readable.h \
 	lib/model/manifest/manifest_reader.c lib/model/manifest/manifest_reader.h \
 	lib/model/manifest/replica.c lib/model/manifest/replica.h \
+	lib/model/manifest/worker_key.c lib/model/manifest/worker_key.h \
 	lib/model/schedule/cron.c lib/model/schedule/cron.h \
 	lib/model/schedule/cron_next.c \
 	lib/model/spec/artifact.c lib/model/spec/artifact.h \
@@ -48,6 +49,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/data_marks.c lib/model/spec/data_marks.h \
 	lib/model/spec/expansion.c lib/model/spec/expansion.h \
 	lib/model/spec/field_rules.c lib/model/spec/field_rules.h \
+	lib/model/spec/pattern.c lib/model/spec/pattern.h \
 	lib/model/spec/signals.c lib/model/spec/signals.h \
 	lib/model/spec/spec.c lib/model/spec/spec.h \
 	lib/model/spec/spec_diff.c lib/model/spec/spec_diff.h \

@@ -13,7 +13,10 @@
 Brood__OnDemand worker_limits(const struct service_record *service)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
-    return spec->on_demand != NULL ? *spec->on_demand : (Brood__OnDemand)BROOD__ON_DEMAND__INIT;
+    Brood__OnDemand limits = BROOD__ON_DEMAND__INIT;
+    if (spec->on_demand != NULL) limits = *spec->on_demand;
+    limits.key_pattern = NULL; /* it is freed with the spec */
+    return limits;
 }
 
 bool worker_check_name(const struct state *state, const char *name, const char *key,

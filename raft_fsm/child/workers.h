@@ -7,7 +7,7 @@
 
 #include "raft_fsm/store/services.h"
 
-/* The `on_demand` settings of the service's newest revision, or their defaults. */
+/* The numeric `on_demand` settings of the service's newest revision, or their defaults. */
 Brood__OnDemand worker_limits(const struct service_record *service);
 /* Returns false with a fault if `name` belongs to anything but the worker with this key. */
 bool worker_check_name(const struct state *state, const char *name, const char *key,

@@ -1,5 +1,7 @@
 /* workers.c — creates, wakes and removes the workers of on-demand services. */
 #include "raft_fsm/child/workers.h"
+#include "lib/base/message.h"
+#include "lib/model/manifest/worker_key.h"
 #include "raft_fsm/child/admission.h"
 #include "raft_fsm/child/child_requests.h"
 #include "raft_fsm/child/child_specs.h"
@@ -53,6 +55,15 @@ static bool check_room(const struct state *state, const struct service_record *s
            check_cluster_room(state, creates, "", fault);
 }
 
+/* A stricter pattern must not make the states of existing keys unreachable. */
+static bool check_key(const struct service_record *service, const char *key, bool creates,
+                      struct fault *fault)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    if (creates) return worker_key_check_new(spec, key, fault);
+    return worker_key_check_path(spec, key, fault);
+}
+
 static bool check(const struct state *state, const Brood__WorkerRequest *command,
                   struct apply_result *result, const struct child_record **evicted)
 {
@@ -78,6 +89,7 @@ static bool check(const struct state *state, const Brood__WorkerRequest *command
         return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is %s", workload.name,
                          workload.stopped ? "stopped" : "being removed");
     bool creates = child == NULL || child->removing;
+    if (!check_key(workload.service, command->key, creates, fault)) return false;
     if ((creates || child_is_asleep(child)) &&
         !check_room(state, workload.service, creates, evicted, fault))
         return false;

@@ -143,13 +143,14 @@ static const char *read_part(struct parser *parser, enum part part)
 
 static const char *read_field(struct parser *parser, char *tag)
 {
-    static const char *const plain[] = {"name", "service", "node", "address", "host", NULL};
+    static const char *const plain[] = {"name", "service", "key", "node", "address", "host", NULL};
     const struct open_section *open = &parser->open[parser->depth];
     char *fallback = strchr(tag, '|');
     if (fallback != NULL) *fallback++ = '\0';
     if (!g_strv_contains(plain, g_strstrip(tag)) && !g_str_has_prefix(tag, "ports.") &&
         !g_str_has_prefix(tag, "meta."))
-        return "unknown field; the fields are name, service, node, address, host, ports.LABEL and "
+        return "unknown field; the fields are name, service, key, node, address, host, ports.LABEL "
+               "and "
                "meta.KEY";
     if (parser->depth == 0 || open->part != PART_BODY)
         return "a field must be inside a section, before its {{separator}} and {{else}}";
@@ -240,6 +241,7 @@ static char *value_of(const Brood__Name *member, const char *field)
 {
     if (strcmp(field, "name") == 0) return g_strdup(member->name);
     if (strcmp(field, "service") == 0) return g_strdup(member->service);
+    if (strcmp(field, "key") == 0) return g_strdup(member->key);
     if (strcmp(field, "node") == 0) return g_strdup(member->node);
     if (strcmp(field, "address") == 0) return g_strdup(member->address);
     if (strcmp(field, "host") == 0) {

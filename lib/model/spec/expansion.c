@@ -145,6 +145,20 @@ bool expansion_check(const Brood__ChildSpec *spec, bool has_key, const struct js
     return visit_strings(&spec->base, at, check_string, &(struct checking){spec, has_key, fault});
 }
 
+static bool lacks_key(char **text, enum expansion expansion, const struct json_path *at, void *data)
+{
+    (void)expansion;
+    (void)at;
+    (void)data;
+    return strstr(*text, "${BROOD_KEY}") == NULL;
+}
+
+bool expansion_uses_key(const Brood__ChildSpec *spec)
+{
+    struct json_path root = json_path_start("");
+    return !visit_strings(&spec->base, &root, lacks_key, NULL);
+}
+
 /* ---------------------------------------------------------------- expanding */
 
 char *expansion_port_name(const char *label)

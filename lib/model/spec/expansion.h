@@ -27,6 +27,9 @@ size_t expansion_reference_size(const char *text);
 bool expansion_check(const Brood__ChildSpec *spec, bool has_key, const struct json_path *at,
                      struct fault *fault);
 
+/* Whether any field of the spec expands ${BROOD_KEY}. */
+bool expansion_uses_key(const Brood__ChildSpec *spec);
+
 /* The name of the variable for a port label, for g_free. */
 char *expansion_port_name(const char *label);
 /* Returns `text` with each reference replaced, for g_free. `variables` are `count` strings of the

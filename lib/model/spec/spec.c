@@ -11,6 +11,7 @@
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/field_rules.h"
+#include "lib/model/spec/pattern.h"
 #include "lib/model/spec/spec_helpers.h"
 #include <glib.h>
 #include <string.h>
@@ -507,6 +508,17 @@ static bool check_place(const Brood__ChildSpec *spec, const struct json_path *at
     return true;
 }
 
+static bool check_on_demand(const Brood__ChildSpec *spec, const struct json_path *at,
+                            struct fault *fault)
+{
+    if (spec->on_demand == NULL) return true;
+    const char *error = pattern_check(spec->on_demand->key_pattern);
+    if (error == NULL) return true;
+    struct json_path path = json_path_key(at, "on_demand");
+    return json_path_refuse_key(&path, "key_pattern", fault,
+                                "'key_pattern' is not a supported regular expression: %s", error);
+}
+
 bool owner_check(const char *owner, const char *at, struct fault *fault)
 {
     struct json_path path = json_path_start(at);
@@ -532,7 +544,7 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
         !owner_check(spec->owner, at, fault) || !check_process(spec, &path, fault) ||
         !check_callees(spec, &path, fault) || !check_life(spec, &path, fault) ||
         !check_daemon(spec, &path, fault) || !check_schedule(spec, &path, fault) ||
-        !check_place(spec, &path, fault) ||
+        !check_place(spec, &path, fault) || !check_on_demand(spec, &path, fault) ||
         !expansion_check(spec, spec->service != NULL, &path, fault)) {
         return false;
     }

@@ -59,12 +59,12 @@ def test_a_worker_sleeps_and_wakes_with_its_state_in_the_current_release(cluster
         "headers": holder(cluster, "app", "call prefix:room"),
         "server": cluster.wait_leader() % 3 + 1,
     }
-    deploy(cluster, on_demand={"idle_ms": 200})
+    deploy(cluster, on_demand={"idle_ms": 200, "key_pattern": ".+"})
     assert call(cluster, key, body=b'"stay"', **caller) == [key, "1", 1]
     wait_asleep(cluster, 1)
     assert "handoff_ignored" in [event["type"] for event in cluster.events()]
     assert cluster.run("ps").stdout.splitlines()[1].endswith("on demand: 0 awake, 1 asleep")
-    deploy(cluster, "2")
+    deploy(cluster, "2", on_demand={"key_pattern": ".+"})
     assert call(cluster, key, **caller) == [key, "2", 2]
     cluster.api("DELETE", path(key), status=403, **caller)
     cluster.api("DELETE", path(key) + "?wait")

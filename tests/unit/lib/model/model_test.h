@@ -41,6 +41,7 @@ Suite *manifest_suite(void);
 Suite *constraint_suite(void);
 Suite *cron_suite(void);
 Suite *signals_suite(void);
+Suite *pattern_suite(void);
 Suite *secrets_suite(void);
 Suite *message_check_suite(void);
 Suite *lease_terms_suite(void);

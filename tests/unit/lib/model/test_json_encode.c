@@ -18,7 +18,7 @@ START_TEST(unset_fields_show_their_default_or_null)
     Brood__Name name = BROOD__NAME__INIT;
     expect_text(&name.base, "{'name':null,'node':null,'address':null,'ports':{},'epoch':null,"
                             "'fence':null,'pid':null,'state':null,'ready':null,'meta':{},'ttl_ms':"
-                            "null,'external':false,'service':null,'groups':[]}");
+                            "null,'external':false,'service':null,'key':null,'groups':[]}");
     Brood__LastExit last_exit = BROOD__LAST_EXIT__INIT;
     expect_text(&last_exit.base, "{'code':null,'signal':null,'oom':false,'at':null}");
 }

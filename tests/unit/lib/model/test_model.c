@@ -51,6 +51,7 @@ int main(void)
     srunner_add_suite(runner, constraint_suite());
     srunner_add_suite(runner, cron_suite());
     srunner_add_suite(runner, signals_suite());
+    srunner_add_suite(runner, pattern_suite());
     srunner_add_suite(runner, secrets_suite());
     srunner_add_suite(runner, message_check_suite());
     srunner_add_suite(runner, lease_terms_suite());

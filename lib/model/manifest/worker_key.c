@@ -1,0 +1,22 @@
+#include "lib/model/manifest/worker_key.h"
+#include "lib/model/spec/expansion.h"
+#include "lib/model/spec/pattern.h"
+#include <string.h>
+
+bool worker_key_check_path(const Brood__ChildSpec *spec, const char *key, struct fault *fault)
+{
+    if (strchr(key, '/') == NULL || !expansion_uses_key(spec)) return true;
+    return fault_set(fault, FAULT_INVALID, "/key",
+                     "the key must not contain '/', because the spec expands ${BROOD_KEY}");
+}
+
+bool worker_key_check_new(const Brood__ChildSpec *spec, const char *key, struct fault *fault)
+{
+    const char *pattern = spec->on_demand != NULL ? spec->on_demand->key_pattern
+                                                  : brood__on_demand__key_pattern__default_value;
+    if (!pattern_matches(pattern, key))
+        return fault_set(fault, FAULT_INVALID, "/key",
+                         "the key does not match the service's on_demand.key_pattern '%s'",
+                         pattern);
+    return worker_key_check_path(spec, key, fault);
+}
