@@ -379,7 +379,7 @@ static bool open_session(struct agent *agent, GError **error)
         .certificate_due = on_certificate_due,
     };
     agent->session = session_open(&agent->loop, servers, agent->options->tls, agent->options->name,
-                                  WARDEN_LEASE_FD, agent->reports, &hooks, error);
+                                  WARDEN_LEASE_FD, agent->reports, agent->states, &hooks, error);
     if (agent->session != NULL && agent->options->tls_dir != NULL)
         agent->certificate = certificate_renewal_open(&agent->loop, agent->session,
                                                       agent->options->tls, agent->options->tls_dir);
@@ -395,6 +395,28 @@ static struct supervisor_watched watched_child(const char *name, void *data)
 static void feed_event(const struct supervisor_event *event, void *data)
 {
     agent_feed(data, event);
+}
+
+static void report_states(void *data)
+{
+    const struct agent *agent = data;
+    session_report(agent->session, 0);
+}
+
+static uint64_t cluster_date_ms(void *data)
+{
+    const struct agent *agent = data;
+    return session_date_ms(agent->session);
+}
+
+static void open_channels(struct agent *agent)
+{
+    struct states_hooks hooks = {
+        .data = agent, .report = report_states, .date_ms = cluster_date_ms, .feed = feed_event};
+    agent->channels = channels_open(&agent->loop);
+    agent->states = states_open(&agent->loop, agent->channels, agent->supervisor, &hooks);
+    agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->supervisor,
+                                    feed_event, agent);
 }
 
 static void open_checks(struct agent *agent)
@@ -498,9 +520,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);
     agent->owner_changes = job_pool_open(&agent->loop, 1);
-    agent->channels = channels_open(&agent->loop);
-    agent->handoffs =
-        handoffs_open(&agent->loop, agent->channels, agent->supervisor, feed_event, agent);
+    open_channels(agent);
     open_artifacts(agent);
     if (!check_warden(error)) return false;
     agent->store = store_open(options->data_dir, options->secret_keys, error);
@@ -516,12 +536,14 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
         return false;
     open_cleanups(agent);
     http_hooks.channels = agent->channels;
+    http_hooks.states = agent->states;
     http_hooks.instance = store_identity(agent->store)->instance;
     http_hooks.usage = agent->usage;
     agent->http =
         agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);
     if (agent->http == NULL || !open_session(agent, error)) return false;
-    agent->outbound = outbound_open(&agent->loop, options, agent->session, agent->channels, error);
+    agent->outbound =
+        outbound_open(&agent->loop, options, agent->session, agent->channels, agent->states, error);
     if (agent->outbound == NULL) return false;
     open_checks(agent);
     open_status(agent);
@@ -547,6 +569,7 @@ void agent_close(struct agent *agent)
     agent_http_close(agent->http);
     usage_close(agent->usage);
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */
+    states_close(agent->states);
     channels_close(agent->channels);
     deadline_close(&agent->timer);
     deadline_close(&agent->leave_limit);

@@ -334,8 +334,12 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
     http->loop = loop;
     http->logs = logs;
     http->hooks = *hooks;
-    http->links = (struct server_links){
-        .loop = loop, .channels = hooks->channels, .data = http, .runs = runs, .wake = wake};
+    http->links = (struct server_links){.loop = loop,
+                                        .channels = hooks->channels,
+                                        .states = hooks->states,
+                                        .data = http,
+                                        .runs = runs,
+                                        .wake = wake};
     http->address = with_port(address, port);
     http->requests = g_hash_table_new(NULL, NULL);
     struct http_driver_options options = {
@@ -369,9 +373,10 @@ const char *agent_http_address(const struct agent_http *http)
 
 bool agent_http_drain(struct agent_http *http, bool refuse)
 {
-    http->links.refusing = refuse || !channels_are_busy(http->hooks.channels);
+    bool is_busy = channels_are_busy(http->hooks.channels) || states_are_busy(http->hooks.states);
+    http->links.refusing = refuse || !is_busy;
     if (http->links.refusing) channels_hold(http->hooks.channels);
-    return !channels_are_busy(http->hooks.channels);
+    return !is_busy;
 }
 
 void agent_http_close(struct agent_http *http)

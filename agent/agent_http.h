@@ -31,6 +31,7 @@ struct agent_http_hooks {
     /* Have this epoch and all earlier ones ended on this node? */
     bool (*ended)(const char *name, uint64_t epoch, void *data);
     struct channels *channels;
+    struct states *states;
     const struct usage *usage;
     const char *instance; /* only its servers know it, which protects the data even without TLS */
     struct child_files *files; /* none of its callbacks may follow agent_http_close */

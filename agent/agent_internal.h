@@ -58,6 +58,7 @@ struct agent {
     struct certificate_renewal *certificate; /* NULL without --tls-dir */
     struct usage *usage;
     struct channels *channels;
+    struct states *states;
     struct handoffs *handoffs;
     struct agent_http *http;
     struct status_socket *status; /* NULL if it could not be created */

@@ -147,7 +147,9 @@ static bool send_start(struct agent *agent, const struct supervisor_effect *effe
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, effect->name);
     struct launch_order order;
-    if (!launch_prepare(agent->launch, assignment, status, account, &order, failure)) return false;
+    Brood__Assignment current = *assignment;
+    current.has_state = states_has_state(agent->states, assignment);
+    if (!launch_prepare(agent->launch, &current, status, account, &order, failure)) return false;
     bool started = send_order(agent, &order, assignment->spec, failure);
     launch_order_clear(&order);
     return started;
@@ -526,8 +528,9 @@ static void forget_record(struct agent *agent, const char *name)
     else note_unsaved(agent, name, error->message, true);
 }
 
-static void carry_out_forget(struct agent *agent, const char *name)
+static void carry_out_forget(struct agent *agent, const char *name, uint64_t epoch)
 {
+    states_forget(agent->states, name, epoch);
     launch_release(agent->launch, name);
     data_watch_forget(agent->data_watch, name);
     child_files_sweep_soon(agent->files);
@@ -638,9 +641,9 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     case EFFECT_RUNNER_REQUEST: carry_out_runner_request(agent, effect); break;
     case EFFECT_HANDOFF_REQUEST: handoffs_request_state(agent->handoffs, effect); break;
     case EFFECT_CONFLICT_REQUEST: handoffs_resolve_conflict(agent->handoffs, effect); break;
-    case EFFECT_HANDOFF_DELIVER: handoffs_deliver_state(agent->handoffs, effect); break;
+    case EFFECT_CONFLICT_DELIVER: handoffs_deliver_conflict(agent->handoffs, effect); break;
     case EFFECT_SAVE: carry_out_save(agent, effect->name, cause); break;
-    case EFFECT_FORGET: carry_out_forget(agent, effect->name); break;
+    case EFFECT_FORGET: carry_out_forget(agent, effect->name, effect->epoch); break;
     case EFFECT_REPORT: agent_report(agent, effect->name); break;
     case EFFECT_REPORT_DEAD: report_unwanted(agent, effect->name, effect->epoch, true); break;
     case EFFECT_REPORT_STUCK: report_unwanted(agent, effect->name, effect->epoch, false); break;
@@ -792,6 +795,7 @@ void agent_on_assignments(const Brood__Assignments *response, bool whole, void *
     struct agent *agent = data;
     struct assignment_events batch;
     assignment_events_open(&batch);
+    states_load(agent->states, response);
     assignment_events_from_assignments(&batch, agent->supervisor, response, whole);
     feed_all(agent, &batch);
     assignment_events_close(&batch);

@@ -44,12 +44,7 @@ void agent_on_handed_over(void *data)
 {
     struct agent *agent = data;
     g_message("all children have stopped; releasing the lease");
-    bool has_states = false;
-    EACH_LOCAL_CHILD (view, agent->supervisor) {
-        if (view->status != NULL && view->status->handoff != NULL &&
-            view->status->handoff->state != NULL)
-            has_states = true;
-    }
+    bool has_states = states_are_busy(agent->states);
     bool waits = has_states && warden_link_delay_leave(agent->link, REPORT_STATES_MS, NULL);
     session_leave(agent->session, waits ? REPORT_STATES_MS : REPORT_MS);
 }

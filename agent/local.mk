@@ -35,6 +35,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/reports.c agent/decide/reports.h \
 	agent/decide/restart_policy.c agent/decide/restart_policy.h \
 	agent/decide/secret_mask.c agent/decide/secret_mask.h \
+	agent/decide/state_writer.c agent/decide/state_writer.h \
 	agent/decide/start_failure.c agent/decide/start_failure.h \
 	agent/decide/formats/channel_line.c agent/decide/formats/channel_line.h \
 	agent/decide/formats/end_mark.c agent/decide/formats/end_mark.h \
@@ -65,6 +66,7 @@ agent_libagent_a_SOURCES = \
 	agent/messages/channel.c agent/messages/channel.h \
 	agent/messages/handoff.c agent/messages/handoff.h \
 	agent/messages/outbound.c agent/messages/outbound.h \
+	agent/messages/states.c agent/messages/states.h \
 	agent/messages/server_link.c agent/messages/server_link.h \
 	agent/session/request_slot.c agent/session/request_slot.h \
 	agent/session/lease_holder.c agent/session/lease_holder.h \

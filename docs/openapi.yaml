@@ -210,7 +210,7 @@ paths:
       responses:
         "200":
           description: "Accepted; `index` is the revision"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Index"}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ReportResponse"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -3998,6 +3998,7 @@ components:
         leaving: {"type": "boolean", "description": "All children have exited. The node becomes `left`."}
         shutting_down: {"type": "boolean", "description": "The agent is about to stop all children. The node becomes `leaving`, and its children `stopping`."}
         sequence: {"type": "integer", "format": "int64", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored."}
+        states: {"type": "array", "items": {"$ref": "#/components/schemas/StateRequest"}, "description": "Applied before the statuses."}
     ApiIndex:
       type: "object"
       description: "Where to begin with the API."
@@ -4039,14 +4040,14 @@ components:
         keep: {"type": "array", "items": {"type": "string"}, "description": "Artifact directories that the child may return to."}
         handoff: {"type": "integer", "format": "int64", "nullable": true, "description": "When this number changes, the agent requests the process's state. With DOWN it equals the epoch, and the stop follows."}
         handoff_cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown", null], "nullable": true}
-        handoff_state:
+        conflict_state:
           type: "object"
+          description: "To be passed to the process once, before any further call."
           properties:
             index: {"type": "integer", "format": "int64"}
             text: {"type": "string"}
-            conflict: {"type": "boolean", "nullable": true}
           nullable: true
-          description: "The state to pass to the process before any call."
+        has_state: {"type": "boolean", "nullable": true, "description": "A state is stored for the child."}
         marks:
           type: "array"
           items:
@@ -4069,11 +4070,12 @@ components:
         order_place: {"type": "integer", "format": "int64", "nullable": true}
     Assignments:
       type: "object"
-      required: ["index", "session", "assignments"]
+      required: ["index", "session", "assignments", "states"]
       properties:
         index: {"type": "integer", "format": "int64", "description": "Pass this as the index of the next request."}
         session: {"type": "integer", "format": "int64"}
         assignments: {"type": "array", "items": {"$ref": "#/components/schemas/Assignment"}}
+        states: {"type": "array", "items": {"$ref": "#/components/schemas/StateResponse"}, "description": "The stored states for new assignments, up to a total size. The agent requests the others in a report."}
     Backoff:
       type: "object"
       additionalProperties: false
@@ -4165,8 +4167,8 @@ components:
         tried_nodes: {"type": "array", "items": {"type": "string"}, "description": "Nodes on which the child could not start, since it last ran or its spec changed."}
         groups: {"type": "array", "items": {"type": "string"}, "description": "Groups from the spec and groups joined at run time."}
         unkillable: {"type": "boolean", "description": "One of the child's processes has survived SIGKILL; see reason."}
-        handoff: {"type": "string", "enum": ["asked", "exported", null], "nullable": true, "description": "Progress of a hand-off: the process's state has been requested, or the state is exported and waiting for the next process."}
-        handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, lost its state in its last planned stop, or has not read its state."}
+        handoff: {"type": "string", "enum": ["asked", null], "nullable": true, "description": "Set while a planned stop waits for the process's state."}
+        handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, or lost its state in its last planned stop."}
         waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness", "dependents"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
         reload:
           type: "object"
@@ -4303,8 +4305,8 @@ components:
             kind: {"type": "string", "enum": ["restart", "resume", "ignore", "nothing", "unused"], "x-default": "nothing"}
             state: {"type": "string"}
             reason: {"type": "string"}
-        handoff_delivered: {"type": "integer", "format": "int64"}
-        handoff_trouble: {"type": "string"}
+            unanswered: {"type": "boolean"}
+        conflict_delivered: {"type": "integer", "format": "int64"}
         conflict:
           type: "object"
           description: "Of an overlapping older epoch: its response to the notice that it has been replaced."
@@ -4313,6 +4315,7 @@ components:
             kind: {"type": "string", "enum": ["restart", "resume", "ignore", "nothing", "unused"], "x-default": "nothing"}
             state: {"type": "string"}
             reason: {"type": "string"}
+            unanswered: {"type": "boolean"}
         last_failure: {"type": "string", "nullable": true, "description": "While the child is starting again: how its previous process ended."}
         stop_trouble: {"type": "string"}
         runner:
@@ -4611,7 +4614,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The revision of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "deployment", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -4693,11 +4696,6 @@ components:
         after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after the readiness check. A failure fails the start."}
         stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
         after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after all processes have exited, even in a crash."}
-    Index:
-      type: "object"
-      required: ["index"]
-      properties:
-        index: {"type": "integer", "format": "int64"}
     IssuedCertificate:
       type: "object"
       required: ["certificate", "bundle"]
@@ -5055,7 +5053,7 @@ components:
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker with a channel sleeps after this time without a message. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "x-default": 10000, "description": "The limit on all workers."}
-        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, new keys are refused and idle workers keep running."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, including the replies to idempotent calls, new keys and larger states are refused."}
     Outcome:
       type: "string"
       description: "`succeeded`, `killed` and `state_lost` mean that the requested state was reached. `pending` is not final."
@@ -5258,6 +5256,12 @@ components:
         code: {"type": "string", "description": "If the status is not ok: the error code that a request to this child alone would return."}
         detail: {"type": "string", "description": "A human-readable explanation."}
         delivered: {"type": "string", "description": "If the status is not ok: `no` if the child has not received the message, otherwise `unknown`."}
+    ReportResponse:
+      type: "object"
+      required: ["index", "states"]
+      properties:
+        index: {"type": "integer", "format": "int64"}
+        states: {"type": "array", "items": {"$ref": "#/components/schemas/StateResponse"}, "description": "One for each request of the report, unless the report was ignored."}
     ResealResponse:
       type: "object"
       description: "The response to POST /v1/secrets/reseal."
@@ -5552,6 +5556,24 @@ components:
       additionalProperties: false
       properties:
         signal: {"type": "string", "description": "A signal name, such as SIGHUP."}
+    StateRequest:
+      type: "object"
+      description: "Changes or fetches the stored state of a child that is assigned to the node."
+      required: ["name"]
+      properties:
+        name: {"type": "string"}
+        epoch: {"type": "integer", "format": "int64"}
+        change: {"$ref": "#/components/schemas/StoredState"}
+        handoff: {"type": "boolean", "description": "The change includes the child's response to a hand-off."}
+        load: {"type": "boolean", "description": "The response must include the stored state."}
+    StateResponse:
+      type: "object"
+      required: ["name", "epoch"]
+      properties:
+        name: {"type": "string"}
+        epoch: {"type": "integer", "format": "int64"}
+        refusal: {"type": "string", "enum": ["none", "not_assigned", "limit", "no_space"], "x-default": "none"}
+        stored: {"$ref": "#/components/schemas/StoredStateOrNull"}
     Step:
       type: "object"
       description: "What a write does, or would do, to the object in its path."
@@ -5719,7 +5741,7 @@ components:
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "A worker with a channel sleeps after this time without a message. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "description": "The limit on all workers."}
-        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, new keys are refused and idle workers keep running."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, including the replies to idempotent calls, new keys and larger states are refused."}
     StoredPace:
       type: "object"
       nullable: true
@@ -5819,6 +5841,27 @@ components:
         set: {"type": "boolean"}
         set_at: {"type": "string", "format": "date-time", "nullable": true}
         sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null: the secret is stored unencrypted."}
+    StoredState:
+      type: "object"
+      description: "What is stored for a child with a channel, or a change to that. In a change, an absent field stays as it is."
+      properties:
+        text: {"type": "string", "nullable": true, "description": "The child's state, as one line of JSON."}
+        alarm_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When its alarm is due; 0: it has none."}
+        receipts: {"type": "string", "nullable": true, "description": "A line for each recent call with an Idempotency-Key, oldest first. A change has only the new ones."}
+        receipt_total: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the last receipt, by which a repeated change is recognised."}
+        from_reply: {"type": "boolean", "nullable": true, "description": "The child stores its state with its replies, so it loses nothing without a hand-off."}
+        index: {"type": "integer", "format": "int64", "nullable": true, "description": "The index of the last write."}
+    StoredStateOrNull:
+      type: "object"
+      nullable: true
+      description: "What is stored for a child with a channel, or a change to that. In a change, an absent field stays as it is."
+      properties:
+        text: {"type": "string", "nullable": true, "description": "The child's state, as one line of JSON."}
+        alarm_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When its alarm is due; 0: it has none."}
+        receipts: {"type": "string", "nullable": true, "description": "A line for each recent call with an Idempotency-Key, oldest first. A change has only the new ones."}
+        receipt_total: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the last receipt, by which a repeated change is recognised."}
+        from_reply: {"type": "boolean", "nullable": true, "description": "The child stores its state with its replies, so it loses nothing without a hand-off."}
+        index: {"type": "integer", "format": "int64", "nullable": true, "description": "The index of the last write."}
     StoredSweep:
       type: "object"
       description: "In a request, the children whose empty data directory or old output an agent wants to remove. In the response, those for which it may."

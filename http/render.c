@@ -225,9 +225,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.n_tried_nodes = child->rare->n_tried_nodes;
     message.n_groups = groups->len;
     message.groups = (char **)groups->pdata;
-    message.handoff = (char *)(child->rare->handoff_index != 0 ? "asked"
-                               : child->handoff_state != NULL  ? "exported"
-                                                               : NULL);
+    if (child->rare->handoff_index != 0) message.handoff = (char *)"asked";
     message.key = (char *)child_key(child);
     message.handoff_reason = child->rare->handoff_error;
     MESSAGE_SET(&message, move_waits, child->assigned->move_waits);

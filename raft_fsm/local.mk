@@ -21,6 +21,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/spec_change.c raft_fsm/child/spec_change.h \
 	raft_fsm/child/start_elsewhere.c raft_fsm/child/start_elsewhere.h \
 	raft_fsm/child/state_handoff.c raft_fsm/child/state_handoff.h \
+	raft_fsm/child/state_writes.c raft_fsm/child/state_writes.h \
 	raft_fsm/child/supervision.c raft_fsm/child/supervision.h \
 	raft_fsm/child/transitions.c raft_fsm/child/transitions.h \
 	raft_fsm/child/workers.c raft_fsm/child/workers.h \

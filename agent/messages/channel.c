@@ -6,8 +6,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <linux/sockios.h>
-#include <poll.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -33,7 +31,8 @@ struct channels {
     uv_idle_t flush;
     channel_relay relay;
     void *relay_data;
-    uint64_t last_id;
+    struct channel_observer observer;
+    uint64_t last_id; /* even */
     bool (*gate_is_open)(const char *name, void *data);
     void *gate_data;
     size_t waiting_bytes;
@@ -47,6 +46,8 @@ struct connection {
     uint64_t epoch;
     uint32_t incarnation;
     int fd;
+    int original_fd; /* after a redirection: the socket that has the mark; otherwise -1 */
+    enum channel_mark mark, stored_mark; /* as set, and as in the socket */
     bool closing;
     unsigned own_calls; /* made by the child, and in progress */
     bool warned;
@@ -78,6 +79,7 @@ struct channel_call {
     uint64_t id;               /* 0: done when written */
     uint64_t end_offset;       /* `written_bytes` after its line was written */
     const char *const *responses;
+    bool is_handoff;
     channel_done done;
     void *data;
 };
@@ -94,7 +96,8 @@ static void outgoing_drop(struct connection *connection, struct outgoing *outgoi
     g_free(outgoing);
 }
 
-/* Unlinks the call. A line that is partly written is still written to its end. */
+/* Unlinks the call. A line that is partly written is still written to its end. So is an idempotent
+ * call, because a repeat waits for its reply. */
 static void call_remove(struct channel_call *call)
 {
     struct connection *connection = call->connection;
@@ -103,7 +106,8 @@ static void call_remove(struct channel_call *call)
     g_queue_remove(&connection->calls, call);
     if (call->outgoing != NULL) {
         call->outgoing->call = NULL;
-        if (call->outgoing->written == 0) outgoing_drop(connection, call->outgoing);
+        if (call->outgoing->written == 0 && !channel_id_is_idempotent(call->id))
+            outgoing_drop(connection, call->outgoing);
     }
 }
 
@@ -115,6 +119,11 @@ static void call_finish(struct channel_call *call, enum channel_outcome outcome,
     call_remove(call);
     g_free(call);
     if (done != NULL) done(outcome, line, data);
+}
+
+uint64_t channel_call_id(const struct channel_call *call)
+{
+    return call->id;
 }
 
 void channel_cancel(struct channel_call *call)
@@ -187,6 +196,7 @@ static void on_connection_closed(uv_handle_t *handle)
 {
     struct connection *connection = handle->data;
     close(connection->fd);
+    if (connection->original_fd >= 0) close(connection->original_fd);
     channel_reader_close(&connection->reader);
     g_free(connection->name);
     g_free(connection);
@@ -213,12 +223,46 @@ static void connection_close(struct connection *connection)
     uv_close((uv_handle_t *)&connection->poll, on_connection_closed);
 }
 
+/* ---------------------------------------------------------------- the mark */
+
+/* The priority has no effect on a Unix socket, and changing it needs neither privileges nor a disk.
+ */
+static void store_mark(struct connection *connection)
+{
+    const GString *rest = connection->reader.rest;
+    bool has_partial_state = channel_text_mentions_state(rest->str, rest->len, true);
+    enum channel_mark mark = has_partial_state ? MARK_DIRTY : connection->mark;
+    if (mark == connection->stored_mark) return;
+    int fd = connection->original_fd >= 0 ? connection->original_fd : connection->fd;
+    if (setsockopt(fd, SOL_SOCKET, SO_PRIORITY, &(int){(int)mark}, sizeof(int)) != 0)
+        g_warning("cannot mark the channel name=%s: %s", connection->name, g_strerror(errno));
+    connection->stored_mark = mark;
+}
+
+static enum channel_mark load_mark(int fd)
+{
+    int value = 0;
+    if (getsockopt(fd, SOL_SOCKET, SO_PRIORITY, &value, &(socklen_t){sizeof value}) != 0)
+        return MARK_DIRTY;
+    return value == MARK_NEW || value == MARK_CLEAN ? (enum channel_mark)value : MARK_DIRTY;
+}
+
+void channel_set_mark(struct channels *channels, const char *name, uint64_t epoch,
+                      enum channel_mark mark)
+{
+    struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    if (connection == NULL || connection->epoch != epoch || connection->mark == mark) return;
+    connection->mark = mark;
+    store_mark(connection);
+}
+
 /* ---------------------------------------------------------------- reading */
 
 static bool is_response(const struct channel_call *call, const struct channel_line *line)
 {
     if (call->id == 0 || call->outgoing != NULL) return false; /* not sent yet */
-    if (call->responses == NULL) return line->id == call->id && strcmp(line->type, "reply") == 0;
+    if (line->id == call->id && strcmp(line->type, "reply") == 0) return true;
+    if (call->responses == NULL) return false;
     return (line->id == 0 || line->id == call->id) && g_strv_contains(call->responses, line->type);
 }
 
@@ -230,18 +274,59 @@ static void warn_once(struct connection *connection, const char *what)
               connection->epoch, what);
 }
 
+static struct channel_origin origin_of(const struct connection *connection, uint64_t id)
+{
+    struct channel_origin origin = {
+        .epoch = connection->epoch, .id = id, .incarnation = connection->incarnation};
+    g_strlcpy(origin.name, connection->name, sizeof origin.name);
+    return origin;
+}
+
 static void relay_call(struct connection *connection, const struct channel_line *line)
 {
     if (line->id == 0 || connection->outgoing.length >= RESULTS_MAX) {
         warn_once(connection, "a call has no id, or the child does not read its results");
         return;
     }
-    struct channel_origin origin = {
-        .epoch = connection->epoch, .id = line->id, .incarnation = connection->incarnation};
-    g_strlcpy(origin.name, connection->name, sizeof origin.name);
+    struct channel_origin origin = origin_of(connection, line->id);
     bool busy = ++connection->own_calls > OWN_CALLS_MAX ||
                 connection->waiting_bytes > 2 * CHANNEL_QUEUE_BYTES;
     connection->channels->relay(&origin, line, busy, connection->channels->relay_data);
+}
+
+static struct channel_call *find_answered(const struct connection *connection,
+                                          const struct channel_line *line)
+{
+    EACH_LINKED (struct channel_call, call, connection->calls.head)
+        if (is_response(call, line)) return call;
+    return NULL;
+}
+
+static enum line_role role_of(const struct channel_line *line, const struct channel_call *answered)
+{
+    if (answered != NULL && answered->responses == NULL) return LINE_REPLY;
+    if (answered != NULL)
+        return answered->is_handoff && strcmp(line->type, "ignore") != 0 ? LINE_HANDOFF
+                                                                         : LINE_OTHER;
+    if (strcmp(line->type, "reply") == 0) return LINE_LATE_REPLY;
+    return strcmp(line->type, "save") == 0 ? LINE_SAVE : LINE_OTHER;
+}
+
+static void observe(const struct connection *connection, const struct channel_line *line,
+                    enum line_role role)
+{
+    const struct channel_observer *observer = &connection->channels->observer;
+    struct channel_origin origin = origin_of(connection, line->id);
+    if (observer->line != NULL) observer->line(&origin, line, role, observer->data);
+}
+
+/* The child may believe that it has stored a state. During a hand-off, that just fails. */
+static void observe_malformed(const struct connection *connection, const struct channel_line *line)
+{
+    const GList *last = connection->calls.tail;
+    if (last != NULL && ((const struct channel_call *)last->data)->is_handoff) return;
+    if (channel_text_mentions_state(line->whole.text, line->whole.size, false))
+        observe(connection, line, LINE_MALFORMED);
 }
 
 static bool handle_line(const char *text, size_t size, void *data)
@@ -251,19 +336,18 @@ static bool handle_line(const char *text, size_t size, void *data)
     struct channel_line line;
     if (!channel_line_parse(text, size, &line, &fault)) {
         warn_once(connection, fault.detail);
+        observe_malformed(connection, &line);
         return true;
     }
     line.too_large |= connection->reader.too_long;
+    struct channel_call *answered = find_answered(connection, &line);
+    observe(connection, &line, role_of(&line, answered));
     /* The warden writes this line after the process has exited: see WARDEN_UNREAD_LINE. */
     if (strcmp(line.type, "unread") == 0) connection->unread_bytes = line.id;
     if (strcmp(line.type, "call") == 0 && connection->channels->relay != NULL)
         relay_call(connection, &line);
-    for (GList *link = connection->calls.head; link != NULL; link = link->next) {
-        if (!is_response(link->data, &line)) continue;
-        if (line.too_large) call_finish(link->data, CHANNEL_TOO_LARGE, NULL);
-        else call_finish(link->data, CHANNEL_DONE, &line);
-        break;
-    }
+    if (answered != NULL && line.too_large) call_finish(answered, CHANNEL_TOO_LARGE, NULL);
+    else if (answered != NULL) call_finish(answered, CHANNEL_DONE, &line);
     return !connection->closing;
 }
 
@@ -272,7 +356,10 @@ enum got { GOT_BYTES, GOT_NOTHING, GOT_END };
 static enum got read_once(struct connection *connection)
 {
     static char buffer[READ_BYTES];
-    ssize_t size = recv(connection->fd, buffer, sizeof buffer, MSG_DONTWAIT);
+    /* A state must stay in the socket until the mark shows that the agent may have lost one. */
+    bool peeks = connection->mark != MARK_DIRTY;
+    ssize_t size =
+        recv(connection->fd, buffer, sizeof buffer, MSG_DONTWAIT | (peeks ? MSG_PEEK : 0));
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return GOT_NOTHING;
     /* The other end was closed with unread data. The kernel does not say how much. */
     if (size < 0 && errno == ECONNRESET)
@@ -281,7 +368,10 @@ static enum got read_once(struct connection *connection)
     connection->active_ms = clock_boot_ms();
     connection->window_bytes += (size_t)size;
     channel_reader_feed(&connection->reader, buffer, (size_t)size, handle_line, connection);
-    return GOT_BYTES;
+    store_mark(connection);
+    if (!peeks) return GOT_BYTES;
+    ssize_t removed = recv(connection->fd, buffer, (size_t)size, MSG_DONTWAIT);
+    return removed == size ? GOT_BYTES : GOT_END;
 }
 
 /* Pauses reading from a child that exceeds its rate. */
@@ -436,9 +526,9 @@ static struct connection *find(struct channels *channels, const struct channel_o
     struct connection *connection = g_hash_table_lookup(channels->connections, order->name);
     *refusal = CHANNEL_NONE;
     if (connection == NULL || (order->epoch != 0 && order->epoch != connection->epoch)) return NULL;
+    if (order->control) return connection;
     *refusal = CHANNEL_TOO_LARGE;
     if (order->key != NULL && order->value.size > LIMIT_MESSAGE_BYTES) return NULL;
-    if (order->control) return connection;
     *refusal = CHANNEL_CLOSED;
     if (is_gate_closed(channels, order->name)) {
         connection->active_ms = clock_boot_ms() + RETRY_WITHIN_MS; /* it must not sleep before */
@@ -464,7 +554,11 @@ static struct channel_call *begin(struct channels *channels, const struct channe
     call->connection = connection;
     call->due_ms = clock_boot_ms() + order->timeout_ms;
     call->due = g_sequence_insert_sorted(channels->due, call, compare_due, NULL);
-    if (with_id) call->id = ++channels->last_id;
+    if (with_id) {
+        channels->last_id += 2;
+        call->id = channels->last_id + (order->is_idempotent ? 1 : 0);
+    }
+    call->is_handoff = order->is_handoff;
     call->responses = responses;
     call->done = order->done;
     call->data = order->data;
@@ -543,24 +637,10 @@ static struct connection *connection_of(struct channels *channels, const char *n
     return same ? connection : NULL;
 }
 
-enum channel_unread channel_unread(struct channels *channels, const char *name, uint64_t epoch,
-                                   uint32_t incarnation)
+bool channel_is_open(struct channels *channels, const char *name, uint64_t epoch,
+                     uint32_t incarnation)
 {
-    struct connection *connection = connection_of(channels, name, epoch, incarnation);
-    int waiting = 0;
-    if (connection == NULL) return CHANNEL_UNREAD_GONE;
-    if (ioctl(connection->fd, SIOCOUTQ, &waiting) != 0 || waiting > 0 ||
-        !g_queue_is_empty(&connection->outgoing))
-        return CHANNEL_UNREAD_SOME;
-    /* The queue also becomes empty when the other end is closed. */
-    bool is_closed = poll(&(struct pollfd){.fd = connection->fd}, 1, 0) > 0;
-    return is_closed ? CHANNEL_UNREAD_GONE : CHANNEL_UNREAD_NONE;
-}
-
-void channel_send_empty_line(struct channels *channels, const char *name)
-{
-    struct connection *connection = g_hash_table_lookup(channels->connections, name);
-    if (connection != NULL) enqueue(connection, g_bytes_new_static("\n", 1));
+    return connection_of(channels, name, epoch, incarnation) != NULL;
 }
 
 void channels_attach(struct channels *channels, const char *name, uint64_t epoch,
@@ -587,11 +667,17 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
     connection->epoch = epoch;
     connection->incarnation = incarnation;
     connection->fd = fd;
+    connection->original_fd = -1;
+    connection->mark = adopted ? load_mark(fd) : MARK_NEW;
+    connection->stored_mark = connection->mark;
     channel_reader_open(&connection->reader);
     g_hash_table_insert(channels->connections, connection->name, connection);
     /* A former agent may have died in the middle of a line. */
-    if (adopted) channel_send_empty_line(channels, name);
+    if (adopted) enqueue(connection, g_bytes_new_static("\n", 1));
     watch(connection);
+    struct channel_origin origin = origin_of(connection, 0);
+    if (channels->observer.attached != NULL)
+        channels->observer.attached(&origin, connection->mark, channels->observer.data);
 }
 
 bool channel_take_idle(struct channels *channels, const char *name, uint64_t idle_ms)
@@ -630,7 +716,9 @@ void channels_redirect(struct channels *channels, const char *name, uint64_t epo
     }
     uv_poll_stop(&connection->poll); /* the handle stays, because the descriptor's number does */
     connection->events = 0;
-    if (good && dup3(socket, connection->fd, O_CLOEXEC) >= 0) {
+    if (connection->original_fd < 0)
+        connection->original_fd = fcntl(connection->fd, F_DUPFD_CLOEXEC, 0);
+    if (good && connection->original_fd >= 0 && dup3(socket, connection->fd, O_CLOEXEC) >= 0) {
         watch(connection);
         return;
     }
@@ -654,6 +742,20 @@ void channel_return(struct channels *channels, const struct channel_origin *orig
     connection->own_calls -= 1;
     connection->active_ms = clock_boot_ms();
     enqueue(connection, channel_line_make("result", origin->id, key, value));
+}
+
+void channel_confirm_save(struct channels *channels, const struct channel_origin *origin)
+{
+    struct connection *connection =
+        connection_of(channels, origin->name, origin->epoch, origin->incarnation);
+    if (connection == NULL || (connection->blocked && connection->outgoing.length >= RESULTS_MAX))
+        return;
+    enqueue(connection, channel_line_make("saved", origin->id, NULL, (struct json_text){0}));
+}
+
+void channels_set_observer(struct channels *channels, const struct channel_observer *observer)
+{
+    channels->observer = *observer;
 }
 
 struct channels *channels_open(uv_loop_t *loop)

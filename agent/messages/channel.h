@@ -63,9 +63,11 @@ struct channel_order {
     const char *key;        /* of the value: "body", "state"; NULL: it has none */
     struct json_text value; /* one line of good JSON; copied */
     uint64_t timeout_ms;
-    bool control;      /* brood's own line: it passes a closed gate and a full queue */
-    channel_done done; /* exactly once, after the function has returned, unless cancelled. NULL
-                        * (for channel_send only): nobody wants to know */
+    bool control;       /* brood's own line: it passes a closed gate and all limits */
+    bool is_handoff;    /* a request whose response has a state to store */
+    bool is_idempotent; /* a call with an Idempotency-Key: once queued, it is never dropped */
+    channel_done done;  /* exactly once, after the function has returned, unless cancelled. NULL
+                         * (for channel_send only): nobody wants to know */
     void *data;
 };
 
@@ -75,7 +77,7 @@ struct channel_call;
  *
  * channel_send completes when the whole line has been written to the socket.
  * channel_request adds an id. It completes at the next line whose type is in `responses`
- * (NULL-terminated, borrowed forever) and that has the same id or no id.
+ * (NULL-terminated, borrowed forever) and that has the same id or no id, or at its reply.
  * channel_call adds an id. It completes at the line of type "reply" with that id. */
 struct channel_call *channel_send(struct channels *channels, const struct channel_order *order,
                                   enum channel_outcome *refusal);
@@ -83,20 +85,15 @@ struct channel_call *channel_request(struct channels *channels, const struct cha
                                      const char *const *responses, enum channel_outcome *refusal);
 struct channel_call *channel_call(struct channels *channels, const struct channel_order *order,
                                   enum channel_outcome *refusal);
+/* The id in the line of a call. */
+uint64_t channel_call_id(const struct channel_call *call);
 /* Whether a call or message to the child is in progress. */
 bool channel_has_calls(struct channels *channels, const char *name);
 /* Ends those with CHANNEL_TIMEOUT. Later replies are ignored. */
 void channel_expire_calls(struct channels *channels, const char *name);
-/* Has that process read all that was written to it? */
-enum channel_unread {
-    CHANNEL_UNREAD_NONE,
-    CHANNEL_UNREAD_SOME,
-    CHANNEL_UNREAD_GONE, /* there is no open channel of that process */
-};
-enum channel_unread channel_unread(struct channels *channels, const char *name, uint64_t epoch,
-                                   uint32_t incarnation);
-/* Queues a line that the child skips. It bypasses the gate. */
-void channel_send_empty_line(struct channels *channels, const char *name);
+/* Whether that process has an open channel. */
+bool channel_is_open(struct channels *channels, const char *name, uint64_t epoch,
+                     uint32_t incarnation);
 
 /* Whether the child's channel is open, has no call in progress, and has been unused for `idle_ms`.
  * If so, the next such period begins. Time behind a closed gate does not count. */
@@ -115,7 +112,7 @@ void channels_flush(struct channels *channels);
 /* Drops the line unless it is partly written. `done` is not called. */
 void channel_cancel(struct channel_call *call);
 
-/* Identifies a call that a child has made. */
+/* Identifies a process, and a line that it has written. */
 struct channel_origin {
     char name[LIMIT_NAME_SIZE + 1];
     uint64_t epoch, id;
@@ -129,5 +126,22 @@ void channels_set_relay(struct channels *channels, channel_relay relay, void *da
 /* Queues the call's result, unless its process has ended. `key` is "body" or "error". */
 void channel_return(struct channels *channels, const struct channel_origin *origin, const char *key,
                     struct json_text value);
+/* Queues the line "saved", unless the process has ended or does not read its lines. */
+void channel_confirm_save(struct channels *channels, const struct channel_origin *origin);
+
+struct channel_observer {
+    void *data;
+    /* A channel has been attached. An adopted one has the mark of the previous agent. */
+    void (*attached)(const struct channel_origin *origin, enum channel_mark mark, void *data);
+    /* Sees each line before any other callback does. It must not cancel calls. */
+    void (*line)(const struct channel_origin *origin, const struct channel_line *line,
+                 enum line_role role, void *data);
+};
+/* Copies `observer`. */
+void channels_set_observer(struct channels *channels, const struct channel_observer *observer);
+/* Stores a mark in the child's socket, which the warden keeps for the next agent. A mark that the
+ * observer sets for a line is in place before that line is removed from the socket. */
+void channel_set_mark(struct channels *channels, const char *name, uint64_t epoch,
+                      enum channel_mark mark);
 
 #endif

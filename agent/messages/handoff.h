@@ -1,17 +1,17 @@
-/* handoff.h — requests a child's state, and delivers a state to a child, over its channel. The
+/* handoff.h — requests a child's state over its channel, and delivers the state of a conflict. The
  * results reach the supervisor later, as events. Loop thread only. */
 #ifndef BROOD_AGENT_MESSAGES_HANDOFF_H
 #define BROOD_AGENT_MESSAGES_HANDOFF_H
 
 #include "agent/decide/supervisor/supervisor.h"
-#include "agent/messages/channel.h"
+#include "agent/messages/states.h"
 #include <uv.h>
 
 struct handoffs;
-/* Borrows `channels` and `supervisor`, from which it reads the assignments, and which decides from
- * now on whether the channels' gates are open. `feed` receives the results. It is called from the
- * loop, never from one of these functions. */
-struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels,
+/* Borrows `channels`, `states` and `supervisor`, from which it reads the assignments, and which
+ * decides from now on whether the channels' gates are open. `feed` receives the results. It is
+ * called from the loop, never from one of these functions. */
+struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struct states *states,
                                const struct supervisor *supervisor,
                                void (*feed)(const struct supervisor_event *event, void *data),
                                void *data);
@@ -22,7 +22,7 @@ void handoffs_close(struct handoffs *handoffs);
 void handoffs_request_state(struct handoffs *handoffs, const struct supervisor_effect *effect);
 /* Carries out EFFECT_CONFLICT_REQUEST. */
 void handoffs_resolve_conflict(struct handoffs *handoffs, const struct supervisor_effect *effect);
-/* Carries out EFFECT_HANDOFF_DELIVER. Waits for as long as the process lives. */
-void handoffs_deliver_state(struct handoffs *handoffs, const struct supervisor_effect *effect);
+/* Carries out EFFECT_CONFLICT_DELIVER. Waits for as long as the process lives. */
+void handoffs_deliver_conflict(struct handoffs *handoffs, const struct supervisor_effect *effect);
 
 #endif

@@ -15,6 +15,7 @@ struct outbound {
     const char *node;
     const struct session *session;
     struct channels *channels;
+    struct states *states;
     struct client *client;
     GHashTable *relays; /* set of struct relay */
 };
@@ -24,6 +25,8 @@ struct relay {
     struct channel_origin origin;
     GString *path; /* without the timeout */
     char *body;
+    char *idempotency_header; /* or NULL */
+    struct commit_wait commit;
     uint64_t end_ms;
     unsigned attempts;
     struct deadline retry;
@@ -34,6 +37,8 @@ static void relay_free(void *data)
     struct relay *relay = data;
     g_string_free(relay->path, TRUE);
     g_free(relay->body);
+    g_free(relay->idempotency_header);
+    commit_wait_cancel(&relay->commit);
     deadline_close_and_free(&relay->retry);
 }
 
@@ -96,7 +101,8 @@ static void attempt(void *data)
         .method = "POST",
         .server = servers[relay->attempts++ % g_strv_length(servers)],
         .path = path,
-        .headers = (const char *[]){"Content-Type: application/json", cluster, NULL},
+        .headers = (const char *[]){"Content-Type: application/json", cluster,
+                                    relay->idempotency_header, NULL},
         .body = relay->body,
         .body_size = strlen(relay->body),
         .timeout_ms = left_ms + RESPONSE_MARGIN_MS,
@@ -123,6 +129,21 @@ static bool copy_string(struct relay *relay, struct json_text line, const char *
     return good || fault_set(fault, FAULT_INVALID, "", "'%s' must be a short string", name);
 }
 
+static bool read_idempotency_key(struct relay *relay, struct json_text line, struct fault *fault)
+{
+    struct json_text text;
+    if (!json_text_member(line, "idempotency_key", &text)) return true;
+    if (text.text[0] != '"' || text.size <= 2 || text.size - 2 > LIMIT_IDEMPOTENCY_KEY_BYTES)
+        return fault_set(fault, FAULT_INVALID, "",
+                         "'idempotency_key' must be a string of 1 to %d bytes",
+                         LIMIT_IDEMPOTENCY_KEY_BYTES);
+    /* Unlike the key, its digest is always valid in a header. */
+    g_autofree char *digest =
+        g_compute_checksum_for_string(G_CHECKSUM_SHA256, text.text, (gssize)text.size);
+    relay->idempotency_header = g_strconcat("Idempotency-Key: ", digest, NULL);
+    return true;
+}
+
 static bool read_call(struct relay *relay, const struct channel_line *line, struct fault *fault)
 {
     struct json_text text;
@@ -135,12 +156,30 @@ static bool read_call(struct relay *relay, const struct channel_line *line, stru
     }
     if (line->body.size == 0 || !json_text_member(line->whole, "to", &text))
         return fault_set(fault, FAULT_INVALID, "", "'to' and 'body' are required");
+    if (!read_idempotency_key(relay, line->whole, fault)) return false;
     relay->end_ms = clock_boot_ms() + timeout_ms;
     relay->body = g_strndup(line->body.text, line->body.size);
     g_string_printf(relay->path, "/v1/agents/%s/call?from=%s&epoch=%" PRIu64, relay->outbound->node,
                     relay->origin.name, relay->origin.epoch);
     return copy_string(relay, line->whole, "to", fault) &&
            copy_string(relay, line->whole, "key", fault);
+}
+
+static void on_committed(enum write_outcome outcome, void *data)
+{
+    struct relay *relay = data;
+    /* By the timer, because the line may still be in the socket, for the next agent to repeat. */
+    if (outcome == WRITE_COMMITTED) deadline_set(&relay->retry, 0);
+    else fail(relay, fault_code_name(FAULT_UNAVAILABLE), write_outcome_describe(outcome), true);
+}
+
+/* Like a reply, a call must not reveal a state that is not committed. */
+static void await_commit(struct relay *relay)
+{
+    relay->commit = (struct commit_wait){.done = on_committed, .data = relay, .times_out = true};
+    enum write_outcome outcome =
+        states_await_commit(relay->outbound->states, relay->origin.name, &relay->commit);
+    if (outcome != WRITE_PENDING) on_committed(outcome, relay);
 }
 
 static void on_call(const struct channel_origin *origin, const struct channel_line *line, bool busy,
@@ -158,13 +197,13 @@ static void on_call(const struct channel_origin *origin, const struct channel_li
     else if (busy)
         fault_set(&fault, FAULT_THROTTLED, "",
                   "the caller has too many calls in progress or unread lines");
-    else if (read_call(relay, line, &fault)) attempt(relay);
+    else if (read_call(relay, line, &fault)) await_commit(relay);
     if (fault.code != FAULT_NONE) fail(relay, fault_code_name(fault.code), fault.detail, true);
 }
 
 struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *options,
                                const struct session *session, struct channels *channels,
-                               GError **error)
+                               struct states *states, GError **error)
 {
     struct client *client = client_open(loop, error);
     if (client == NULL) return NULL;
@@ -174,6 +213,7 @@ struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *opti
                                   .node = options->name,
                                   .session = session,
                                   .channels = channels,
+                                  .states = states,
                                   .client = client};
     outbound->relays = g_hash_table_new_full(NULL, NULL, relay_free, NULL);
     channels_set_relay(channels, on_call, outbound);

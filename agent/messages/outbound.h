@@ -4,14 +4,14 @@
 #define BROOD_AGENT_MESSAGES_OUTBOUND_H
 
 #include "agent/agent.h"
-#include "agent/messages/channel.h"
+#include "agent/messages/states.h"
 #include "agent/session/session.h"
 
 struct outbound;
 /* Borrows all arguments. Returns NULL with `error` if it cannot create an HTTP client. */
 struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *options,
                                const struct session *session, struct channels *channels,
-                               GError **error);
+                               struct states *states, GError **error);
 /* Fails the calls in progress. Close the channels before the loop runs again. Accepts NULL. */
 void outbound_close(struct outbound *outbound);
 

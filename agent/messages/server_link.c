@@ -2,6 +2,7 @@
 #include "lib/httpd/call_link.h"
 #include "lib/httpd/connections.h"
 #include <fcntl.h>
+#include <string.h>
 
 struct server_link {
     const struct server_links *links;
@@ -13,8 +14,59 @@ struct server_link {
 struct message {
     uint64_t id;
     struct server_link *link;
-    struct channel_call *call;
+    char name[LIMIT_NAME_SIZE + 1];
+    struct channel_call *call; /* NULL: the child has replied */
+    struct commit_wait commit;
+    char *reply; /* while it waits for the commit */
 };
+
+static void message_destroy(void *data)
+{
+    struct message *message = data;
+    if (message->call != NULL) channel_cancel(message->call);
+    commit_wait_cancel(&message->commit);
+    g_free(message->reply);
+    g_free(message);
+}
+
+/* Frees the message. */
+static void respond(struct message *message, enum frame_kind kind, struct json_text reply)
+{
+    struct link_frame result = {.kind = kind, .id = message->id};
+    if (kind == FRAME_DONE) result.body = reply;
+    link_send(message->link->link, &result);
+    g_hash_table_remove(message->link->messages, &result.id);
+}
+
+static const struct json_text no_reply = {"", 0};
+
+static const enum frame_kind write_results[] = {
+    [WRITE_COMMITTED] = FRAME_DONE,
+    [WRITE_UNKNOWN] = FRAME_STATE_UNKNOWN,
+    [WRITE_NO_QUORUM] = FRAME_STATE_NO_QUORUM,
+    [WRITE_TOO_LARGE] = FRAME_STATE_TOO_LARGE,
+    [WRITE_INVALID] = FRAME_STATE_INVALID,
+    [WRITE_LIMIT] = FRAME_STATE_LIMIT,
+    [WRITE_NO_SPACE] = FRAME_STATE_NO_SPACE,
+    [WRITE_DISCARDED] = FRAME_STATE_DISCARDED,
+};
+
+static void on_committed(enum write_outcome outcome, void *data)
+{
+    struct message *message = data;
+    respond(message, write_results[outcome],
+            (struct json_text){message->reply, strlen(message->reply)});
+}
+
+static void on_reply(struct message *message, struct json_text reply)
+{
+    message->commit =
+        (struct commit_wait){.done = on_committed, .data = message, .times_out = true};
+    enum write_outcome outcome =
+        states_await_commit(message->link->links->states, message->name, &message->commit);
+    if (outcome == WRITE_PENDING) message->reply = g_strndup(reply.text, reply.size);
+    else respond(message, write_results[outcome], reply);
+}
 
 static void on_done(enum channel_outcome outcome, const struct channel_line *line, void *data)
 {
@@ -24,43 +76,71 @@ static void on_done(enum channel_outcome outcome, const struct channel_line *lin
         [CHANNEL_CLOSED] = FRAME_NOT_READY,   [CHANNEL_BUSY] = FRAME_BUSY,
         [CHANNEL_TOO_LARGE] = FRAME_TOO_LARGE};
     struct message *message = data;
-    struct link_frame result = {.kind = results[outcome], .id = message->id};
-    if (line != NULL) result.body = line->body;
-    link_send(message->link->link, &result);
-    g_hash_table_remove(message->link->messages, &result.id);
+    message->call = NULL;
+    bool has_refused_state =
+        outcome == CHANNEL_TOO_LARGE &&
+        states_await_commit(message->link->links->states, message->name, NULL) == WRITE_TOO_LARGE;
+    if (line != NULL) on_reply(message, line->body.size > 0 ? line->body : no_reply);
+    else respond(message, has_refused_state ? FRAME_STATE_TOO_LARGE : results[outcome], no_reply);
 }
 
 static void abandon(struct message *message)
 {
-    channel_cancel(message->call);
-    on_done(CHANNEL_ENDED, NULL, message);
+    respond(message, FRAME_ENDED, no_reply);
 }
 
-static void deliver(struct server_link *link, const struct link_frame *frame)
+static void send_to_child(struct message *message, const struct link_frame *frame,
+                          const char *receipt_id)
 {
-    const struct server_links *links = link->links;
-    struct message *message = g_new(struct message, 1);
-    *message = (struct message){.id = frame->id, .link = link};
-    g_hash_table_insert(link->messages, &message->id, message);
+    const struct server_links *links = message->link->links;
     struct channel_order order = {.name = frame->name,
                                   .epoch = frame->epoch,
                                   .type = "message",
                                   .key = "body",
                                   .value = frame->body,
                                   .timeout_ms = frame->timeout_ms,
+                                  .is_idempotent = receipt_id != NULL,
                                   .done = on_done,
                                   .data = message};
-    enum channel_outcome refusal = CHANNEL_CLOSED;
-    /* This may be one of the calls for which the agent's restart is waiting. */
-    bool accepts = !links->refusing ||
-                   (frame->kind == FRAME_CHILD_CALL && channels_have_own_calls(links->channels));
-    if (accepts && !link_is_congested(link->link))
-        message->call = frame->kind != FRAME_SEND ? channel_call(links->channels, &order, &refusal)
-                                                  : channel_send(links->channels, &order, &refusal);
-    if (message->call != NULL) return;
+    enum channel_outcome refusal;
+    if (frame->kind == FRAME_SEND) message->call = channel_send(links->channels, &order, &refusal);
+    else message->call = channel_call(links->channels, &order, &refusal);
+    if (message->call != NULL) {
+        if (receipt_id != NULL) states_begin_call(links->states, &order, message->call, receipt_id);
+        return;
+    }
     if (refusal == CHANNEL_NONE && !links->runs(frame->name, frame->epoch, links->data))
         refusal = CHANNEL_CLOSED;
     on_done(refusal, NULL, message);
+}
+
+static void deliver(struct server_link *link, const struct link_frame *frame)
+{
+    static const enum frame_kind results[] = {
+        [ADMISSION_REPLAY] = FRAME_DONE,
+        [ADMISSION_NOT_READY] = FRAME_NOT_READY,
+        [ADMISSION_UNAVAILABLE] = FRAME_STATE_UNAVAILABLE,
+        [ADMISSION_IN_PROGRESS] = FRAME_IN_PROGRESS,
+        [ADMISSION_KEY_REUSED] = FRAME_KEY_REUSED,
+        [ADMISSION_BUSY] = FRAME_BUSY,
+    };
+    const struct server_links *links = link->links;
+    struct message *message = g_new(struct message, 1);
+    *message = (struct message){.id = frame->id, .link = link};
+    memcpy(message->name, frame->name, sizeof message->name);
+    g_hash_table_insert(link->messages, &message->id, message);
+
+    /* This may be one of the calls for which the agent's restart is waiting. */
+    bool accepts = !links->refusing ||
+                   (frame->kind == FRAME_CHILD_CALL && channels_have_own_calls(links->channels));
+    bool is_idempotent = frame->kind != FRAME_SEND && frame->receipt_id[0] != '\0';
+    const char *receipt_id = is_idempotent ? frame->receipt_id : NULL;
+    struct json_text reply = no_reply;
+    enum admission admission = ADMISSION_NOT_READY;
+    if (accepts && !link_is_congested(link->link))
+        admission = states_admit(links->states, frame->name, frame->epoch, receipt_id, &reply);
+    if (admission == ADMISSION_DELIVER) send_to_child(message, frame, receipt_id);
+    else respond(message, results[admission], reply);
 }
 
 /* A link may outlast the server's certificate, or the trust in its CA. */
@@ -102,7 +182,7 @@ struct server_link *server_link_open(const struct server_links *links,
     link->link = link_open(links->loop, fcntl(fd, F_DUPFD_CLOEXEC, 0), tls, NULL,
                            &(struct link_hooks){link, NULL, on_received, on_broken});
     if (link->link == NULL) return NULL;
-    link->messages = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, g_free);
+    link->messages = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, message_destroy);
     MHD_suspend_connection(connection);
     return g_steal_pointer(&link);
 }

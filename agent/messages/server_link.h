@@ -3,13 +3,14 @@
 #ifndef BROOD_AGENT_MESSAGES_SERVER_LINK_H
 #define BROOD_AGENT_MESSAGES_SERVER_LINK_H
 
-#include "agent/messages/channel.h"
+#include "agent/messages/states.h"
 #include <microhttpd.h>
 
 /* Shared by all links of an agent. */
 struct server_links {
     uv_loop_t *loop;
     struct channels *channels;
+    struct states *states;
     bool refusing; /* new messages must wait for the next agent */
     void *data;
     /* Does this epoch of the name run here? */

@@ -35,6 +35,7 @@ struct session {
     char *cluster_id;    /* NULL: the node has never registered */
     char *wrong_cluster; /* see session_wrong_cluster */
     struct reports *reports;
+    struct states *states;
     struct session_hooks hooks;
     struct lease lease;
     struct renewer *renewer;
@@ -115,6 +116,12 @@ static void session_finish_leave(struct session *session)
     session->hooks.left(session->leave_acknowledged == LEAVE_FINAL, session->hooks.data);
 }
 
+static void fail_report(struct session *session, bool may_be_applied)
+{
+    reports_failed(session->reports);
+    states_fail_report(session->states, may_be_applied);
+}
+
 /* The session has ended, so register again. */
 static void session_lost(struct session *session, const char *why)
 {
@@ -124,7 +131,7 @@ static void session_lost(struct session *session, const char *why)
     renewer_stop(session->renewer);
     request_slot_cancel(&session->polling);
     request_slot_cancel(&session->reporting);
-    reports_failed(session->reports);
+    fail_report(session, true);
     request_slot_schedule(&session->registering, 0);
 }
 
@@ -303,7 +310,8 @@ static bool has_report(const struct session *session)
     /* The leader assumes that a node that has left no longer vouches. That would be false if this
      * agent died after the report and the next agent inherited the lease. */
     if (session->leave == LEAVE_FINAL && !session->lease_given_up) return false;
-    return session->leave != session->leave_acknowledged || reports_ready(session->reports);
+    return session->leave != session->leave_acknowledged || reports_ready(session->reports) ||
+           states_have_requests(session->states);
 }
 
 static void report_by(struct session *session, uint64_t due_ms)
@@ -315,18 +323,27 @@ static void report_by(struct session *session, uint64_t due_ms)
         deadline_set(next, due_ms);
 }
 
+static bool may_be_applied(const struct call_response *response)
+{
+    return response->outcome != CLIENT_UNREACHABLE &&
+           !call_failed_with(response, FAULT_NO_LEADER) &&
+           !call_failed_with(response, FAULT_UNAVAILABLE);
+}
+
 static void on_reported(struct request_slot *slot, struct call_response *response)
 {
     struct session *session = slot->owner;
     const Brood__ReportResponse *result = response->message;
     if (result != NULL) {
+        states_end_report(session->states, result);
         reported(session, result->index);
         if (session->leave_acknowledged == LEAVE_FINAL && reports_idle(session->reports))
             session_finish_leave(session);
+        else if (states_have_requests(session->states)) report_by(session, 0);
         else report_by(session, session->report_due_ms);
         return;
     }
-    reports_failed(session->reports);
+    fail_report(session, may_be_applied(response));
     if (response->status == 409) {
         if (session->leave_acknowledged == LEAVE_FINAL)
             session_finish_leave(session); /* the final report has ended the session */
@@ -350,9 +367,11 @@ static void session_send_reports(void *data)
     report.session = session->id;
     report.has_sequence = TRUE;
     report.sequence = ++session->report_sequence;
-    report.children =
-        (Brood__ChildStatus **)(uintptr_t)reports_begin_batch(session->reports, &report.n_children);
-    /* The final report ends the session, so it must follow all statuses: they may carry states. */
+    bool allows_statuses = states_begin_report(session->states, &report);
+    if (allows_statuses)
+        report.children = (Brood__ChildStatus **)(uintptr_t)reports_begin_batch(session->reports,
+                                                                                &report.n_children);
+    /* The final report ends the session, so it must follow all statuses and their states. */
     bool is_early = session->leave == LEAVE_FINAL && reports_remain(session->reports);
     session->leave_sent = is_early ? LEAVE_ANNOUNCED : session->leave;
     report.has_shutting_down = report.shutting_down = session->leave != LEAVE_NONE;
@@ -438,7 +457,7 @@ static void resend_report(struct session *session)
     session->partition_ended = false;
     if (session->reporting.call == NULL) return;
     request_slot_cancel(&session->reporting);
-    reports_failed(session->reports);
+    fail_report(session, true);
     request_slot_schedule(&session->reporting, 0);
 }
 
@@ -539,6 +558,7 @@ static void apply_registration(struct session *session, const Brood__AgentRegist
     session_update_servers(session, registered->servers, registered->n_servers);
     if (session->lease.lease_ms == 0) session->lease.lease_ms = (uint64_t)registered->lease_ms;
     reports_clear(session->reports);
+    states_begin_session(session->states);
     session->hooks.registered(registered, session->hooks.data);
     renewer_set_servers(session->renewer, registered->servers, registered->n_servers);
     begin_renewals(session);
@@ -655,7 +675,8 @@ static void session_free(void *data)
 
 struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
                              const char *node, int lease_socket, struct reports *reports,
-                             const struct session_hooks *hooks, GError **error)
+                             struct states *states, const struct session_hooks *hooks,
+                             GError **error)
 {
     struct session *session = g_new0(struct session, 1);
     const struct renewer_hooks renewer_hooks = {session,    on_lease,          on_granted,
@@ -663,6 +684,7 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
     session->loop = loop;
     session->node = g_strdup(node);
     session->reports = reports;
+    session->states = states;
     session->hooks = *hooks;
     session->servers = endpoints_new(servers);
     session->poll_servers = endpoints_new(servers);

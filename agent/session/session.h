@@ -4,6 +4,7 @@
 #define BROOD_AGENT_SESSION_SESSION_H
 
 #include "agent/decide/reports.h"
+#include "agent/messages/states.h"
 #include "agent/session/renewer.h"
 #include "lib/client/call.h"
 #include "lib/model/schema/agent.pb-c.h"
@@ -35,10 +36,12 @@ struct session_hooks {
 };
 
 struct session;
-/* `servers`: as for endpoints_new; `lease_socket`: WARDEN_LEASE_FD, or -1. Borrows `reports`. */
+/* `servers`: as for endpoints_new; `lease_socket`: WARDEN_LEASE_FD, or -1. Borrows `reports` and
+ * `states`. */
 struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
                              const char *node, int lease_socket, struct reports *reports,
-                             const struct session_hooks *hooks, GError **error);
+                             struct states *states, const struct session_hooks *hooks,
+                             GError **error);
 /* 0: not registered. */
 uint64_t session_id(const struct session *session);
 /* Of the node's cluster. NULL: it has none yet. Borrowed, and constant once it is set. */

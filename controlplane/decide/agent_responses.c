@@ -4,10 +4,13 @@
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/sibling_order.h"
+#include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
+
+#define STATES_BYTES (4u * 1024 * 1024) /* in one response */
 
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
                                const char *name, uint64_t index)
@@ -114,13 +117,9 @@ static Brood__Assignment *assignment_of(const struct child_record *child, bool n
     assignment->has_handoff = assignment->has_handoff_cause = child->rare->handoff_index != 0;
     assignment->handoff = child->rare->handoff_index;
     assignment->handoff_cause = child->rare->handoff_cause;
-    if (child->handoff_state != NULL && (!child->want_down || assignment->has_handoff)) {
-        Brood__HandoffState *waiting = assignment->handoff_state =
-            message_new(&brood__handoff_state__descriptor);
-        MESSAGE_SET(waiting, index, child->rare->handoff_state_index);
-        waiting->text = g_strdup(handoff_state_text(child->handoff_state));
-        MESSAGE_SET(waiting, conflict, child->rare->handoff_conflict);
-    }
+    if (child->rare->conflict_state != NULL && (!child->want_down || assignment->has_handoff))
+        assignment->conflict_state = message_copy(&child->rare->conflict_state->base);
+    if (stored_state_text(child->stored) != NULL) MESSAGE_SET(assignment, has_state, true);
     assignment->signal = g_strdup(child->assigned->signal);
     assignment->has_signal_index = child->assigned->signal != NULL;
     assignment->signal_index = child->assigned->signal_index;
@@ -128,6 +127,19 @@ static Brood__Assignment *assignment_of(const struct child_record *child, bool n
         MESSAGE_SET(assignment, reload_index, child->assigned->reload_index);
     add_recovery(assignment, child);
     return assignment;
+}
+
+/* Saves the first process of an epoch the round trip of a request for its state. */
+static void add_states(Brood__Assignments *response, const GPtrArray *children)
+{
+    size_t bytes = 0;
+    EACH_POINTER (const struct child_record, child, children) {
+        if (child->incarnation > 0 || child->want_down || !child_assigned_spec(child)->channel)
+            continue;
+        bytes += stored_state_size(child->stored);
+        if (bytes > STATES_BYTES) return;
+        MESSAGE_APPEND(response, states, state_response_new(child));
+    }
 }
 
 Brood__Assignments *agent_assignments_response(const struct agent_assignments *collected)
@@ -145,6 +157,7 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
                 collected->after > 0 && all->len == 0 ? collected->after : collected->revision);
     MESSAGE_SET(response, session, collected->session);
     response->assignments = (Brood__Assignment **)g_ptr_array_steal(all, &response->n_assignments);
+    add_states(response, collected->children);
     return response;
 }
 

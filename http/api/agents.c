@@ -261,6 +261,7 @@ static void report_done(struct request *request, struct apply_result *result)
 {
     Brood__ReportResponse response = BROOD__REPORT_RESPONSE__INIT;
     response.index = result->revision;
+    if (result->states != NULL) MESSAGE_BORROW_ARRAY(&response, states, result->states);
     response_message(request, MHD_HTTP_OK, &response.base);
 }
 
@@ -274,10 +275,15 @@ void agents_report(struct request *request)
     if (report.report->n_children > LIMIT_REPORT_CHILDREN) {
         response_problem(request, FAULT_INVALID, "/children",
                          "a report must not list more than %d children", LIMIT_REPORT_CHILDREN);
+    } else if (report.report->n_states > LIMIT_REPORT_CHILDREN) {
+        response_problem(request, FAULT_INVALID, "/states",
+                         "a report must not list more than %d states", LIMIT_REPORT_CHILDREN);
     } else if (!report.report->has_session) {
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     } else {
         report.node = (char *)request->arguments[0];
+        if (http_thread_status(request->thread)->disk.level != DISK_ENOUGH)
+            MESSAGE_SET(&report, disk_is_low, true);
         request_write(request, COMMAND(REPORT, .report = &report), report_done);
     }
     message_free(report.report);

@@ -194,6 +194,10 @@ static void retry_later(struct recipient *recipient)
     else delivery->retry_ms = MIN(delivery->retry_ms, MIN(now_ms + pause_ms, delivery->end_ms));
 }
 
+#define NOT_STORED(reason)                                                                         \
+    "the child's new state was not stored, because " reason "; it continues from the stored state"
+G_STATIC_ASSERT(LIMIT_STATE_BYTES == 64 * 1024 && LIMIT_MESSAGE_BYTES == 64 * 1024);
+
 static const struct {
     const char *status;
     enum fault_code code;
@@ -209,6 +213,25 @@ static const struct {
                      "the child exited or its channel was interrupted: it may or may not have "
                      "acted on the message"},
     [FRAME_TOO_LARGE] = {"error", FAULT_TOO_LARGE, "the child's reply exceeds the size limit"},
+    [FRAME_STATE_UNAVAILABLE] = {"error", FAULT_UNAVAILABLE,
+                                 "the child's node needs a leader to fetch or store its state"},
+    [FRAME_IN_PROGRESS] = {"error", FAULT_UNAVAILABLE,
+                           "an earlier call with this Idempotency-Key is still in progress"},
+    [FRAME_KEY_REUSED] = {"error", FAULT_CONFLICT,
+                          "this Idempotency-Key was used for a call with a different body"},
+    [FRAME_STATE_UNKNOWN] = {"error", FAULT_UNKNOWN_OUTCOME,
+                             "the child replied, but no leader has confirmed that its state is "
+                             "stored: the call may or may not take effect"},
+    [FRAME_STATE_NO_QUORUM] = {"error", FAULT_UNAVAILABLE, NOT_STORED("no leader is reachable")},
+    [FRAME_STATE_TOO_LARGE] = {"error", FAULT_TOO_LARGE,
+                               NOT_STORED("the state or the reply exceeds the limit of 64 KiB")},
+    [FRAME_STATE_INVALID] = {"error", FAULT_CONFLICT, NOT_STORED("its 'alarm_at' is invalid")},
+    [FRAME_STATE_LIMIT] = {"error", FAULT_THROTTLED,
+                           NOT_STORED("its service has reached on_demand.max_state_bytes")},
+    [FRAME_STATE_NO_SPACE] = {"error", FAULT_UNAVAILABLE,
+                              NOT_STORED("the leader's disk is nearly full")},
+    [FRAME_STATE_DISCARDED] = {"error", FAULT_UNAVAILABLE,
+                               NOT_STORED("its process is being replaced")},
 };
 
 static void on_result(struct agent_message *message, const struct link_frame *result,
@@ -233,7 +256,9 @@ static void on_result(struct agent_message *message, const struct link_frame *re
     }
     set_maybe_delivered(recipient, kind >= FRAME_DONE);
     /* A closed channel is usually the first sign of an exit. */
-    if (kind == FRAME_NOT_READY || kind == FRAME_NO_CHANNEL) retry_later(recipient);
+    bool is_temporary = kind == FRAME_NOT_READY || kind == FRAME_NO_CHANNEL ||
+                        kind == FRAME_STATE_UNAVAILABLE || kind == FRAME_IN_PROGRESS;
+    if (is_temporary) retry_later(recipient);
     else finish(recipient);
     proceed(delivery);
 }
@@ -343,9 +368,22 @@ static bool try_recipient(struct recipient *recipient)
     return continues;
 }
 
+/* Each token and each calling child has its own keys, so that nobody gets another's reply. */
+static void find_receipt_id(const struct delivery *delivery, bool from_child, char *id)
+{
+    struct request *request = delivery->request;
+    if (!delivery->call || request->idempotency_key == NULL) return;
+    g_autofree char *caller = from_child
+                                  ? g_strconcat("child:", request_parameter(request, "from"), NULL)
+                                  : g_strconcat("token:", gate_caller(request).token, NULL);
+    receipt_id_make(id, caller, request->idempotency_key, delivery->body);
+}
+
 static void set_recipients(struct delivery *delivery, const char *const *names, size_t count)
 {
     bool from_child = delivery->request->route->right == RIGHT_AGENT;
+    char receipt_id[RECEIPT_ID_SIZE + 1] = "";
+    find_receipt_id(delivery, from_child, receipt_id);
     delivery->recipients = g_new0(struct recipient, count);
     delivery->count = delivery->unfinished = count;
     for (size_t i = 0; i < count; i++) {
@@ -356,6 +394,7 @@ static void set_recipients(struct delivery *delivery, const char *const *names, 
                               : from_child    ? FRAME_CHILD_CALL
                                               : FRAME_CALL;
         message->frame.body = delivery->body;
+        memcpy(message->frame.receipt_id, receipt_id, sizeof receipt_id);
         g_strlcpy(message->frame.name, names[i], sizeof message->frame.name);
     }
 }

@@ -1,8 +1,8 @@
 /* link_frame.h — the frames in which a server sends messages to an agent (call_link.h). Pure.
  *
- * A frame has a header of little-endian numbers, followed by the name and the body:
+ * A frame has a header of little-endian numbers, followed by the name, the receipt id and the body:
  *
- *     kind:1  name size:1  body size:4  timeout_ms:4  id:8  epoch:8
+ *     kind:1  name size:1  body size:4  timeout_ms:4  id:8  epoch:8  receipt id size:1
  *
  * The server numbers its messages. The agent responds once to each, in any order. */
 #ifndef BROOD_HTTP_SERVE_LINK_FRAME_H
@@ -10,6 +10,7 @@
 
 #include "lib/model/json/json_text.h"
 #include "lib/model/limits.h"
+#include "lib/model/stored_state.h"
 #include <glib.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -27,11 +28,22 @@ enum frame_kind {
     FRAME_NOT_READY,  /* no process of that epoch takes messages at present */
     FRAME_NO_CHANNEL, /* the process has closed its channel */
     FRAME_BUSY,
+    FRAME_STATE_UNAVAILABLE, /* the agent cannot fetch or commit the child's state at present */
+    FRAME_IN_PROGRESS,       /* an earlier call with the same Idempotency-Key has no result yet */
+    FRAME_KEY_REUSED,        /* its Idempotency-Key was used with another body */
     /* Results of a message that was, or may have been, delivered. */
     FRAME_DONE, /* for a call, the body is the reply */
     FRAME_TIMEOUT,
     FRAME_ENDED,
     FRAME_TOO_LARGE, /* the reply */
+    /* The child has replied, but the state on which its reply depends is not committed. */
+    FRAME_STATE_UNKNOWN,
+    FRAME_STATE_NO_QUORUM,
+    FRAME_STATE_TOO_LARGE,
+    FRAME_STATE_INVALID,
+    FRAME_STATE_LIMIT,
+    FRAME_STATE_NO_SPACE,
+    FRAME_STATE_DISCARDED,
     FRAME_KINDS
 };
 
@@ -40,7 +52,8 @@ struct link_frame {
     uint64_t id, epoch;
     uint32_t timeout_ms;
     char name[LIMIT_NAME_SIZE + 1];
-    struct json_text body; /* borrowed; at most LIMIT_MESSAGE_BYTES; may be empty */
+    char receipt_id[RECEIPT_ID_SIZE + 1]; /* of a call with an Idempotency-Key; otherwise "" */
+    struct json_text body;                /* borrowed; at most LIMIT_MESSAGE_BYTES; may be empty */
 };
 
 void link_frame_append(GString *output, const struct link_frame *frame);

@@ -38,9 +38,13 @@
 #define LIMIT_FOLLOW_CHAIN 8      /* links of placement.same_node_as in a row */
 #define LIMIT_TEXT_BYTES 1024     /* a description, a reason */
 #define LIMIT_REPORT_CHILDREN 256 /* statuses in one report */
-/* Packed; its JSON, up to three times as large, fits a body. */
+/* Of its statuses, and again of its states, packed. Their JSON is up to three times as large. */
 #define LIMIT_REPORT_BYTES (256u * 1024)
-#define LIMIT_HANDOFF_BYTES (64u * 1024) /* of state that a child hands over: it is in the log */
+#define LIMIT_STATE_BYTES (64u * 1024) /* a child's stored state: each change is in the log */
+/* The receipts of one name's idempotent calls, which each write copies. */
+#define LIMIT_RECEIPTS 1000
+#define LIMIT_RECEIPTS_BYTES (128u * 1024)
+#define LIMIT_RECEIPT_MS 600000 /* how long a sleeping worker keeps them */
 #define LIMIT_LIST_DEFAULT 100
 #define LIMIT_LIST_MAX 1000
 #define LIMIT_RESTART_WAIT_MS 300000 /* delay after the restart budget is exhausted */

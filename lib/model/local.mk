@@ -12,6 +12,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/nearest.c lib/model/nearest.h \
 	lib/model/outcome.c lib/model/outcome.h \
 	lib/model/stop_order.c lib/model/stop_order.h \
+	lib/model/stored_state.c lib/model/stored_state.h \
 	lib/model/auth/renewal.c lib/model/auth/renewal.h \
 	lib/model/auth/join_token.c lib/model/auth/join_token.h \
 	lib/model/auth/secret_sealing.c lib/model/auth/secret_sealing.h \

@@ -88,7 +88,6 @@ static struct child_record *reassign(struct state *state, const char *node,
     bool stops = live->stopping || next->desired == BROOD__DESIRED__DESIRED_STOPPED;
     child_make_pending(state, next);
     next->rare->turn = TURN(NONE);
-    child_set_handoff_state(next, NULL, 0); /* the process has a newer state */
     if (next->spec->scheduled && !stops && child_current_run(next) == NULL)
         run_begin(state, next, 0);
     child_begin_assignment(state, next, node, live->epoch);

@@ -92,7 +92,8 @@ static struct child_record *successor_of(struct state *state, const struct child
     STRINGS_CLEAR(next->rare, kept_folders);
     runs_clear(next);
     g_clear_pointer(&next->rare->schedule, message_free);
-    child_set_handoff_state(next, NULL, 0);
+    child_set_stored(next, NULL);
+    next->assigned->state_replaced = true;
     if (next->rare->data != NULL) next->rare->data->rebind = false;
     child_reset_restarts(state, next);
     penalties_forget(state, next->name);
@@ -247,7 +248,7 @@ void child_update(struct state *state, const struct child_record *old,
     if (changes_life) forget_failures(state, next, restarts);
     if (next->node == NULL) update_idle(state, next, &step, is_new_work, changes_life);
     else update_assigned(state, next, &step, restarts);
-    if (!spec->channel) handoff_discard(state, next);
+    if (!spec->channel) handoff_skip(state, next);
     runs_follow_spec(state, old, next, is_new_work);
     schedule_follow_spec(state, next, stored, message);
     data_follow_spec(state, next);

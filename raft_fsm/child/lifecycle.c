@@ -150,7 +150,7 @@ void child_remove(struct state *state, const struct child_record *child)
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     shared_string_set(&next->reason, "it is being removed");
     child_want_down(state, next, -1);
-    handoff_discard(state, next);
+    handoff_skip(state, next);
     child_store(state, next, "removing");
 }
 

@@ -1,4 +1,5 @@
 #include "raft_fsm/child/overlap.h"
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/state_internal.h"
@@ -71,18 +72,19 @@ bool overlap_apply_response(struct state *state, const char *node, const Brood__
     const Brood__HandoffResponse *response = status->conflict;
     size_t size = response->state != NULL ? strlen(response->state) : 0;
     bool has_state = response->kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME && size > 0 &&
-                     size <= LIMIT_HANDOFF_BYTES;
+                     size <= LIMIT_STATE_BYTES;
     const char *why =
         response->reason != NULL ? response->reason : "the older process had no state to hand over";
     struct child_record *next = child_copy(child);
     child_end_overlap(next, node);
-    if (has_state && next->handoff_state == NULL) {
-        child_set_handoff_state(next, response->state, state->revision);
-        next->rare->handoff_conflict = true;
+    if (has_state && next->rare->conflict_state == NULL) {
+        next->rare->conflict_state = message_new(&brood__conflict_state__descriptor);
+        next->rare->conflict_state->text = g_strdup(response->state);
+        MESSAGE_SET(next->rare->conflict_state, index, state->revision);
         next->wanted_index = next->node != NULL ? state->revision : next->wanted_index;
         why = "the older process has handed over its state";
     } else if (has_state) {
-        why = "the older process's state was discarded because an earlier hand-off is pending";
+        why = "the older process's state was discarded because an earlier one is pending";
     }
     if (next->node != NULL) child_settle(state, next);
     child_store(state, next, "state");

@@ -1,11 +1,10 @@
 #include "raft_fsm/child/state_handoff.h"
-#include "lib/model/limits.h"
+#include "lib/base/message.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/state_internal.h"
-#include <string.h>
 
 #define RESPONSE(kind) BROOD__HANDOFF_RESPONSE__KIND__##kind
 
@@ -16,13 +15,33 @@ static void end_request(const struct state *state, struct child_record *next)
     next->wanted_index = state->revision;
 }
 
-void handoff_discard(struct state *state, struct child_record *next)
+void handoff_skip(struct state *state, struct child_record *next)
 {
     if (next->want_down && next->rare->handoff_index != 0) end_request(state, next);
-    if (next->handoff_state == NULL) return;
-    child_set_handoff_state(next, NULL, 0);
+    g_clear_pointer(&next->rare->conflict_state, message_free);
+}
+
+static void overwrite_state(struct state *state, struct child_record *next, const char *text)
+{
+    handoff_skip(state, next);
+    next->assigned->state_replaced = next->want_down;
+    child_set_stored(next, stored_state_with_text(next->stored, text, state->revision));
     string_set(&next->rare->handoff_error, NULL);
-    state_note_child(state, next, "handoff_discarded", NULL);
+}
+
+void handoff_discard(struct state *state, struct child_record *next)
+{
+    if (next->stored != NULL) state_note_child(state, next, "handoff_discarded", NULL);
+    overwrite_state(state, next, NULL);
+}
+
+void child_replace_state(struct state *state, struct child_record *next, const char *text)
+{
+    if (next->node != NULL && !next->want_down) {
+        shared_string_set(&next->reason, "its stored state was replaced");
+        child_want_down(state, next, -1);
+    }
+    overwrite_state(state, next, text);
 }
 
 /* Whether a deployment that discards states has yet to replace the child's process. */
@@ -62,13 +81,19 @@ void child_plan_stop(struct state *state, struct child_record *next,
     child_settle(state, next);
 }
 
-/* The process is gone, or about to be stopped, and has not exported its state. Nothing is lost if
- * it never took over the state of its predecessor. */
+static bool stores_with_replies(const struct child_record *child)
+{
+    return child->stored != NULL && child->stored->from_reply;
+}
+
+/* The process is gone, or about to be stopped, and has not exported its state. */
 static void lose_state(struct state *state, struct child_record *next, const char *why)
 {
     end_request(state, next);
-    if (next->handoff_state != NULL && !next->rare->handoff_conflict) return;
-    g_autofree char *text = g_strconcat("its state was lost: ", why, NULL);
+    const char *loss = stored_state_text(next->stored) != NULL
+                           ? "any changes since its state was last stored were lost: "
+                           : "its state was lost: ";
+    g_autofree char *text = g_strconcat(loss, why, NULL);
     string_set(&next->rare->handoff_error, text);
     next->rare->state_lost_index = state->revision;
     child_note_incident(state, next, text);
@@ -92,12 +117,16 @@ static void cancel_stop(struct state *state, struct child_record *next, const ch
 /* Why the response does not allow a stop without loss, or NULL. */
 static const char *find_failure(const Brood__HandoffResponse *response)
 {
-    size_t size = response->state != NULL ? strlen(response->state) : 0;
-    if (response->kind == RESPONSE(RESUME) && (size == 0 || size > LIMIT_HANDOFF_BYTES))
-        return "the state is empty or too large";
     if (response->kind == RESPONSE(IGNORE)) return "the child declined the hand-off";
     if (response->kind != RESPONSE(NOTHING)) return NULL;
     return response->reason != NULL ? response->reason : "the child did not respond";
+}
+
+void handoff_finish(struct state *state, struct child_record *next, bool has_state)
+{
+    end_request(state, next);
+    if (!next->want_down) child_want_down(state, next, -1);
+    if (has_state) state_note_child(state, next, "handoff_exported", NULL);
 }
 
 static void apply_response(struct state *state, struct child_record *next,
@@ -105,29 +134,23 @@ static void apply_response(struct state *state, struct child_record *next,
 {
     const Brood__HandoffResponse *response = status->handoff;
     const char *failure = find_failure(response);
-    if (failure != NULL) {
-        bool declined = response->kind == RESPONSE(IGNORE);
-        if (next->want_down || status->ended) lose_state(state, next, failure);
-        else cancel_stop(state, next, declined ? "handoff_ignored" : "handoff_failed", failure);
-        return;
-    }
-    end_request(state, next);
-    if (!next->want_down) child_want_down(state, next, -1);
-    if (response->kind == RESPONSE(RESUME)) {
-        child_set_handoff_state(next, response->state, state->revision);
-        state_note_child(state, next, "handoff_exported", NULL);
-    } else if (response->kind == RESPONSE(RESTART)) {
-        child_set_handoff_state(next, NULL, 0); /* any earlier state went to this process */
+    bool declined = response->kind == RESPONSE(IGNORE);
+    bool must_stop = next->want_down || status->ended;
+    bool is_harmless =
+        stores_with_replies(next) && (response->unanswered || (declined && must_stop));
+    if (failure == NULL || is_harmless)
+        handoff_finish(state, next, response->kind == RESPONSE(RESUME));
+    else if (must_stop) lose_state(state, next, failure);
+    else cancel_stop(state, next, declined ? "handoff_ignored" : "handoff_failed", failure);
+    if (response->kind == RESPONSE(RESTART))
         state_note_child(state, next, "handoff_restart", "it has no state to hand over");
-    }
 }
 
-static void apply_delivery(struct state *state, struct child_record *next, uint64_t index)
+static bool is_conflict_delivered(const struct child_record *child,
+                                  const Brood__ChildStatus *status)
 {
-    if (next->handoff_state == NULL || index != next->rare->handoff_state_index) return;
-    child_set_handoff_state(next, NULL, 0);
-    string_set(&next->rare->handoff_error, NULL);
-    state_note_child(state, next, "handoff_delivered", NULL);
+    const Brood__ConflictState *conflict = child->rare->conflict_state;
+    return conflict != NULL && conflict->index == status->conflict_delivered;
 }
 
 /* A process gets no call after a successful response, so that also answers a later request. */
@@ -140,21 +163,15 @@ static bool is_response(const struct child_record *child, const Brood__ChildStat
 
 bool handoff_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
 {
-    bool waits = child->handoff_state != NULL;
-    return is_response(child, status) ||
-           (waits && status->handoff_delivered == child->rare->handoff_state_index) ||
-           (waits && status->handoff_trouble != NULL &&
-            g_strcmp0(child->rare->handoff_error, status->handoff_trouble) != 0);
+    return is_response(child, status) || is_conflict_delivered(child, status);
 }
 
 void handoff_apply_status(struct state *state, struct child_record *next,
                           const Brood__ChildStatus *status)
 {
-    if (status->has_handoff_delivered) apply_delivery(state, next, status->handoff_delivered);
-    if (next->handoff_state != NULL && status->handoff_trouble != NULL &&
-        g_strcmp0(next->rare->handoff_error, status->handoff_trouble) != 0) {
-        string_set(&next->rare->handoff_error, status->handoff_trouble);
-        state_note_child(state, next, "handoff_failed", status->handoff_trouble);
+    if (is_conflict_delivered(next, status)) {
+        g_clear_pointer(&next->rare->conflict_state, message_free);
+        state_note_child(state, next, "conflict_delivered", NULL);
     }
     if (is_response(next, status)) apply_response(state, next, status);
 }
@@ -164,6 +181,10 @@ void handoff_apply_end(struct state *state, struct child_record *next,
 {
     if (status != NULL) handoff_apply_status(state, next, status);
     if (next->rare->handoff_index == 0) return;
+    if (stores_with_replies(next)) {
+        end_request(state, next);
+        return;
+    }
     if (status == NULL || status->state == BROOD__CHILD_STATE__LOST)
         lose_state(state, next, "its node was lost during the hand-off");
     else if (status->state == BROOD__CHILD_STATE__STOPPED)

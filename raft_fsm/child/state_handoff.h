@@ -1,5 +1,5 @@
-/* state_handoff.h — planned stops, in which a child hands off its state. The state is kept in the
- * replicated state, safe from any crash, until the next process of that name has received it. */
+/* state_handoff.h — planned stops, in which a child is asked for its state. The state itself
+ * arrives like any other: see state_writes.h. */
 #ifndef BROOD_RAFT_FSM_CHILD_STATE_HANDOFF_H
 #define BROOD_RAFT_FSM_CHILD_STATE_HANDOFF_H
 
@@ -22,8 +22,15 @@ void handoff_apply_status(struct state *state, struct child_record *next,
                           const Brood__ChildStatus *status);
 void handoff_apply_end(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status);
-/* Drops the state that waits for the next process, and lets a stop that can no longer be cancelled
- * proceed without a hand-off. */
+/* The child has responded to the pending request, so its stop proceeds. */
+void handoff_finish(struct state *state, struct child_record *next, bool has_state);
+/* Lets a stop that can no longer be cancelled proceed without a hand-off. */
+void handoff_skip(struct state *state, struct child_record *next);
+/* Likewise, and deletes the stored state. A process that is being stopped cannot store another. */
 void handoff_discard(struct state *state, struct child_record *next);
+/* Replaces the stored state with `text`, which has passed stored_state_check; the alarm and the
+ * receipts stay. NULL deletes all three. A process is restarted without a hand-off, and its further
+ * writes are refused. */
+void child_replace_state(struct state *state, struct child_record *next, const char *text);
 
 #endif

@@ -8,8 +8,6 @@
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workload.h"
 
-#define REASON_FULL "it is idle, but keeps running because on_demand.max_state_bytes is reached"
-
 Brood__OnDemand worker_limits(const struct service_record *service)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
@@ -43,14 +41,9 @@ bool worker_stop_idle(struct state *state, const char *node, const Brood__ChildS
     const struct step *step = state_step(state, child->name);
     if (step != NULL && (step->state == STEP(STARTING) || step->state == STEP(WATCHING)))
         return false;
-    const struct service_record *service = state_service_of(state, child);
-    bool is_full =
-        state_service_counts(state, service).state_bytes >= worker_limits(service).max_state_bytes;
-    if (is_full && g_strcmp0(child->rare->handoff_error, REASON_FULL) == 0) return false;
     struct child_record *next = child_copy(child);
-    next->rare->falls_asleep = !is_full;
-    if (is_full) string_set(&next->rare->handoff_error, REASON_FULL);
-    else child_plan_stop(state, next, STOP_FOR(IDLE), "it is idle");
+    next->rare->falls_asleep = true;
+    child_plan_stop(state, next, STOP_FOR(IDLE), "it is idle");
     child_store(state, next, "idle");
     return true;
 }
@@ -82,13 +75,9 @@ void worker_set_spec(struct state *state, struct child_record *next, const struc
 
 void worker_update_record(struct state *state, struct child_record *next)
 {
-    if (!child_is_asleep(next)) {
-        if (next->handoff_state != NULL && next->rare->handoff_state_index == 0)
-            next->rare->handoff_state_index = state->revision;
-        return;
-    }
+    if (!child_is_asleep(next)) return;
     /* Only an agent needs these. Without them, the record usually shares the default `rare`. */
-    next->rare->handoff_state_index = next->rare->ends = 0;
+    next->rare->ends = 0;
     STRINGS_CLEAR(next->rare, kept_folders);
 
     /* It may sleep for ever, and must not keep an old revision's secrets and blobs alive. */

@@ -13,7 +13,7 @@ Brood__OnDemand worker_limits(const struct service_record *service);
 bool worker_check_name(const struct state *state, const char *name, const char *key,
                        struct fault *fault);
 /* Begins the planned stop of a stored worker that its agent reports as idle, unless it is already
- * stopping or there is no room for its state. Returns whether the record has changed. */
+ * stopping. Returns whether the record has changed. */
 bool worker_stop_idle(struct state *state, const char *node, const Brood__ChildStatus *status);
 /* For a worker whose assignment has ended with an idle stop or a successful exit. */
 void worker_fall_asleep(struct state *state, struct child_record *next);

@@ -7,6 +7,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/overlap.h"
 #include "raft_fsm/child/run_progress.h"
+#include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/data_locations.h"
@@ -43,6 +44,9 @@ bool check_report(const struct state *state, const Brood__Report *command,
                              json_enum_name(&brood__child_state__descriptor, (int)status->state));
         }
     }
+    EACH_REPEATED (const Brood__StateRequest, request, command->report, states)
+        if (request->change != NULL && !stored_state_check(request->change, &result->fault))
+            return false;
     return true;
 }
 
@@ -80,6 +84,13 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
     if (command->report->shutting_down && !state_node(state, command->node)->leaving) {
         node_begins_to_leave(state, command->node);
         result->changed = true;
+    }
+    /* Before the statuses, which may end the epochs of these writes. */
+    if (command->report->n_states > 0)
+        result->states = g_ptr_array_new_with_free_func(message_free);
+    EACH_REPEATED (const Brood__StateRequest, request, command->report, states) {
+        g_ptr_array_add(result->states, state_request_apply(state, command, request));
+        result->changed |= request->change != NULL;
     }
     EACH_REPEATED (const Brood__ChildStatus, status, command->report, children) {
         result->changed |= child_apply_status(state, command->node, status);

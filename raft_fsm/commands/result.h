@@ -18,6 +18,7 @@ struct apply_result {
     struct name_record *name;       /* of something that brood does not run */
     /* Register node: which of its processes the agent keeps, and which it kills. */
     Brood__AgentRegistered *registered;
+    GPtrArray *states;        /* Report: Brood__StateResponse *; freed with the result */
     Brood__LeaseGrant *grant; /* of a renewal, which the leader grants without a command */
     /* Apply manifest, and dry runs that concern a deployment: Brood__PlanStep *; freed with the
      * result. */

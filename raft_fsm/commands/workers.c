@@ -117,7 +117,6 @@ static void wake(struct state *state, const char *name, const struct spec *spec,
         child_note_incident(state, next, "it keeps exiting before it reads its message");
     if (next->node == NULL) {
         worker_set_spec(state, next, spec, revision);
-        if (!spec->channel) handoff_discard(state, next);
         child_make_pending(state, next);
     }
     child_store(state, next, "start");

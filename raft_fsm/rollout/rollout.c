@@ -475,7 +475,7 @@ void rollout_withdraw_runs(struct state *state, const struct deployment *deploym
 
 static void collect_with_state(const struct child_record *child, GPtrArray *children)
 {
-    if (child != NULL && (child->handoff_state != NULL || child->rare->handoff_index != 0))
+    if (child != NULL && (child->stored != NULL || child->rare->handoff_index != 0))
         g_ptr_array_add(children, child_copy(child));
 }
 

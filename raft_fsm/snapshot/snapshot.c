@@ -402,8 +402,6 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     message->assigned = child->assigned;
     message->rare = child->rare;
     if (child->deployed) MESSAGE_SET(message, deployed, true);
-    if (child->handoff_state != NULL)
-        message->handoff_state = (char *)handoff_state_text(child->handoff_state);
 }
 
 /* Returns `message`, or NULL if there is nothing to say. */
@@ -480,6 +478,8 @@ static void append_child(GByteArray *bytes, const struct child_record *child,
     message.prefetch = fill_prefetch(child->prefetch, &prefetch);
     message.lineage = fill_lineage(&child->lineage, &lineage);
     message.status = &status;
+    Brood__StoredState stored = stored_state_message(child->stored);
+    if (child->stored != NULL) message.stored = &stored;
     append_as(bytes, KIND(CHILD), &message);
 }
 

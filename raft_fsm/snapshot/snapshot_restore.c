@@ -206,9 +206,9 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     child->restarts = message->restarts;
     child->started_steady_ms = message->started_steady_ms;
     shared_string_set(&child->previous_node, message->previous_node);
-    child_set_handoff_state(child, message->handoff_state, 0);
+    if (message->stored != NULL) child->stored = stored_state_apply(NULL, message->stored);
     if (message->status != NULL) child_copy_status(child, message->status);
-    /* Last, because the two calls above set these too. */
+    /* Last, because the call above sets these too. */
     child->has_run = message->has_run;
     child->deployed = message->deployed;
     child_set_assigned(child, g_steal_pointer(&message->assigned));
@@ -237,6 +237,8 @@ static struct spec *restore_spec(const struct state *state, const Brood__Snapsho
 
 static const char *restore_child(struct state *state, Brood__SnapshotChild *message)
 {
+    if (message->stored != NULL && !stored_state_check(message->stored, NULL))
+        return "a stored state is invalid";
     if (message->name == NULL) return "a child has no name";
     struct spec *spec = restore_spec(state, message);
     if (spec == NULL) return "a child's spec cannot be read";

@@ -41,9 +41,6 @@ const char *child_check_invariants(const struct child_record *child)
     if (child->rare->n_tried_nodes > LIMIT_TRIED_NODES)
         return "a child was tried on too many nodes";
     if (child->is_worker && child->spec->service == NULL) return "a worker has no service";
-    if ((child->handoff_state != NULL && !child_is_asleep(child)) !=
-        (child->rare->handoff_state_index != 0))
-        return "a handed-over state has no index";
     if (child->rare->handoff_index != 0 && (child->node == NULL || child->removing ||
                                             child->rare->handoff_index > child->wanted_index)) {
         return "a handoff is requested from a child that has no node or is being removed";

@@ -37,50 +37,6 @@ static void *record_copy_part(void *copy, const void *record, size_t first, size
     return copy;
 }
 
-/* ------------------------------------------------------- handed-over state */
-
-struct handoff_state {
-    gatomicrefcount references;
-    uint32_t size;
-    char text[];
-};
-
-static void handoff_state_ref(struct handoff_state *handoff)
-{
-    if (handoff != NULL) g_atomic_int_inc(&handoff->references);
-}
-
-static void handoff_state_unref(struct handoff_state *handoff)
-{
-    if (handoff != NULL && g_atomic_int_dec_and_test(&handoff->references)) g_free(handoff);
-}
-
-const char *handoff_state_text(const struct handoff_state *handoff)
-{
-    return handoff->text;
-}
-
-size_t handoff_state_size(const struct handoff_state *handoff)
-{
-    return handoff != NULL ? handoff->size : 0;
-}
-
-void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index)
-{
-    struct handoff_state *next = NULL;
-    if (text != NULL) {
-        size_t size = strlen(text) + 1;
-        next = g_malloc(sizeof *next + size);
-        g_atomic_ref_count_init(&next->references);
-        next->size = (uint32_t)size - 1;
-        memcpy(next->text, text, size);
-    }
-    handoff_state_unref(child->handoff_state);
-    child->handoff_state = next;
-    child->rare->handoff_state_index = text != NULL ? index : 0;
-    child->rare->handoff_conflict = false;
-}
-
 /* --------------------------------------------------------------- children */
 
 static const Brood__ChildRare rare_defaults = BROOD__CHILD_RARE__INIT;
@@ -161,7 +117,7 @@ static struct child_record *copy_with_key(const struct child_record *child, cons
     shared_string_ref(copy->exit_signal);
     copy->rare = group_copy(&child->rare->base, &rare_defaults.base);
     copy->assigned = group_copy(&child->assigned->base, &assigned_defaults.base);
-    handoff_state_ref(copy->handoff_state);
+    stored_state_ref(copy->stored);
     copy->prefetch = NULL;
     child_set_prefetch(copy, child->prefetch);
     copy->ports = NULL;
@@ -197,6 +153,12 @@ bool child_is_asleep(const struct child_record *child)
            child->desired == BROOD__DESIRED__DESIRED_STOPPED;
 }
 
+void child_set_stored(struct child_record *child, struct stored_state *stored)
+{
+    stored_state_unref(child->stored);
+    child->stored = stored;
+}
+
 static void child_clear_ports(struct child_record *child)
 {
     for (size_t i = 0; i < child->port_count; i++)
@@ -220,7 +182,7 @@ void child_unref(struct child_record *child)
     child_set_assigned(child, NULL);
     child_set_rare(child, NULL);
     child_set_prefetch(child, NULL);
-    handoff_state_unref(child->handoff_state);
+    stored_state_unref(child->stored);
     g_free(child->rendered_child);
     g_free(child->rendered_name);
     g_free(child);

@@ -30,8 +30,8 @@ void child_set_assigned(struct child_record *child, Brood__ChildAssigned *assign
 void child_set_rare(struct child_record *child, Brood__ChildRare *rare);
 /* Copies what an agent reported: state, pid, ports, last exit and so on. */
 void child_copy_status(struct child_record *child, const Brood__ChildStatus *status);
-/* Sets the state for the child's next process to a copy of `text`; NULL clears it. */
-void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index);
+/* Takes ownership of the reference, which may be NULL. */
+void child_set_stored(struct child_record *child, struct stored_state *stored);
 /* Marks a child that is no replica as deployed, with a copy of `update`, which may be NULL. */
 void child_set_policy(struct child_record *child, const Brood__UpdatePolicy *update,
                       bool start_first);

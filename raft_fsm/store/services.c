@@ -288,7 +288,7 @@ struct service_counts state_service_counts(const struct state *state,
     EACH_CHILD (replica, walk_service_children(state, service->name, NULL)) {
         if (replica->rare->surge || replica->removing) continue;
         if (replica->is_worker) {
-            counts.state_bytes += handoff_state_size(replica->handoff_state);
+            counts.state_bytes += stored_state_size(replica->stored);
             counts.sleeping += child_is_asleep(replica);
             if (child_is_asleep(replica)) continue;
             counts.count += !worker_is_in_transit(replica);

@@ -10,6 +10,7 @@
 #include "lib/model/fault.h"
 #include "lib/model/machine.h"
 #include "lib/model/schema/storage.pb-c.h"
+#include "lib/model/stored_state.h"
 #include "raft_fsm/store/events.h"
 #include "raft_fsm/store/record_ref.h"
 #include "raft_fsm/store/walk.h"
@@ -63,12 +64,6 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
 
 #define CHILD_STATES 11
 
-/* What a child has handed over: JSON text, immutable and shared by its records. */
-struct handoff_state;
-const char *handoff_state_text(const struct handoff_state *handoff);
-/* In bytes; 0 for NULL. */
-size_t handoff_state_size(const struct handoff_state *handoff);
-
 /* Where the spec of a child or service comes from. */
 struct lineage {
     struct history *history; /* its earlier generations (history.h), or NULL */
@@ -100,8 +95,8 @@ struct child_record {
      * that is being edited has its own. */
     Brood__ChildRare *rare;
     /* These two are not in `rare`, so that a copy of the record shares their bulk. */
-    struct prefetch *prefetch;           /* NULL, unless an older generation is still running */
-    struct handoff_state *handoff_state; /* waits for the next process; NULL: none */
+    struct prefetch *prefetch;   /* NULL, unless an older generation is still running */
+    struct stored_state *stored; /* NULL: none */
     uint64_t generation;
     struct lineage lineage;
     uint64_t create_index, modify_index;

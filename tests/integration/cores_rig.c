@@ -94,7 +94,7 @@ static void carry_out(struct rig *rig, struct rig_node *node,
     case EFFECT_EXTEND:
     case EFFECT_SIGNAL:
     case EFFECT_HANDOFF_REQUEST:
-    case EFFECT_HANDOFF_DELIVER:
+    case EFFECT_CONFLICT_DELIVER:
     case EFFECT_REPORT_DEAD:
     case EFFECT_REPORT_STUCK:
     case EFFECT_CONFLICT_REQUEST:

@@ -164,9 +164,9 @@ void channels_redirect(struct channels *channels, const char *name, uint64_t epo
 
 struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *options,
                                const struct session *session, struct channels *channels,
-                               GError **error)
+                               struct states *states, GError **error)
 {
-    (void)loop, (void)options, (void)session, (void)channels, (void)error;
+    (void)loop, (void)options, (void)session, (void)channels, (void)states, (void)error;
     return (struct outbound *)&nothing;
 }
 

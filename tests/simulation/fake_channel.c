@@ -236,14 +236,14 @@ static void begin_to_wait(const struct child_record *child)
     struct waiting *waiting = g_new0(struct waiting, 1);
     waiting->index = child->rare->handoff_state_index;
     waiting->create_index = child->create_index;
-    waiting->text = g_strdup(handoff_state_text(child->handoff_state));
+    waiting->text = g_strdup(stored_state_text(child->stored));
     g_hash_table_replace(world.waiting, g_strdup(child->name), waiting);
     coverage_count(COVERED_HANDOFF_EXPORTED);
 }
 
 static void wait_as_copied(const struct child_record *child)
 {
-    if (child->handoff_state != NULL) begin_to_wait(child);
+    if (child->stored != NULL) begin_to_wait(child);
 }
 
 void fake_channels_recovered(const struct state *state)
@@ -279,7 +279,7 @@ void fake_channels_reported(const struct state *state, const Brood__ChildStatus 
         waiting = NULL;
     }
     if (child == NULL) return;
-    if (child->handoff_state != NULL) {
+    if (child->stored != NULL) {
         if (waiting == NULL || waiting->index != child->rare->handoff_state_index)
             begin_to_wait(child);
         return;
@@ -299,11 +299,11 @@ char *fake_channels_unsettled(const struct child_record *child)
 {
     const struct waiting *waiting = g_hash_table_lookup(world.waiting, child->name);
     bool lost = waiting != NULL && !child->removing &&
-                waiting->create_index == child->create_index && child->handoff_state == NULL;
+                waiting->create_index == child->create_index && child->stored == NULL;
     if (lost) return g_strdup_printf("the state %s of %s was lost", waiting->text, child->name);
     if (child->rare->handoff_index != 0)
         return g_strdup_printf("%s is asked for its state", child->name);
-    if (child->state == BROOD__CHILD_STATE__RUNNING && child->handoff_state != NULL)
+    if (child->state == BROOD__CHILD_STATE__RUNNING && child->stored != NULL)
         return g_strdup_printf("%s was not given its state", child->name);
     return NULL;
 }

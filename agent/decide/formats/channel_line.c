@@ -5,20 +5,30 @@
 #define ID_MAX 9007199254740992.0 /* 2^53: exact in every JSON parser */
 #define TOKEN_BYTES 32            /* of a string or number in an outline */
 
-/* Some libraries write every number with a fraction or an exponent. */
-static uint64_t read_id(struct json_text whole)
+/* Returns 0 for anything but a positive number. Some libraries write every number with a fraction
+ * or an exponent. */
+static uint64_t read_number(struct json_text text)
+{
+    char digits[TOKEN_BYTES] = "";
+    if (text.size >= sizeof digits) return 0;
+    double number = g_ascii_strtod(memcpy(digits, text.text, text.size), NULL);
+    return number >= 1 && number < ID_MAX ? (uint64_t)number : 0;
+}
+
+static void read_alarm(struct channel_line *line)
 {
     struct json_text text;
-    char digits[TOKEN_BYTES] = "";
-    if (!json_text_member(whole, "id", &text) || text.size >= sizeof digits) return 0;
-    double id = g_ascii_strtod(memcpy(digits, text.text, text.size), NULL);
-    return id >= 1 && id < ID_MAX ? (uint64_t)id : 0;
+    line->has_alarm = json_text_member(line->whole, "alarm_at", &text);
+    if (!line->has_alarm) return;
+    bool is_null = text.text[0] == 'n';
+    line->alarm_at_ms = read_number(text);
+    line->alarm_is_invalid = line->alarm_at_ms == 0 && !is_null;
 }
 
 bool channel_line_parse(const char *text, size_t size, struct channel_line *line,
                         struct fault *fault)
 {
-    struct json_text whole = {text, size}, type;
+    struct json_text whole = {text, size}, type, id;
     *line = (struct channel_line){.whole = whole};
     if (!json_check(text, size, fault)) return false;
     if (!json_text_member(whole, "type", &type) || !json_text_plain_string(type, &type) ||
@@ -26,11 +36,33 @@ bool channel_line_parse(const char *text, size_t size, struct channel_line *line
         return fault_set(fault, FAULT_INVALID, "/type",
                          "expected a JSON object with a 'type' field");
     memcpy(line->type, type.text, type.size);
-    line->id = read_id(whole);
+    if (json_text_member(whole, "id", &id)) line->id = read_number(id);
     json_text_member(whole, "body", &line->body);
     json_text_member(whole, "state", &line->state);
-    line->too_large = MAX(line->body.size, line->state.size) > LIMIT_MESSAGE_BYTES;
+    read_alarm(line);
+    line->too_large = line->body.size > LIMIT_MESSAGE_BYTES || line->state.size > LIMIT_STATE_BYTES;
     return true;
+}
+
+/* Whether the text contains `word`, or is partial and breaks off in it. */
+static bool mentions(const char *text, size_t size, const char *word, bool is_partial)
+{
+    if (memmem(text, size, word, strlen(word)) != NULL) return true;
+    if (!is_partial) return false;
+    for (size_t part = MIN(size, strlen(word)); part > 0; part--)
+        if (memcmp(text + size - part, word, part) == 0) return true;
+    return false;
+}
+
+bool channel_text_mentions_state(const char *text, size_t size, bool is_partial)
+{
+    return mentions(text, size, "\"state\"", is_partial) ||
+           mentions(text, size, "\"alarm_at\"", is_partial);
+}
+
+bool channel_id_is_idempotent(uint64_t id)
+{
+    return id % 2 == 1;
 }
 
 GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct json_text value)

@@ -15,7 +15,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CHANNEL_LINE_BYTES (LIMIT_MESSAGE_BYTES + 1024) /* without the newline */
+#define CHANNEL_LINE_BYTES                                                                         \
+    (LIMIT_MESSAGE_BYTES + LIMIT_STATE_BYTES + 1024) /* without the newline */
 #define CHANNEL_TYPE_SIZE 32
 
 /* A line from a child. `body` and `state` point into the parsed text. */
@@ -25,11 +26,37 @@ struct channel_line {
     uint64_t id;            /* 0: it names none */
     struct json_text body;  /* size 0: there is none */
     struct json_text state; /* likewise */
-    bool too_large;         /* the line or its value exceeds the limit; do not use the values */
+    bool has_alarm, alarm_is_invalid;
+    uint64_t alarm_at_ms; /* since 1970; 0 cancels the alarm */
+    bool too_large;       /* the line or its value exceeds the limit; do not use the values */
 };
 /* Returns false with `fault` if the line is malformed. */
 bool channel_line_parse(const char *text, size_t size, struct channel_line *line,
                         struct fault *fault);
+
+/* Whether a malformed line, or the beginning of a line (`is_partial`), may have a state or an
+ * alarm. */
+bool channel_text_mentions_state(const char *text, size_t size, bool is_partial);
+
+/* What a line from a child means for its stored state. */
+enum line_role {
+    LINE_OTHER,
+    LINE_REPLY,
+    LINE_LATE_REPLY, /* nobody waits for it any more */
+    LINE_SAVE,
+    LINE_HANDOFF,   /* the response to begin_handoff */
+    LINE_MALFORMED, /* and it mentions a state */
+};
+
+/* Calls with an Idempotency-Key have odd ids, so that the next agent recognises their replies. */
+bool channel_id_is_idempotent(uint64_t id);
+
+/* How a process relates to its stored state. This outlives the agent: see channel_set_mark. */
+enum channel_mark {
+    MARK_NEW,   /* it has not been sent the state */
+    MARK_CLEAN, /* every state that was read from it is committed */
+    MARK_DIRTY,
+};
 
 /* A line with its newline. `id` 0: none; `key` NULL: no value. `value` is one line of JSON. */
 GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct json_text value);

@@ -177,8 +177,8 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_CONFLICT: return supervisor_step_conflict(supervisor, event, error);
     case EVENT_CONFLICT_RESPONSE:
         return supervisor_step_conflict_response(supervisor, event, error);
-    case EVENT_HANDOFF_DELIVERED:
-        return supervisor_step_handoff_delivered(supervisor, event, error);
+    case EVENT_CONFLICT_DELIVERED:
+        return supervisor_step_conflict_delivered(supervisor, event, error);
     case EVENT_LEASE: step_lease(supervisor, &event->lease); return true;
     case EVENT_PREPARE_LEAVE: supervisor->leaving = true; return true;
     case EVENT_LEAVE: supervisor_step_leave(supervisor, event->limit_ms); return true;

@@ -25,7 +25,7 @@ enum supervisor_event_kind {
     EVENT_CLEANING,       /* it was killed or is missing, and is cleaned up before its EMPTY */
     EVENT_EMPTY,          /* all its processes have ended; `exit`, `error_text` of that clean-up */
     EVENT_READY,          /* it passed its readiness check; stable_ms starts now */
-    EVENT_UNHEALTHY,      /* it failed a check; `failure` */
+    EVENT_UNHEALTHY,      /* it failed a check, or its state was refused; `failure` */
     EVENT_STOP_ANNOUNCED, /* it has sent STOPPING=1 */
     EVENT_UNREADY,        /* its readiness check keeps failing; `text` */
     EVENT_HEALTH, /* its health check marks it unready because of `text`; NULL: it has recovered */
@@ -36,14 +36,14 @@ enum supervisor_event_kind {
     EVENT_ACKNOWLEDGED, /* the control plane knows that (name, epoch) has ended */
     EVENT_ALIVE,  /* the warden lists it; `pid`, `executed`, `stopping`, `ended`, `started_ms` */
     EVENT_LISTED, /* the warden's list is complete: what was not in it has ended */
-    EVENT_HANDOFF_RESPONSE,  /* `response` to EFFECT_HANDOFF_REQUEST */
-    EVENT_CONFLICT,          /* another epoch has taken the place of (name, epoch) */
-    EVENT_CONFLICT_RESPONSE, /* `response` to EFFECT_CONFLICT_REQUEST */
-    EVENT_HANDOFF_DELIVERED, /* `handoff_state_index` was delivered, unless `error_text` */
-    EVENT_LEASE,             /* `lease` */
-    EVENT_PREPARE_LEAVE,     /* start no more children */
-    EVENT_LEAVE,             /* stop all children, also later ones, within `limit_ms` at most */
-    EVENT_TIMER,             /* the deadline has been reached */
+    EVENT_HANDOFF_RESPONSE,   /* `response` to EFFECT_HANDOFF_REQUEST */
+    EVENT_CONFLICT,           /* another epoch has taken the place of (name, epoch) */
+    EVENT_CONFLICT_RESPONSE,  /* `response` to EFFECT_CONFLICT_REQUEST */
+    EVENT_CONFLICT_DELIVERED, /* the state `conflict_index` was sent to it */
+    EVENT_LEASE,              /* `lease` */
+    EVENT_PREPARE_LEAVE,      /* start no more children */
+    EVENT_LEAVE,              /* stop all children, also later ones, within `limit_ms` at most */
+    EVENT_TIMER,              /* the deadline has been reached */
 };
 
 struct supervisor_event {
@@ -63,7 +63,7 @@ struct supervisor_event {
     struct lease lease;
     int64_t limit_ms;
     const Brood__HandoffResponse *response;
-    uint64_t handoff_state_index;
+    uint64_t conflict_index;
     const char *error_text; /* NULL: there was none */
 };
 
@@ -77,7 +77,7 @@ enum supervisor_effect_kind {
     EFFECT_HANDOFF_REQUEST,  /* give its calls `delay_ms` to finish, and request its state;
                                 EVENT_HANDOFF_RESPONSE follows */
     EFFECT_CONFLICT_REQUEST, /* likewise, for a replaced child: EVENT_CONFLICT_RESPONSE */
-    EFFECT_HANDOFF_DELIVER,  /* send it its assignment's state: EVENT_HANDOFF_DELIVERED */
+    EFFECT_CONFLICT_DELIVER, /* send it its conflict_state: EVENT_CONFLICT_DELIVERED */
     EFFECT_SAVE,             /* write the record */
     EFFECT_FORGET,           /* remove the record */
     EFFECT_REPORT,           /* report the status to the control plane */
@@ -135,11 +135,9 @@ bool supervisor_has_child(const struct supervisor *supervisor, const char *name)
 const Brood__Assignment *supervisor_assignment(const struct supervisor *supervisor,
                                                const char *name);
 const Brood__ChildStatus *supervisor_status(const struct supervisor *supervisor, const char *name);
-/* Whether the child's gate is open: its process is ready, has read its predecessor's state, and has
+/* Whether the child's gate is open: its process is ready and has
  * not passed the delay of a planned stop. Only then may it be given calls and messages. */
 bool supervisor_admits_calls(const struct supervisor *supervisor, const char *name);
-/* Whether the assignment has a state that no ready process has read yet. */
-bool assignment_has_state(const Brood__Assignment *assignment, const Brood__ChildStatus *status);
 /* Which checks the agent should run for a child. */
 enum supervisor_watch {
     WATCH_NOTHING,   /* no process is alive */

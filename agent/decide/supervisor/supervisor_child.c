@@ -222,11 +222,10 @@ static void forget_handoff(struct child *child)
 {
     Brood__ChildStatus *status = child->status;
     g_clear_pointer(&status->handoff, message_free);
-    g_clear_pointer(&status->handoff_trouble, g_free);
-    status->has_handoff_delivered = FALSE;
-    status->handoff_delivered = 0;
+    status->has_conflict_delivered = FALSE;
+    status->conflict_delivered = 0;
     child->handoff_requested = 0;
-    child->handoff_sent = child->handoff_read = 0;
+    child->conflict_sent = 0;
     child->conflict = false;
     g_clear_pointer(&status->conflict, message_free);
 }
@@ -405,8 +404,7 @@ void child_begin(struct child *child, uint64_t now_ms)
     forget_checks(child);
     child->signal_seen = child->assignment->signal_index;
     reset_runner(child);
-    child->handoff_sent = child->handoff_read = 0;
-    g_clear_pointer(&status->handoff_trouble, g_free);
+    child->conflict_sent = 0;
 }
 
 void child_undo_begin(struct child *child)

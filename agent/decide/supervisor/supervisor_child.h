@@ -35,8 +35,7 @@ struct child {
     uint64_t signal_seen;      /* last signal_index that was delivered or skipped */
     uint64_t reload_requested; /* the reload_index that was sent to its runner */
     uint64_t handoff_requested; /* the Assignment.handoff whose response is awaited, or 0 */
-    uint64_t handoff_sent;      /* index of the state that was or is being delivered */
-    uint64_t handoff_read;      /* index of the state that its process has read */
+    uint64_t conflict_sent;     /* index of the state that was or is being delivered */
     bool conflict;              /* replaced: its state is requested, then it is killed */
     struct restart_history history;
     bool watched;                        /* it had checks at the last transition */

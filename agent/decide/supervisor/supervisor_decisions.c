@@ -92,20 +92,6 @@ static enum life_event decide_next(struct supervisor *supervisor, struct child *
     return child_wants_up(child) ? restart_or_wait(supervisor, child) : LIFE_END_STOPPED;
 }
 
-/* The child was stopped after a failed check, which is a failure regardless of the exit code. */
-static enum life_event decide_after_check(struct supervisor *supervisor, struct child *child)
-{
-    child_note_failed_check(child);
-    /* If a runner could not execute the program, decide as supervisor_decide_not_started does. */
-    bool may_pass = child->failing == BROOD__CHILD_STATUS__FAILURE__HOOK ||
-                    child->failing == BROOD__CHILD_STATUS__FAILURE__CRASH ||
-                    child->failing == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT;
-    if (child->status->runner != NULL && !child->status->has_started_at && !may_pass)
-        return LIFE_END_FAILED;
-    return decide_by_policy(supervisor, child,
-                            &(struct child_exit){.known = true, .started = true, .code = -1});
-}
-
 /* The child did not cause this exit, so it counts towards neither the back-off nor any limit. */
 static enum life_event decide_interrupted(const struct supervisor *supervisor, struct child *child)
 {
@@ -115,6 +101,22 @@ static enum life_event decide_interrupted(const struct supervisor *supervisor, s
     if (child->assignment->ordered || child->status->incarnation >= INCARNATION_MAX)
         return LIFE_END_EXHAUSTED;
     return restart_or_wait(supervisor, child);
+}
+
+/* The child was stopped after a failed check, which is a failure regardless of the exit code. */
+static enum life_event decide_after_check(struct supervisor *supervisor, struct child *child)
+{
+    child_note_failed_check(child);
+    if (child->failing == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED)
+        return decide_interrupted(supervisor, child);
+    /* If a runner could not execute the program, decide as supervisor_decide_not_started does. */
+    bool may_pass = child->failing == BROOD__CHILD_STATUS__FAILURE__HOOK ||
+                    child->failing == BROOD__CHILD_STATUS__FAILURE__CRASH ||
+                    child->failing == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT;
+    if (child->status->runner != NULL && !child->status->has_started_at && !may_pass)
+        return LIFE_END_FAILED;
+    return decide_by_policy(supervisor, child,
+                            &(struct child_exit){.known = true, .started = true, .code = -1});
 }
 
 enum life_event supervisor_decide_end(struct supervisor *supervisor, struct child *child,

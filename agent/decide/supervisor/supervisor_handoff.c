@@ -1,6 +1,5 @@
-/* supervisor_handoff.c — the state that a child hands off in a planned stop: it is requested from
- * the old process, and delivered to the next one, here or elsewhere, before any call. The
- * control plane keeps the state in between. */
+/* supervisor_handoff.c — when a child takes calls, when it is asked for its state in a planned
+ * stop, and how a state passes between two overlapping processes. */
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
@@ -28,39 +27,29 @@ static bool is_ready(const struct child *child)
     return child->state == CHILD_RUNNING || child->state == CHILD_DELAYING;
 }
 
-bool assignment_has_state(const Brood__Assignment *assignment, const Brood__ChildStatus *status)
+static bool awaits_conflict_state(const struct child *child)
 {
-    const Brood__HandoffState *waiting = assignment->handoff_state;
+    const Brood__ConflictState *waiting = child->assignment->conflict_state;
     return waiting != NULL && waiting->text != NULL && waiting->index != 0 &&
-           waiting->index != status->handoff_delivered;
+           waiting->index != child->status->conflict_delivered;
 }
 
 bool supervisor_admits_calls(const struct supervisor *supervisor, const char *name)
 {
     const struct child *child = g_tree_lookup(supervisor->children, name);
     if (child == NULL || !is_ready(child) || child->conflict || child->announced_stop) return false;
-    if (assignment_has_state(child->assignment, child->status)) return false;
+    if (awaits_conflict_state(child)) return false;
     if (child->handoff_requested != 0 || child->status->handoff != NULL) return false;
     return child->delay_began_ms == 0 || supervisor->now_ms < child_delay_end_ms(child);
 }
 
-/* The state is sent right after the exec, because the process may need it to become ready. It
- * counts as delivered only once the process is ready too, so that it survives a release that cannot
- * start. */
 static void follow_delivery(struct supervisor *supervisor, struct child *child)
 {
-    if (!assignment_has_state(child->assignment, child->status)) return;
-    if (!is_ready(child) && !(child->state == CHILD_STARTING && child->executed)) return;
+    if (!awaits_conflict_state(child) || !is_ready(child)) return;
     if (child->status->handoff != NULL) return; /* it could no longer pass the state on */
-    Brood__HandoffState *waiting = child->assignment->handoff_state;
-    if (child->handoff_sent != waiting->index) {
-        child->handoff_sent = waiting->index;
-        supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_DELIVER);
-    } else if (child->handoff_read == waiting->index && is_ready(child)) {
-        MESSAGE_SET(child->status, handoff_delivered, waiting->index);
-        g_clear_pointer(&waiting->text, g_free); /* keep it out of later records */
-        supervisor_save_and_report(supervisor, child);
-    }
+    if (child->conflict_sent == child->assignment->conflict_state->index) return;
+    child->conflict_sent = child->assignment->conflict_state->index;
+    supervisor_add_effect(supervisor, child, EFFECT_CONFLICT_DELIVER);
 }
 
 uint64_t supervisor_calls_ms(const struct supervisor *supervisor, const struct child *child)
@@ -113,6 +102,7 @@ static void follow_request(struct supervisor *supervisor, struct child *child)
         if (child->delay_began_ms != 0 || child->failing == BROOD__CHILD_STATUS__FAILURE__HEALTH)
             response.reason = (char *)"the child exited or failed its health check";
         else response.kind = BROOD__HANDOFF_RESPONSE__KIND__UNUSED;
+        MESSAGE_SET(&response, unanswered, true);
         keep_response(supervisor, child, &response);
         return;
     }
@@ -195,25 +185,20 @@ bool supervisor_step_handoff_response(struct supervisor *supervisor,
     return true;
 }
 
-bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
-                                       const struct supervisor_event *event, GError **error)
+bool supervisor_step_conflict_delivered(struct supervisor *supervisor,
+                                        const struct supervisor_event *event, GError **error)
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
-    if (child == NULL || child->state == CHILD_DISOWNED || event->handoff_state_index == 0 ||
-        child->handoff_sent != event->handoff_state_index || child->live_epoch != event->epoch ||
-        child->live_incarnation != event->incarnation || child->assignment->handoff_state == NULL ||
-        child->assignment->handoff_state->index != event->handoff_state_index)
+    if (child == NULL || child->state == CHILD_DISOWNED || event->conflict_index == 0 ||
+        child->conflict_sent != event->conflict_index || child->live_epoch != event->epoch ||
+        child->live_incarnation != event->incarnation ||
+        child->assignment->conflict_state == NULL ||
+        child->assignment->conflict_state->index != event->conflict_index)
         return supervisor_stale(error, event->name,
                                 "the hand-off result is outdated: the child's process or the "
                                 "state to hand off has changed");
-    Brood__ChildStatus *status = child->status;
-    g_clear_pointer(&status->handoff_trouble, g_free);
-    if (event->error_text != NULL) {
-        status->handoff_trouble = g_strdup(event->error_text);
-        supervisor_add_effect(supervisor, child, EFFECT_REPORT);
-    } else {
-        child->handoff_read = event->handoff_state_index;
-        follow_delivery(supervisor, child);
-    }
+    MESSAGE_SET(child->status, conflict_delivered, event->conflict_index);
+    g_clear_pointer(&child->assignment->conflict_state->text, g_free); /* not in later records */
+    supervisor_save_and_report(supervisor, child);
     return true;
 }

@@ -61,8 +61,8 @@ bool supervisor_step_conflict(struct supervisor *supervisor, const struct superv
                               GError **error);
 bool supervisor_step_conflict_response(struct supervisor *supervisor,
                                        const struct supervisor_event *event, GError **error);
-bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
-                                       const struct supervisor_event *event, GError **error);
+bool supervisor_step_conflict_delivered(struct supervisor *supervisor,
+                                        const struct supervisor_event *event, GError **error);
 
 /* supervisor_transition.c */
 /* A child in state CHILD_NEW, owned by the supervisor. */

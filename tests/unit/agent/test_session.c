@@ -30,6 +30,8 @@ static uv_loop_t loop;
 static struct control_plane plane;
 static struct session *session;
 static struct reports *reports;
+static struct channels *channels;
+static struct states *states;
 static int lease_sockets[2]; /* the agent's and the warden's */
 static GString *hook_log;    /* what the hooks were called with */
 static uint64_t lease_end_ms, first_lease_end_ms;
@@ -214,7 +216,8 @@ static void open_session(const char *servers)
         NULL,    describe,   on_registered,   on_lease,     on_assignments,   on_ended_known,
         on_left, on_servers, warden_has_read, on_announced, on_wrong_cluster, NULL,
         NULL};
-    session = session_open(&loop, servers, NULL, "n1", lease_sockets[0], reports, &hooks, NULL);
+    session =
+        session_open(&loop, servers, NULL, "n1", lease_sockets[0], reports, states, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
     g_autofree char *listen = g_strdup_printf("127.0.0.1:%u", port_reserve());
     session_start(session, NULL, &(struct warden_lease){.end_ms = 0}, listen, NULL);
@@ -227,6 +230,8 @@ static void set_up(void)
     plane = (struct control_plane){.first_index = 7};
     plane.server = fake_server_open(handle, &plane);
     reports = reports_new();
+    channels = channels_open(&loop);
+    states = states_open(&loop, channels, NULL, &(struct states_hooks){.data = NULL});
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, lease_sockets), 0);
     hook_log = g_string_new(NULL);
     longest_lease_ms = lease_end_ms = first_lease_end_ms = unread = 0;
@@ -239,6 +244,8 @@ static void tear_down(void)
     stepped_clock_end();
     holds_first_report = plane.holds_renewals = plane.holds_assignments = false; /* if it failed */
     session_close(session);
+    states_close(states);
+    channels_close(channels);
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     fake_server_close(plane.server);
@@ -695,7 +702,8 @@ START_TEST(an_invalid_server_list_is_rejected)
 {
     g_autoptr(GError) error = NULL;
     struct session_hooks hooks = {.describe = describe};
-    ck_assert_ptr_null(session_open(&loop, "nonsense", NULL, "n1", -1, reports, &hooks, &error));
+    ck_assert_ptr_null(
+        session_open(&loop, "nonsense", NULL, "n1", -1, reports, states, &hooks, &error));
     ck_assert_ptr_nonnull(error);
     session = NULL;
 }

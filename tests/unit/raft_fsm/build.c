@@ -482,6 +482,28 @@ static Brood__Command *report_again(const struct state *state, const char *name,
     return command;
 }
 
+static Brood__StateRequest *add_state_write(Brood__Command *command, const char *text)
+{
+    Brood__AgentReport *body = command->report->report;
+    Brood__StateRequest *request = message_new(&brood__state_request__descriptor);
+    request->name = g_strdup(body->children[0]->name);
+    MESSAGE_SET(request, epoch, body->children[0]->epoch);
+    request->change = message_new(&brood__stored_state__descriptor);
+    request->change->text = g_strdup(text);
+    MESSAGE_APPEND(body, states, request);
+    return request;
+}
+
+Brood__Command *report_state(const struct state *state, const char *name, const char *text)
+{
+    Brood__ChildStatus *status;
+    Brood__Command *command = report_again(state, name, &status);
+    add_state_write(command, text);
+    command->report->report->n_children = 0;
+    message_free(status);
+    return command;
+}
+
 Brood__Command *report_handoff(const struct state *state, const char *name,
                                Brood__HandoffResponse__Kind kind, const char *text)
 {
@@ -493,7 +515,10 @@ Brood__Command *report_handoff(const struct state *state, const char *name,
     status->handoff->has_index = status->handoff->has_kind = true;
     status->handoff->index = child != NULL ? child->rare->handoff_index : 0;
     status->handoff->kind = kind;
-    status->handoff->state = g_strdup(text);
+    if (text != NULL && status->handoff->index != 0) {
+        Brood__StateRequest *request = add_state_write(command, text);
+        MESSAGE_SET(request, handoff, true);
+    }
     return command;
 }
 
@@ -502,8 +527,9 @@ Brood__Command *report_delivered(const struct state *state, const char *name)
     const struct child_record *child = state_child(state, name);
     Brood__ChildStatus *status;
     Brood__Command *command = report_again(state, name, &status);
-    status->has_handoff_delivered = true;
-    status->handoff_delivered = child != NULL ? child->rare->handoff_state_index : 0;
+    status->has_conflict_delivered = true;
+    if (child != NULL && child->rare->conflict_state != NULL)
+        status->conflict_delivered = child->rare->conflict_state->index;
     return command;
 }
 

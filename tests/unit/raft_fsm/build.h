@@ -109,6 +109,8 @@ Brood__Command *put_channel_child(const char *name);
 Brood__Command *report_handoff(const struct state *state, const char *name,
                                Brood__HandoffResponse__Kind kind, const char *text);
 Brood__Command *report_delivered(const struct state *state, const char *name);
+/* A report without statuses, in which the child's current epoch stores `text`. */
+Brood__Command *report_state(const struct state *state, const char *name, const char *text);
 
 /* Applies and frees; checks the invariants. The result must be cleared. */
 struct apply_result apply(struct state *state, Brood__Command *command);

@@ -25,9 +25,9 @@ static const struct child_record *web(void)
     return state_child(state, "web");
 }
 
-static const char *waiting(void)
+static const char *stored(void)
 {
-    return web()->handoff_state != NULL ? handoff_state_text(web()->handoff_state) : NULL;
+    return stored_state_text(web()->stored);
 }
 
 /* 'web' has a channel and runs on n1; n2 is there as well. */
@@ -61,7 +61,7 @@ static unsigned count_events(const char *type)
     return count;
 }
 
-START_TEST(a_move_exports_and_delivers_the_handoff_state)
+START_TEST(a_move_stores_the_state)
 {
     begin();
     ck_done(MOVE("n2"));
@@ -71,17 +71,14 @@ START_TEST(a_move_exports_and_delivers_the_handoff_state)
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "{\"n\":7}"));
     ck_state(STOPPING);
     ck_assert(web()->want_down && web()->rare->handoff_index == 0);
-    ck_assert_str_eq(waiting(), "{\"n\":7}");
+    ck_assert_str_eq(stored(), "{\"n\":7}");
     ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     ck_state(PENDING);
     start_on("n2");
-    ck_assert_str_eq(waiting(), "{\"n\":7}");
-    ck_done(report_delivered(state, "web"));
-    ck_assert_ptr_null(waiting());
+    ck_assert_str_eq(stored(), "{\"n\":7}");
     ck_state(RUNNING);
     ck_assert_uint_eq(count_events("handoff_begun"), 1);
     ck_assert_uint_eq(count_events("handoff_exported"), 1);
-    ck_assert_uint_eq(count_events("handoff_delivered"), 1);
     ck_assert_uint_eq(count_events("handoff_failed"), 0);
 }
 END_TEST
@@ -92,7 +89,7 @@ START_TEST(a_child_that_has_nothing_to_hand_over_is_moved_plainly)
     ck_done(MOVE("n2"));
     ck_done(report_handoff(state, "web", ANSWER(RESTART), NULL));
     ck_assert(web()->want_down);
-    ck_assert_ptr_null(waiting());
+    ck_assert_ptr_null(stored());
     ck_assert_uint_eq(count_events("handoff_restart"), 1);
 }
 END_TEST
@@ -130,18 +127,18 @@ START_TEST(a_drain_hands_over_within_its_deadline)
     ck_done(command);
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "1"));
     ck_assert_int_eq(web()->assigned->stop_within_ms, 3000);
-    ck_assert_str_eq(waiting(), "1");
+    ck_assert_str_eq(stored(), "1");
 }
 END_TEST
 
 START_TEST(a_state_that_is_too_large_is_not_kept)
 {
     begin();
-    g_autofree char *text = g_strnfill(LIMIT_HANDOFF_BYTES + 1, '1');
-    move_with_state(text);
-    ck_assert(!web()->want_down);
-    ck_assert_ptr_null(waiting());
-    ck_assert_uint_eq(count_events("handoff_failed"), 1);
+    g_autofree char *text = g_strnfill(LIMIT_STATE_BYTES + 1, '1');
+    ck_done(report_state(state, "web", "1"));
+    ck_assert_int_eq(apply_code(state, report_state(state, "web", text)), FAULT_TOO_LARGE);
+    ck_assert_int_eq(apply_code(state, report_state(state, "web", "2\n")), FAULT_INVALID);
+    ck_assert_str_eq(stored(), "1");
 }
 END_TEST
 
@@ -151,7 +148,7 @@ START_TEST(a_state_outlives_the_loss_of_the_node_that_exported_it)
     move_with_state("[1]");
     ck_done(node_change("n1", BROOD__NODE_CHANGE__KIND__LOST));
     ck_assert_ptr_null(web()->node);
-    ck_assert_str_eq(waiting(), "[1]");
+    ck_assert_str_eq(stored(), "[1]");
 }
 END_TEST
 
@@ -162,10 +159,9 @@ START_TEST(a_state_outlives_the_loss_of_the_node_that_was_to_get_it)
     ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     start_on("n2");
     ck_done(node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
-    ck_assert_str_eq(waiting(), "[1]");
+    ck_assert_str_eq(stored(), "[1]");
     start_on("n1");
-    ck_done(report_delivered(state, "web"));
-    ck_assert_ptr_null(waiting());
+    ck_assert_str_eq(stored(), "[1]");
 }
 END_TEST
 
@@ -190,7 +186,7 @@ START_TEST(a_child_that_ends_after_its_answer_is_moved_with_its_state)
     command->report->report->children[0]->state = BROOD__CHILD_STATE__COMPLETED;
     ck_done(command);
     ck_state(PENDING);
-    ck_assert_str_eq(waiting(), "2");
+    ck_assert_str_eq(stored(), "2");
 }
 END_TEST
 
@@ -203,36 +199,85 @@ START_TEST(a_new_answer_replaces_a_state_that_waits)
     ck_done(MOVE("n1"));
     ck_assert_uint_ne(web()->rare->handoff_index, 0);
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "5"));
-    ck_assert_str_eq(waiting(), "5");
-    ck_assert_uint_eq(web()->rare->handoff_state_index, state_revision(state));
+    ck_assert_str_eq(stored(), "5");
+    ck_assert_uint_eq(web()->stored->index, state_revision(state));
 }
 END_TEST
 
-START_TEST(a_child_without_a_channel_any_more_drops_the_state)
+START_TEST(the_state_survives_a_spec_without_a_channel)
 {
     begin();
     move_with_state("7");
     ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     ck_done(put_child("web", "/bin/true"));
-    ck_assert_ptr_null(waiting());
-    ck_assert_uint_eq(count_events("handoff_discarded"), 1);
+    ck_assert_str_eq(stored(), "7");
 }
 END_TEST
 
-START_TEST(a_delivery_error_is_reported_once_and_keeps_the_state)
+#define REFUSAL(kind) BROOD__STATE_RESPONSE__REFUSAL__##kind
+
+static int refusal_of(Brood__Command *write)
+{
+    struct apply_result result = apply(state, write);
+    const Brood__StateResponse *response = result.states->pdata[0];
+    int refusal = (int)response->refusal;
+    if (refusal == REFUSAL(NOT_ASSIGNED)) ck_assert_ptr_null(response->stored);
+    apply_result_clear(&result);
+    return refusal;
+}
+
+START_TEST(only_the_current_epoch_writes_the_state)
 {
     begin();
-    move_with_state("8");
+    ck_assert_int_eq(refusal_of(report_state(state, "web", "1")), REFUSAL(NONE));
+    Brood__Command *late = report_state(state, "web", "2");
     ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
+    start_on("n1");
+    ck_assert_int_eq(refusal_of(late), REFUSAL(NOT_ASSIGNED));
+    Brood__Command *foreign = report_state(state, "web", "3");
+    foreign->report->node[1] = '2';
+    foreign->report->report->session = state_node(state, "n2")->session;
+    ck_assert_int_eq(refusal_of(foreign), REFUSAL(NOT_ASSIGNED));
+    ck_assert_str_eq(stored(), "1");
+
+    Brood__Command *restart = child_request("web", BROOD__CHILD_REQUEST__KIND__RESTART, NULL);
+    restart->child_request->has_discard_state = restart->child_request->discard_state = true;
+    ck_done(restart);
+    ck_assert_int_eq(refusal_of(report_state(state, "web", "4")), REFUSAL(NOT_ASSIGNED));
+    ck_assert_ptr_null(stored());
+}
+END_TEST
+
+START_TEST(a_full_disk_refuses_all_but_the_last_state_of_a_process)
+{
+    begin();
+    Brood__Command *write = report_state(state, "web", "1");
+    write->report->has_disk_is_low = write->report->disk_is_low = true;
+    ck_assert_int_eq(refusal_of(write), REFUSAL(NO_SPACE));
+    ck_done(node_change("n1", BROOD__NODE_CHANGE__KIND__DRAIN));
+    write = report_handoff(state, "web", ANSWER(RESUME), "2");
+    write->report->has_disk_is_low = write->report->disk_is_low = true;
+    ck_assert_int_eq(refusal_of(write), REFUSAL(NONE));
+    ck_assert_str_eq(stored(), "2");
+}
+END_TEST
+
+START_TEST(a_child_that_stores_with_its_replies_loses_nothing_without_a_handoff)
+{
+    begin();
+    Brood__Command *write = report_state(state, "web", "1");
+    Brood__StoredState *change = write->report->report->states[0]->change;
+    change->has_from_reply = change->from_reply = true;
+    ck_done(write);
+    ck_done(MOVE("n2"));
+    ck_done(node_change("n1", BROOD__NODE_CHANGE__KIND__LOST));
+    ck_assert_uint_eq(count_events("handoff_failed"), 0);
+
+    /* A hand-off with a new state shows that the program has changed. */
     start_on("n2");
-    for (int i = 0; i < 2; i++) {
-        Brood__Command *command = report_handoff(state, "web", ANSWER(NOTHING), NULL);
-        command->report->report->children[0]->handoff_trouble = g_strdup("it does not read");
-        ck_done(command);
-    }
-    ck_assert_str_eq(waiting(), "8");
-    ck_assert_str_eq(web()->rare->handoff_error, "it does not read");
-    ck_assert_uint_eq(count_events("handoff_failed"), 1);
+    ck_done(child_request("web", BROOD__CHILD_REQUEST__KIND__RESTART, NULL));
+    ck_done(report_handoff(state, "web", ANSWER(RESUME), "2"));
+    ck_assert(!web()->stored->from_reply);
 }
 END_TEST
 
@@ -250,8 +295,7 @@ START_TEST(a_snapshot_keeps_the_question_and_the_state)
     g_autoptr(GByteArray) again = bytes_of(restored);
     ck_assert_uint_eq(again->len, bytes->len);
     ck_assert_mem_eq(again->data, bytes->data, bytes->len);
-    ck_assert_str_eq(handoff_state_text(state_child(restored, "web")->handoff_state),
-                     "{\"deep\":[1,2]}");
+    ck_assert_str_eq(stored_state_text(state_child(restored, "web")->stored), "{\"deep\":[1,2]}");
     ck_assert_uint_eq(state_child(restored, "db")->rare->handoff_index,
                       state_child(state, "db")->rare->handoff_index);
     state_free(restored);
@@ -285,7 +329,7 @@ START_TEST(a_process_that_was_never_ready_leaves_the_state_to_the_next)
     ck_assert(!web()->want_down);
     ck_done(report_handoff(state, "web", ANSWER(UNUSED), NULL));
     ck_assert(web()->want_down);
-    ck_assert_str_eq(waiting(), "3");
+    ck_assert_str_eq(stored(), "3");
     ck_assert_uint_eq(count_events("handoff_failed"), 0);
 }
 END_TEST
@@ -300,7 +344,7 @@ START_TEST(a_stop_during_a_move_accepts_its_state_but_not_its_refusal)
     ck_done(refusal);
     ck_assert(web()->want_down && web()->rare->handoff_index != 0);
     ck_done(export);
-    ck_assert_str_eq(waiting(), "6");
+    ck_assert_str_eq(stored(), "6");
 }
 END_TEST
 
@@ -309,7 +353,7 @@ Suite *suite_handoff(void)
     Suite *suite = suite_create("handoff");
     TCase *tests = tcase_create("hand-off");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_move_exports_and_delivers_the_handoff_state);
+    tcase_add_test(tests, a_move_stores_the_state);
     tcase_add_test(tests, a_child_that_has_nothing_to_hand_over_is_moved_plainly);
     tcase_add_test(tests, a_child_that_declines_a_move_stays_and_an_event_is_recorded);
     tcase_add_test(tests, a_child_cannot_ignore_a_drain);
@@ -320,8 +364,10 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_node_lost_before_the_answer_loses_the_question_and_not_the_child);
     tcase_add_test(tests, a_child_that_ends_after_its_answer_is_moved_with_its_state);
     tcase_add_test(tests, a_new_answer_replaces_a_state_that_waits);
-    tcase_add_test(tests, a_child_without_a_channel_any_more_drops_the_state);
-    tcase_add_test(tests, a_delivery_error_is_reported_once_and_keeps_the_state);
+    tcase_add_test(tests, the_state_survives_a_spec_without_a_channel);
+    tcase_add_test(tests, only_the_current_epoch_writes_the_state);
+    tcase_add_test(tests, a_full_disk_refuses_all_but_the_last_state_of_a_process);
+    tcase_add_test(tests, a_child_that_stores_with_its_replies_loses_nothing_without_a_handoff);
     tcase_add_test(tests, a_snapshot_keeps_the_question_and_the_state);
     tcase_add_test(tests, a_failed_handoff_cancels_a_move_but_not_a_restart);
     tcase_add_test(tests, a_process_that_was_never_ready_leaves_the_state_to_the_next);

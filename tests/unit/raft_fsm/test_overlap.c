@@ -98,11 +98,11 @@ START_TEST(the_older_instance_hands_its_state_to_the_newer_one)
     ck_assert_uint_eq(web()->rare->n_overlaps, 0);
     ck_assert_uint_eq(web()->epoch, newer);
     ck_assert_str_eq(web()->node, "n2");
-    ck_assert_str_eq(handoff_state_text(web()->handoff_state), "{\"n\":3}");
-    ck_assert(web()->rare->handoff_conflict);
+    ck_assert_str_eq(web()->rare->conflict_state->text, "{\"n\":3}");
+    ck_assert_ptr_null(web()->stored);
     ck_assert_uint_eq(web()->wanted_index, state_revision(state)); /* n2 is told */
     ck_done(report_delivered(state, "web"));
-    ck_assert_ptr_null(web()->handoff_state);
+    ck_assert_ptr_null(web()->rare->conflict_state);
     result = return_with(older); /* its agent had not killed it yet */
     ck_assert_uint_eq(result.registered->n_conflict, 0);
     ck_assert_uint_eq(result.registered->n_kill, 1);
@@ -128,7 +128,7 @@ START_TEST(the_exit_of_the_older_instance_ends_the_conflict)
     apply_result_clear(&result);
     ck_done(conflict_answer(older, NULL, true));
     ck_assert_uint_eq(web()->rare->n_overlaps, 0);
-    ck_assert_ptr_null(web()->handoff_state);
+    ck_assert_ptr_null(web()->rare->conflict_state);
 }
 END_TEST
 

@@ -69,7 +69,7 @@ static void set_up_workers(void)
 START_TEST(a_sleeping_worker_keeps_its_state_and_needs_no_rare_fields)
 {
     ck_assert(child_is_asleep(worker("c")));
-    ck_assert_str_eq(handoff_state_text(worker("c")->handoff_state), "7");
+    ck_assert_str_eq(stored_state_text(worker("c")->stored), "7");
     DO(put_child("plain", "/bin/1"));
     ck_assert_ptr_eq(worker("c")->rare, state_child(state, "plain")->rare);
     REFUSED(CHILD(name_of("c"), START), CONFLICT);
@@ -115,7 +115,7 @@ END_TEST
 START_TEST(a_restart_can_discard_the_states_of_sleeping_workers)
 {
     DO(WEB("'restart','discard_state':true"));
-    ck_assert(child_is_asleep(worker("c")) && worker("c")->handoff_state == NULL);
+    ck_assert(child_is_asleep(worker("c")) && worker("c")->stored == NULL);
 }
 END_TEST
 
@@ -126,7 +126,7 @@ START_TEST(a_rollback_of_one_name_discards_the_states_of_no_other)
                       ",{'name':'web','command':['2']," ON_DEMAND "}]}",
                       2));
     REFUSED(service_request("{'name':'api','kind':'rollback','discard_state':true}"), CONFLICT);
-    ck_assert_ptr_nonnull(worker("c")->handoff_state);
+    ck_assert_ptr_nonnull(worker("c")->stored);
 }
 END_TEST
 

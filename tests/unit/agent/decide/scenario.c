@@ -45,9 +45,8 @@ static void describe_handoff(GString *text, const Brood__ChildStatus *status)
         g_string_append(text, " conflict");
     if (status->handoff != NULL)
         g_string_append_printf(text, " handoff=%" G_GUINT64_FORMAT, status->handoff->index);
-    if (status->has_handoff_delivered)
-        g_string_append_printf(text, " delivered=%" G_GUINT64_FORMAT, status->handoff_delivered);
-    if (status->handoff_trouble != NULL) g_string_append(text, " trouble");
+    if (status->has_conflict_delivered)
+        g_string_append_printf(text, " delivered=%" G_GUINT64_FORMAT, status->conflict_delivered);
 }
 
 static void describe(struct scenario *s, const struct supervisor_effect *effect)
@@ -84,7 +83,7 @@ static void describe(struct scenario *s, const struct supervisor_effect *effect)
     case EFFECT_REPORT_DEAD: g_string_append_printf(text, "report %s dead", effect->name); break;
     case EFFECT_REPORT_STUCK: g_string_append_printf(text, "report %s stuck", effect->name); break;
     case EFFECT_CONFLICT_REQUEST: g_string_append_printf(text, "tell %s", effect->name); break;
-    case EFFECT_HANDOFF_DELIVER: g_string_append_printf(text, "give %s", effect->name); break;
+    case EFFECT_CONFLICT_DELIVER: g_string_append_printf(text, "give %s", effect->name); break;
     case EFFECT_SAVE: g_string_append_printf(text, "save %s", effect->name); break;
     case EFFECT_FORGET: g_string_append_printf(text, "forget %s", effect->name); break;
     case EFFECT_REPORT: {
@@ -217,13 +216,13 @@ static bool set_spec(Brood__ChildSpec *spec, const char *key, const char *value)
     return true;
 }
 
-static Brood__HandoffState *state_of(Brood__Assignment *assignment)
+static Brood__ConflictState *state_of(Brood__Assignment *assignment)
 {
-    if (assignment->handoff_state == NULL) {
-        assignment->handoff_state = g_new0(Brood__HandoffState, 1);
-        brood__handoff_state__init(assignment->handoff_state);
+    if (assignment->conflict_state == NULL) {
+        assignment->conflict_state = g_new0(Brood__ConflictState, 1);
+        brood__conflict_state__init(assignment->conflict_state);
     }
-    return assignment->handoff_state;
+    return assignment->conflict_state;
 }
 
 static void set_assignment(Brood__Assignment *assignment, const char *key, const char *value)

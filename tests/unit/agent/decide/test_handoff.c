@@ -30,14 +30,13 @@ static bool responded(uint64_t index, Brood__HandoffResponse__Kind kind, const c
                        .kind = EVENT_HANDOFF_RESPONSE, .name = "web", .response = &response});
 }
 
-static bool given(uint32_t incarnation, uint64_t state_index, const char *error_text)
+static bool given(uint32_t incarnation, uint64_t state_index)
 {
-    return step(s, &(struct supervisor_event){.kind = EVENT_HANDOFF_DELIVERED,
+    return step(s, &(struct supervisor_event){.kind = EVENT_CONFLICT_DELIVERED,
                                               .name = "web",
                                               .epoch = 1,
                                               .incarnation = incarnation,
-                                              .handoff_state_index = state_index,
-                                              .error_text = error_text});
+                                              .conflict_index = state_index});
 }
 
 #define RESUME BROOD__HANDOFF_RESPONSE__KIND__RESUME
@@ -108,22 +107,20 @@ START_TEST(a_process_that_ends_before_it_has_the_state_leaves_it_to_the_next)
 {
     running("web initial=0 state_index=7 state=3");
     killed(s, "web", 9), expect(s, "start web 1.2; report web starting");
-    ck_assert(!given(1, 7, NULL));
+    ck_assert(!given(1, 7));
     started(s, "web", 4712), expect(s, "report web running; give web");
-    ck_assert(given(2, 7, "it does not read"));
-    expect(s, "report web running trouble");
     killed(s, "web", 9), started(s, "web", 4713);
     expect(s, "start web 1.3; report web starting; report web running; give web");
 }
 END_TEST
 
-START_TEST(a_restarted_agent_delivers_an_undelivered_handoff_state)
+START_TEST(a_restarted_agent_delivers_an_undelivered_conflict_state)
 {
     running("web state_index=7 state=3");
     agent_restarts(s, true);
     alive(s, "web", 1, 1, "executed"), listed(s);
     expect(s, "report web running; give web");
-    given(1, 7, NULL), expect(s, "report web running delivered=7");
+    given(1, 7), expect(s, "report web running delivered=7");
     agent_restarts(s, true);
     alive(s, "web", 1, 1, "executed"), listed(s);
     expect(s, "report web running delivered=7");
@@ -144,22 +141,6 @@ static bool admits(void)
 {
     return supervisor_admits_calls(s->supervisor, "web");
 }
-
-START_TEST(the_state_is_sent_at_the_exec_and_delivered_once_the_process_is_ready)
-{
-    want_up(s, "web stable=50 state_index=7 state=3");
-    expect(s, "start web 1.1; report web starting");
-    started(s, "web", 4711), expect(s, "report web starting; give web");
-    given(1, 7, NULL), expect_nothing(s);
-    ck_assert(!admits());
-    killed(s, "web", 9), expect(s, "start web 1.2; report web starting");
-    started(s, "web", 4712), expect(s, "report web starting; give web");
-    at(s, 50), timer(s), expect(s, "report web running");
-    ck_assert(!admits());
-    given(2, 7, NULL), expect(s, "report web running delivered=7");
-    ck_assert(admits());
-}
-END_TEST
 
 START_TEST(the_gate_closes_after_the_delay_and_reopens_if_the_stop_is_cancelled)
 {
@@ -285,14 +266,13 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, an_answer_to_another_question_is_not_taken);
     tcase_add_test(tests, a_restarted_agent_asks_again_unless_it_has_the_answer);
     tcase_add_test(tests, a_process_that_ends_before_it_has_the_state_leaves_it_to_the_next);
-    tcase_add_test(tests, a_restarted_agent_delivers_an_undelivered_handoff_state);
+    tcase_add_test(tests, a_restarted_agent_delivers_an_undelivered_conflict_state);
     tcase_add_test(tests, a_pending_state_is_delivered_before_a_new_handoff_begins);
     tcase_add_test(tests, an_overlapping_instance_is_killed_after_its_state_is_reported);
     tcase_add_test(tests, an_overlapping_instance_is_not_restarted);
     tcase_add_test(tests, a_restarted_agent_does_not_start_an_overlapping_instance);
     tcase_add_test(tests, an_overlapping_instance_in_backoff_is_not_started);
     tcase_add_test(tests, a_restarted_agent_repeats_an_unanswered_conflict_message);
-    tcase_add_test(tests, the_state_is_sent_at_the_exec_and_delivered_once_the_process_is_ready);
     tcase_add_test(tests, the_gate_closes_after_the_delay_and_reopens_if_the_stop_is_cancelled);
     tcase_add_test(tests, a_child_that_declines_is_asked_again_if_the_stop_has_become_mandatory);
     tcase_add_test(tests, a_deadline_is_shared_by_the_delay_the_handoff_and_the_stop);

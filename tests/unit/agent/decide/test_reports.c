@@ -111,7 +111,7 @@ END_TEST
 
 START_TEST(states_that_are_handed_over_share_a_batch_only_while_it_is_small)
 {
-    g_autofree char *text = g_strnfill(LIMIT_HANDOFF_BYTES, '"');
+    g_autofree char *text = g_strnfill(LIMIT_STATE_BYTES, '"');
     for (int i = 0; i < 10; i++) {
         Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
         Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;

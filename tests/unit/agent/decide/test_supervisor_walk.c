@@ -76,7 +76,7 @@ static void check_effects(struct walk *walk)
         case EFFECT_SIGNAL: ck_assert_int_ge(place->state, PROCESS_RUNS); break;
         case EFFECT_HANDOFF_REQUEST:
         case EFFECT_CONFLICT_REQUEST:
-        case EFFECT_HANDOFF_DELIVER:
+        case EFFECT_CONFLICT_DELIVER:
             ck_assert_int_ge(place->state, PROCESS_RUNS);
             ck_assert_uint_eq(place->epoch, effect->epoch);
             break;
@@ -185,10 +185,10 @@ static void check(struct walk *walk, struct place *place)
 static void hand_over(struct walk *walk, struct place *place)
 {
     const Brood__Assignment *known = supervisor_assignment(walk->s->supervisor, place->name);
-    struct supervisor_event event = about(place, EVENT_HANDOFF_DELIVERED);
+    struct supervisor_event event = about(place, EVENT_CONFLICT_DELIVERED);
     Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
     event.error_text = pick(walk, 3) == 0 ? "it does not read" : NULL;
-    event.handoff_state_index = pick(walk, 3);
+    event.conflict_index = pick(walk, 3);
     uint32_t choice = pick(walk, 4);
     if (choice == 3) event.kind = EVENT_CONFLICT;
     if (choice < 2) {

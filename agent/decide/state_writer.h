@@ -1,0 +1,114 @@
+/* state_writer.h — decides what happens to the stored state of one child during one epoch: what is
+ * written, which calls are admitted, and when a process must be replaced. Pure;
+ * agent/messages/states.c is its shell. See docs/decisions/0080-stored-state.md.
+ *
+ * The agent is the only writer of the state during an epoch, so it knows the committed state once
+ * it has loaded it. At most one request is in flight. Changes that are made meanwhile are merged,
+ * and share the next request. Changes outlive the process that has made them.
+ *
+ * `now_ms` is CLOCK_BOOTTIME in milliseconds. */
+#ifndef BROOD_AGENT_DECIDE_STATE_WRITER_H
+#define BROOD_AGENT_DECIDE_STATE_WRITER_H
+
+#include "agent/decide/formats/channel_line.h"
+#include "lib/model/schema/agent.pb-c.h"
+#include "lib/model/stored_state.h"
+
+/* How long a reply waits while no leader is reachable: longer than an election, and shorter than
+ * the default timeout of a call. */
+#define WRITE_TIMEOUT_MS 3000
+
+/* The result of the changes that a line from the child depends on. */
+enum write_outcome {
+    WRITE_COMMITTED,
+    WRITE_PENDING,
+    WRITE_UNKNOWN, /* they may yet be committed */
+    /* They are not stored. */
+    WRITE_NO_QUORUM,
+    WRITE_TOO_LARGE,
+    WRITE_INVALID,
+    WRITE_LIMIT,
+    WRITE_NO_SPACE,
+    WRITE_DISCARDED, /* the process does not have the stored state, or no longer owns it */
+};
+/* Why the changes are not committed, for people. Static. */
+const char *write_outcome_describe(enum write_outcome outcome);
+
+struct state_writer;
+struct state_writer *state_writer_new(void);
+void state_writer_free(struct state_writer *writer);
+
+/* Sets the committed state, unless it is already known. Copies `stored`. */
+void state_writer_load(struct state_writer *writer, const Brood__StoredState *stored);
+bool state_writer_is_loaded(const struct state_writer *writer);
+/* The state with all pending changes, as JSON. Borrowed; NULL if there is none or it is unknown. */
+const char *state_writer_text(const struct state_writer *writer);
+/* Likewise the time of the alarm, in ms since 1970; 0: none. */
+uint64_t state_writer_alarm_at_ms(const struct state_writer *writer);
+
+/* ---- the process */
+
+/* A process has started (MARK_NEW), or has been adopted with the mark of the previous agent. */
+void state_writer_begin_process(struct state_writer *writer, enum channel_mark mark);
+/* The stored state has been written to its channel. */
+void state_writer_set_delivered(struct state_writer *writer);
+/* What the next agent must know about the process, should this one die now. */
+enum channel_mark state_writer_mark(const struct state_writer *writer);
+/* Why the process must be replaced by one that starts from the stored state (static), or NULL. Sets
+ * `*is_failure` if that must count as a crash, because the next process may repeat it at once. */
+const char *state_writer_restart_reason(const struct state_writer *writer, bool *is_failure);
+
+/* ---- calls */
+
+enum admission {
+    ADMISSION_DELIVER,
+    ADMISSION_REPLAY,      /* the call has already taken effect */
+    ADMISSION_NOT_READY,   /* the process does not have the stored state */
+    ADMISSION_UNAVAILABLE, /* the state cannot be loaded or committed at present */
+    ADMISSION_IN_PROGRESS, /* an earlier call with the same key has no result yet */
+    ADMISSION_KEY_REUSED,
+    ADMISSION_BUSY, /* too many calls with keys are unanswered */
+};
+/* Decides on a message or a call. `receipt_id` is NULL without an Idempotency-Key. With
+ * ADMISSION_REPLAY, `*reply` borrows the first reply until the writer changes. */
+enum admission state_writer_admit(struct state_writer *writer, const char *receipt_id,
+                                  uint64_t now_ms, struct json_text *reply);
+/* An admitted call with a key has been queued under `id`. Its caller waits until `end_ms`. */
+void state_writer_begin_call(struct state_writer *writer, uint64_t id, const char *receipt_id,
+                             uint64_t end_ms);
+/* The time of the alarm if it is committed and the process can be told; otherwise 0. */
+uint64_t state_writer_next_alarm_ms(const struct state_writer *writer);
+/* The alarm has been queued under `id`. The reply clears it, unless it is set again meanwhile. */
+void state_writer_begin_alarm(struct state_writer *writer, uint64_t id);
+
+/* Takes the changes from a line of the process. Returns the outcome of these and all earlier
+ * changes. With WRITE_PENDING, nothing in the line may leave the node until state_writer_committed
+ * has reached the current state_writer_position. */
+enum write_outcome state_writer_take_line(struct state_writer *writer,
+                                          const struct channel_line *line, enum line_role role,
+                                          uint64_t now_ms);
+/* The number of changes that were made, and how many of these are no longer pending. */
+uint64_t state_writer_position(const struct state_writer *writer);
+uint64_t state_writer_committed(const struct state_writer *writer);
+
+/* ---- requests to the leader */
+
+/* Whether there is something to write or to load, and no request is in flight. */
+bool state_writer_has_request(const struct state_writer *writer);
+/* Begins that request, and returns it without name and epoch, for message_free. */
+Brood__StateRequest *state_writer_begin_request(struct state_writer *writer);
+/* Ends the request. Any result but WRITE_COMMITTED applies to all pending changes, which are
+ * dropped. */
+enum write_outcome state_writer_end_request(struct state_writer *writer,
+                                            const Brood__StateResponse *response);
+/* The request has no response, and will be repeated. */
+void state_writer_fail_request(struct state_writer *writer, bool may_be_applied);
+/* When the oldest pending change has waited for WRITE_TIMEOUT_MS; UINT64_MAX: none is pending. */
+uint64_t state_writer_timeout_ms(const struct state_writer *writer);
+/* That time has passed, and no leader is reachable. Returns WRITE_NO_QUORUM if the pending changes
+ * are dropped, WRITE_UNKNOWN if they are kept, and WRITE_PENDING while a request is in flight. */
+enum write_outcome state_writer_time_out(struct state_writer *writer);
+/* The servers may have been restored from a backup: writes the whole state again, or loads it. */
+void state_writer_resynchronize(struct state_writer *writer);
+
+#endif

@@ -1,0 +1,515 @@
+#include "agent/messages/states.h"
+#include "lib/base/clock.h"
+#include "lib/base/deadline.h"
+#include "lib/base/message.h"
+#include <inttypes.h>
+#include <string.h>
+
+#define ALARM_RETRY_MS 100    /* while the process takes no calls */
+#define ALARM_REVIEW_MS 10000 /* because the time of day may be stepped */
+#define WAITS_MAX 4096        /* of one child, beyond which its saves are not acknowledged */
+
+struct states {
+    uv_loop_t *loop;
+    struct channels *channels;
+    const struct supervisor *supervisor;
+    struct states_hooks hooks;
+    GHashTable *entries; /* name → struct entry */
+    GQueue unsent;       /* struct entry: those that have a request, the oldest first */
+    GPtrArray *requests; /* Brood__StateRequest, of the report in flight */
+    bool has_leader;     /* the last report or registration has succeeded */
+    GQueue finished;     /* struct commit_wait, to be called back by `timer` */
+    struct deadline timer;
+};
+
+/* One epoch of a child. */
+struct entry {
+    struct states *states;
+    char name[LIMIT_NAME_SIZE + 1];
+    uint64_t epoch;
+    struct state_writer *writer;
+    GList unsent; /* its link in states->unsent, if `data` is set */
+    bool is_in_flight;
+    GQueue waits; /* struct commit_wait, by position */
+    struct deadline timer;
+
+    /* Its latest process. */
+    uint32_t incarnation; /* 0: none yet */
+    bool state_is_queued, restart_is_requested;
+    enum write_outcome line_outcome;
+    struct channel_call *delivery, *alarm; /* in progress, or NULL */
+};
+
+static void update(struct entry *entry);
+
+/* ------------------------------------------------------------------ waits */
+
+static void wait_in(struct commit_wait *wait, GQueue *queue)
+{
+    commit_wait_cancel(wait);
+    wait->queue = queue;
+    wait->link.data = wait;
+    g_queue_push_tail_link(queue, &wait->link);
+}
+
+void commit_wait_cancel(struct commit_wait *wait)
+{
+    if (wait->queue != NULL) g_queue_unlink(wait->queue, &wait->link);
+    wait->queue = NULL;
+}
+
+/* Finishes the waits up to `position`, and, unless all is well, those that time out. */
+static void finish_waits(struct entry *entry, uint64_t position, enum write_outcome outcome)
+{
+    for (GList *link = entry->waits.head, *next = NULL; link != NULL; link = next) {
+        struct commit_wait *wait = link->data;
+        next = link->next;
+        bool times_out = wait->times_out && outcome != WRITE_COMMITTED;
+        if (wait->position > position && !times_out) continue;
+        wait->outcome = outcome;
+        wait_in(wait, &entry->states->finished);
+        deadline_set(&entry->states->timer, 0);
+    }
+}
+
+static void call_back(void *data)
+{
+    struct states *states = data;
+    while (!g_queue_is_empty(&states->finished)) {
+        struct commit_wait *wait = g_queue_peek_head(&states->finished);
+        commit_wait_cancel(wait);
+        wait->done(wait->outcome, wait->data);
+    }
+}
+
+enum write_outcome states_await_commit(struct states *states, const char *name,
+                                       struct commit_wait *wait)
+{
+    struct entry *entry = g_hash_table_lookup(states->entries, name);
+    if (entry == NULL) return WRITE_DISCARDED;
+    if (entry->line_outcome == WRITE_PENDING && wait != NULL) {
+        wait->position = state_writer_position(entry->writer);
+        wait_in(wait, &entry->waits);
+    }
+    return entry->line_outcome;
+}
+
+/* ------------------------------------------------------------------ lines to the process */
+
+static void on_delivered(enum channel_outcome outcome, const struct channel_line *line, void *data)
+{
+    struct entry *entry = data;
+    (void)line;
+    entry->delivery = NULL;
+    if (outcome == CHANNEL_DONE) state_writer_set_delivered(entry->writer);
+    update(entry);
+}
+
+static void deliver_state(struct entry *entry)
+{
+    g_autoptr(GString) members = g_string_new(state_writer_text(entry->writer));
+    uint64_t alarm_at_ms = state_writer_alarm_at_ms(entry->writer);
+    if (alarm_at_ms != 0) g_string_append_printf(members, ",\"alarm_at\":%" PRIu64, alarm_at_ms);
+    struct channel_order order = {.name = entry->name,
+                                  .epoch = entry->epoch,
+                                  .type = "end_handoff",
+                                  .key = "state",
+                                  .value = {members->str, members->len},
+                                  .timeout_ms = UINT32_MAX, /* while the process lives */
+                                  .control = true,
+                                  .done = on_delivered,
+                                  .data = entry};
+    enum channel_outcome refusal; /* the process has exited, and the next one gets the state */
+    entry->state_is_queued = true;
+    entry->delivery = channel_send(entry->states->channels, &order, &refusal);
+}
+
+static void on_alarm_done(enum channel_outcome outcome, const struct channel_line *line, void *data)
+{
+    struct entry *entry = data;
+    (void)line;
+    if (outcome == CHANNEL_TIMEOUT)
+        g_warning("the child has not replied to its alarm, which is repeated name=%s", entry->name);
+    entry->alarm = NULL;
+    update(entry);
+}
+
+/* Fires the alarm if it is due. Returns when to look again. */
+static uint64_t follow_alarm(struct entry *entry)
+{
+    struct states *states = entry->states;
+    uint64_t at_ms = state_writer_next_alarm_ms(entry->writer);
+    if (at_ms == 0 || entry->alarm != NULL || entry->incarnation == 0) return UINT64_MAX;
+    uint64_t date_ms = states->hooks.date_ms(states->hooks.data);
+    if (date_ms < at_ms) return clock_boot_ms() + MIN(at_ms - date_ms, ALARM_REVIEW_MS);
+    struct channel_order order = {.name = entry->name,
+                                  .epoch = entry->epoch,
+                                  .type = "alarm",
+                                  .timeout_ms = LIMIT_CALL_MS,
+                                  .done = on_alarm_done,
+                                  .data = entry};
+    enum channel_outcome refusal;
+    entry->alarm = channel_call(states->channels, &order, &refusal);
+    if (entry->alarm == NULL) return clock_boot_ms() + ALARM_RETRY_MS;
+    state_writer_begin_alarm(entry->writer, channel_call_id(entry->alarm));
+    return UINT64_MAX;
+}
+
+/* A save with an id. */
+struct save {
+    struct commit_wait wait;
+    struct channels *channels;
+    struct channel_origin origin;
+};
+
+/* A process whose save is refused is restarted instead. */
+static void finish_save(enum write_outcome outcome, void *data)
+{
+    g_autofree struct save *save = data;
+    if (outcome == WRITE_COMMITTED) channel_confirm_save(save->channels, &save->origin);
+}
+
+static void begin_save(struct entry *entry, const struct channel_origin *origin)
+{
+    if (entry->waits.length >= WAITS_MAX) return;
+    struct save *save = g_new(struct save, 1);
+    *save = (struct save){.wait = {.done = finish_save, .data = save},
+                          .channels = entry->states->channels,
+                          .origin = *origin};
+    enum write_outcome outcome = states_await_commit(entry->states, entry->name, &save->wait);
+    if (outcome != WRITE_PENDING) finish_save(outcome, save);
+}
+
+/* ------------------------------------------------------------------ entries */
+
+/* Ends the waits that no leader has served in time. Returns when to look again. */
+static uint64_t follow_timeout(struct entry *entry)
+{
+    if (entry->states->has_leader) return UINT64_MAX; /* a slow commit is not a failure */
+    uint64_t timeout_ms = state_writer_timeout_ms(entry->writer);
+    if (clock_boot_ms() < timeout_ms) return timeout_ms;
+    enum write_outcome outcome = state_writer_time_out(entry->writer);
+    if (outcome != WRITE_PENDING)
+        finish_waits(entry, state_writer_committed(entry->writer), outcome);
+    return UINT64_MAX;
+}
+
+static void set_unsent(struct entry *entry, bool is_unsent)
+{
+    struct states *states = entry->states;
+    if (is_unsent == (entry->unsent.data != NULL)) return;
+    entry->unsent.data = is_unsent ? entry : NULL;
+    if (is_unsent) g_queue_push_tail_link(&states->unsent, &entry->unsent);
+    else g_queue_unlink(&states->unsent, &entry->unsent);
+}
+
+static const char *find_restart(const struct entry *entry, bool *is_failure)
+{
+    if (entry->restart_is_requested) return NULL;
+    return state_writer_restart_reason(entry->writer, is_failure);
+}
+
+/* Carries out what follows from any change of the writer. */
+static void update(struct entry *entry)
+{
+    uint64_t timeout_ms = follow_timeout(entry);
+    enum channel_mark mark = state_writer_mark(entry->writer);
+    channel_set_mark(entry->states->channels, entry->name, entry->epoch, mark);
+    if (mark == MARK_NEW && entry->incarnation != 0 && !entry->state_is_queued &&
+        state_writer_is_loaded(entry->writer))
+        deliver_state(entry);
+    set_unsent(entry, state_writer_has_request(entry->writer));
+    uint64_t alarm_ms = follow_alarm(entry);
+    bool is_failure;
+    bool must_restart = find_restart(entry, &is_failure) != NULL;
+    deadline_set(&entry->timer, must_restart ? 0 : MIN(timeout_ms, alarm_ms));
+}
+
+/* The same outside a report, at whose end the session would look for requests by itself. */
+static void update_and_report(struct entry *entry)
+{
+    bool was_unsent = entry->unsent.data != NULL;
+    update(entry);
+    if (!was_unsent && entry->unsent.data != NULL)
+        entry->states->hooks.report(entry->states->hooks.data);
+}
+
+static void on_timer(void *data)
+{
+    struct entry *entry = data;
+    bool is_failure = false;
+    const char *reason = find_restart(entry, &is_failure);
+    if (reason != NULL) entry->restart_is_requested = true;
+    update(entry);
+    if (reason == NULL) return;
+    Brood__ChildStatus__Failure class = is_failure ? BROOD__CHILD_STATUS__FAILURE__CRASH
+                                                   : BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
+    struct supervisor_event event = {.kind = EVENT_UNHEALTHY,
+                                     .name = entry->name,
+                                     .epoch = entry->epoch,
+                                     .incarnation = entry->incarnation,
+                                     .failure = start_failure_of(class, true, "%s", reason)};
+    entry->states->hooks.feed(&event, entry->states->hooks.data);
+}
+
+static void cancel_calls(struct entry *entry)
+{
+    g_clear_pointer(&entry->delivery, channel_cancel);
+    g_clear_pointer(&entry->alarm, channel_cancel);
+}
+
+static void entry_free(void *data)
+{
+    struct entry *entry = data;
+    cancel_calls(entry);
+    finish_waits(entry, UINT64_MAX, WRITE_UNKNOWN);
+    set_unsent(entry, false);
+    state_writer_free(entry->writer);
+    deadline_close_and_free(&entry->timer);
+}
+
+static struct entry *find_entry(const struct states *states, const char *name, uint64_t epoch)
+{
+    struct entry *entry = g_hash_table_lookup(states->entries, name);
+    return entry != NULL && entry->epoch == epoch ? entry : NULL;
+}
+
+/* Returns NULL if a later epoch is known. */
+static struct entry *find_or_add_entry(struct states *states, const char *name, uint64_t epoch)
+{
+    struct entry *entry = g_hash_table_lookup(states->entries, name);
+    if (entry != NULL && entry->epoch >= epoch) return entry->epoch == epoch ? entry : NULL;
+    entry = g_new(struct entry, 1);
+    *entry = (struct entry){.states = states,
+                            .epoch = epoch,
+                            .writer = state_writer_new(),
+                            /* The process of an earlier epoch may still reply. */
+                            .line_outcome = WRITE_DISCARDED};
+    g_strlcpy(entry->name, name, sizeof entry->name);
+    deadline_open(&entry->timer, states->loop, on_timer, entry);
+    g_hash_table_replace(states->entries, entry->name, entry);
+    return entry;
+}
+
+void states_load(struct states *states, const Brood__Assignments *assignments)
+{
+    EACH_REPEATED (const Brood__StateResponse, loaded, assignments, states) {
+        if (loaded->name == NULL || loaded->stored == NULL) continue;
+        struct entry *entry = find_or_add_entry(states, loaded->name, loaded->epoch);
+        if (entry == NULL) continue;
+        state_writer_load(entry->writer, loaded->stored);
+        update_and_report(entry);
+    }
+    /* After a recovery, the servers may adopt an epoch that they have refused before. */
+    EACH_REPEATED (const Brood__Assignment, assignment, assignments, assignments) {
+        if (!assignment->adopted || assignment->spec == NULL || assignment->spec->name == NULL)
+            continue;
+        struct entry *entry = find_entry(states, assignment->spec->name, assignment->epoch);
+        if (entry == NULL || entry->is_in_flight) continue;
+        state_writer_resynchronize(entry->writer);
+        update_and_report(entry);
+    }
+}
+
+void states_forget(struct states *states, const char *name, uint64_t epoch)
+{
+    const struct entry *entry = g_hash_table_lookup(states->entries, name);
+    if (entry != NULL && entry->epoch <= epoch) g_hash_table_remove(states->entries, name);
+}
+
+bool states_has_state(const struct states *states, const Brood__Assignment *assignment)
+{
+    const struct entry *entry = find_entry(states, assignment->spec->name, assignment->epoch);
+    if (entry == NULL || !state_writer_is_loaded(entry->writer)) return assignment->has_state;
+    return state_writer_text(entry->writer) != NULL;
+}
+
+bool states_owes_state(const struct states *states, const char *name)
+{
+    const struct entry *entry = g_hash_table_lookup(states->entries, name);
+    return entry != NULL && state_writer_mark(entry->writer) == MARK_NEW;
+}
+
+static gboolean has_pending_changes(void *name, void *value, void *data)
+{
+    const struct entry *entry = value;
+    (void)name, (void)data;
+    return state_writer_committed(entry->writer) < state_writer_position(entry->writer);
+}
+
+bool states_are_busy(const struct states *states)
+{
+    return states->finished.length > 0 ||
+           g_hash_table_find(states->entries, has_pending_changes, NULL) != NULL;
+}
+
+/* ------------------------------------------------------------------ calls, and the channel */
+
+enum admission states_admit(struct states *states, const char *name, uint64_t epoch,
+                            const char *receipt_id, struct json_text *reply)
+{
+    struct entry *entry = find_entry(states, name, epoch);
+    if (entry == NULL) return ADMISSION_NOT_READY;
+    return state_writer_admit(entry->writer, receipt_id, clock_boot_ms(), reply);
+}
+
+void states_begin_call(struct states *states, const struct channel_order *order,
+                       const struct channel_call *call, const char *receipt_id)
+{
+    struct entry *entry = find_entry(states, order->name, order->epoch);
+    g_assert(entry != NULL);
+    state_writer_begin_call(entry->writer, channel_call_id(call), receipt_id,
+                            clock_boot_ms() + order->timeout_ms);
+}
+
+static void on_attached(const struct channel_origin *origin, enum channel_mark mark, void *data)
+{
+    struct entry *entry = find_or_add_entry(data, origin->name, origin->epoch);
+    if (entry == NULL) return;
+    cancel_calls(entry);
+    entry->incarnation = origin->incarnation;
+    entry->state_is_queued = false;
+    entry->restart_is_requested = false;
+    state_writer_begin_process(entry->writer, mark);
+    update_and_report(entry);
+}
+
+static void on_line(const struct channel_origin *origin, const struct channel_line *line,
+                    enum line_role role, void *data)
+{
+    struct entry *entry = find_entry(data, origin->name, origin->epoch);
+    if (entry == NULL) return;
+    entry->line_outcome = state_writer_take_line(entry->writer, line, role, clock_boot_ms());
+    if (role == LINE_SAVE && line->id != 0) begin_save(entry, origin);
+    if (entry->line_outcome == WRITE_COMMITTED) return; /* nothing has changed */
+    update_and_report(entry);
+    /* The timeout may just have dropped the change, before anything could wait for it. */
+    if (entry->line_outcome == WRITE_PENDING && !has_pending_changes(NULL, entry, NULL))
+        entry->line_outcome = WRITE_NO_QUORUM;
+}
+
+/* ------------------------------------------------------------------ reports */
+
+bool states_have_requests(const struct states *states)
+{
+    return states->unsent.length > 0;
+}
+
+/* The end of its epoch would fence the write, and a failed hand-off would declare it lost. */
+static bool must_precede_status(const struct entry *entry)
+{
+    const Brood__ChildStatus *status = supervisor_status(entry->states->supervisor, entry->name);
+    return status != NULL && (status->ended || status->handoff != NULL);
+}
+
+/* Returns whether all of them fit. The last one may exceed LIMIT_REPORT_BYTES. */
+static bool add_requests(struct states *states, bool only_urgent, size_t *bytes)
+{
+    for (GList *link = states->unsent.head, *next = NULL; link != NULL; link = next) {
+        struct entry *entry = link->data;
+        next = link->next;
+        if (only_urgent && !must_precede_status(entry)) continue;
+        if (*bytes >= LIMIT_REPORT_BYTES || states->requests->len == LIMIT_REPORT_CHILDREN)
+            return false;
+        Brood__StateRequest *request = state_writer_begin_request(entry->writer);
+        request->name = g_strdup(entry->name);
+        MESSAGE_SET(request, epoch, entry->epoch);
+        *bytes += brood__state_request__get_packed_size(request);
+        g_ptr_array_add(states->requests, request);
+        entry->is_in_flight = true;
+        set_unsent(entry, false);
+    }
+    return true;
+}
+
+bool states_begin_report(struct states *states, Brood__AgentReport *report)
+{
+    g_assert(states->requests->len == 0);
+    size_t bytes = 0;
+    bool allows_statuses = add_requests(states, true, &bytes);
+    add_requests(states, false, &bytes);
+    MESSAGE_BORROW_ARRAY(report, states, states->requests);
+    return allows_statuses;
+}
+
+/* Returns the entry that has made the request, or NULL if it has been dropped since. */
+static struct entry *end_flight(struct states *states, const Brood__StateRequest *request)
+{
+    struct entry *entry = find_entry(states, request->name, request->epoch);
+    if (entry == NULL || !entry->is_in_flight) return NULL;
+    entry->is_in_flight = false;
+    return entry;
+}
+
+void states_end_report(struct states *states, const Brood__ReportResponse *response)
+{
+    /* The servers have ignored the report, because a copy of it had already arrived. */
+    if (response->n_states != states->requests->len) {
+        states_fail_report(states, true);
+        return;
+    }
+    states->has_leader = true;
+    for (guint i = 0; i < states->requests->len; i++) {
+        struct entry *entry = end_flight(states, states->requests->pdata[i]);
+        if (entry == NULL) continue;
+        enum write_outcome outcome = state_writer_end_request(entry->writer, response->states[i]);
+        finish_waits(entry, state_writer_committed(entry->writer), outcome);
+        update(entry);
+    }
+    g_ptr_array_set_size(states->requests, 0);
+}
+
+void states_fail_report(struct states *states, bool may_be_applied)
+{
+    states->has_leader = false;
+    EACH_POINTER (const Brood__StateRequest, request, states->requests) {
+        struct entry *entry = end_flight(states, request);
+        if (entry == NULL) continue;
+        state_writer_fail_request(entry->writer, may_be_applied);
+        set_unsent(entry, true);
+    }
+    g_ptr_array_set_size(states->requests, 0);
+    for (GList *link = states->unsent.head, *next = NULL; link != NULL; link = next) {
+        next = link->next;
+        update(link->data);
+    }
+}
+
+static gboolean resynchronize_or_drop(void *name, void *value, void *data)
+{
+    struct entry *entry = value;
+    (void)data;
+    if (!supervisor_has_child(entry->states->supervisor, name)) return TRUE;
+    state_writer_resynchronize(entry->writer);
+    update(entry);
+    return FALSE;
+}
+
+void states_begin_session(struct states *states)
+{
+    states->has_leader = true;
+    g_hash_table_foreach_remove(states->entries, resynchronize_or_drop, NULL);
+}
+
+/* ------------------------------------------------------------------ opening and closing */
+
+struct states *states_open(uv_loop_t *loop, struct channels *channels,
+                           const struct supervisor *supervisor, const struct states_hooks *hooks)
+{
+    struct states *states = g_new(struct states, 1);
+    *states = (struct states){
+        .loop = loop, .channels = channels, .supervisor = supervisor, .hooks = *hooks};
+    states->entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, entry_free);
+    states->requests = g_ptr_array_new_with_free_func(message_free);
+    deadline_open(&states->timer, loop, call_back, states);
+    channels_set_observer(channels, &(struct channel_observer){states, on_attached, on_line});
+    return states;
+}
+
+void states_close(struct states *states)
+{
+    g_hash_table_unref(states->entries);
+    call_back(states); /* frees the saves */
+    g_ptr_array_unref(states->requests);
+    deadline_close_and_free(&states->timer);
+}

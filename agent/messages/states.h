@@ -1,0 +1,76 @@
+/* states.h — the stored states of this node's children. Gives each process its state, puts its
+ * changes into the agent's reports, holds its replies until these are committed (the "output gate"
+ * of Cloudflare's Durable Objects), and fires its alarm. agent/decide/state_writer.h has the rules.
+ * Loop thread only. */
+#ifndef BROOD_AGENT_MESSAGES_STATES_H
+#define BROOD_AGENT_MESSAGES_STATES_H
+
+#include "agent/decide/state_writer.h"
+#include "agent/decide/supervisor/supervisor.h"
+#include "agent/messages/channel.h"
+
+struct states_hooks {
+    void *data;
+    void (*report)(void *data);      /* states_have_requests has become true */
+    uint64_t (*date_ms)(void *data); /* the cluster's time of day, in ms since 1970 */
+    /* Called from the loop, never from one of these functions. */
+    void (*feed)(const struct supervisor_event *event, void *data);
+};
+
+struct states;
+/* Borrows `channels`, whose processes and lines it observes from now on, and `supervisor`. */
+struct states *states_open(uv_loop_t *loop, struct channels *channels,
+                           const struct supervisor *supervisor, const struct states_hooks *hooks);
+/* Call it after all waits are cancelled, and before channels_close. Freed by the loop. */
+void states_close(struct states *states);
+
+/* Takes the states that came with assignments. Call it before these are carried out. */
+void states_load(struct states *states, const Brood__Assignments *assignments);
+/* Drops the child's state, unless it belongs to an epoch after `epoch`. */
+void states_forget(struct states *states, const char *name, uint64_t epoch);
+/* Whether a process of this assignment will be sent a state. */
+bool states_has_state(const struct states *states, const Brood__Assignment *assignment);
+/* Whether the child's process has yet to be sent its state, which must be its first line. */
+bool states_owes_state(const struct states *states, const char *name);
+/* Whether any change is uncommitted, or any wait has yet to be called back. Cost: O(children). */
+bool states_are_busy(const struct states *states);
+
+/* ---- calls */
+
+/* See state_writer_admit. */
+enum admission states_admit(struct states *states, const char *name, uint64_t epoch,
+                            const char *receipt_id, struct json_text *reply);
+/* Must follow at once if a call with a receipt id was admitted and queued. */
+void states_begin_call(struct states *states, const struct channel_order *order,
+                       const struct channel_call *call, const char *receipt_id);
+
+/* A wait for a commit. The owner sets the first three fields, and zeroes the others. */
+struct commit_wait {
+    void (*done)(enum write_outcome outcome, void *data); /* called from the loop */
+    void *data;
+    bool times_out; /* with WRITE_UNKNOWN, if no leader is reachable for WRITE_TIMEOUT_MS */
+    GQueue *queue;  /* NULL: it is not waiting */
+    GList link;
+    uint64_t position;
+    enum write_outcome outcome;
+};
+/* For a callback of the channel that handles a line from the child: returns the outcome of the
+ * changes up to that line. With WRITE_PENDING, begins `wait`, unless that is NULL. */
+enum write_outcome states_await_commit(struct states *states, const char *name,
+                                       struct commit_wait *wait);
+/* Does nothing unless it is waiting. */
+void commit_wait_cancel(struct commit_wait *wait);
+
+/* ---- reports */
+
+bool states_have_requests(const struct states *states);
+/* Sets report->states, which it borrows until the report has ended. Returns false if the report
+ * must have no statuses, because a write that must precede one of them did not fit. */
+bool states_begin_report(struct states *states, Brood__AgentReport *report);
+void states_end_report(struct states *states, const Brood__ReportResponse *response);
+/* The report in flight, if there is one, gets no response. */
+void states_fail_report(struct states *states, bool may_be_applied);
+/* The node has registered, and no report is in flight. */
+void states_begin_session(struct states *states);
+
+#endif

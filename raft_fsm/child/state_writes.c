@@ -1,0 +1,120 @@
+#include "raft_fsm/child/state_writes.h"
+#include "lib/base/message.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/workers.h"
+#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/state_internal.h"
+
+#define REFUSAL(kind) BROOD__STATE_RESPONSE__REFUSAL__##kind
+
+static Brood__StateResponse *empty_response_new(const char *name, uint64_t epoch)
+{
+    Brood__StateResponse *response = message_new(&brood__state_response__descriptor);
+    response->name = g_strdup(name);
+    response->epoch = epoch;
+    return response;
+}
+
+Brood__StateResponse *state_response_new(const struct child_record *child)
+{
+    Brood__StateResponse *response = empty_response_new(child->name, child->epoch);
+    Brood__StoredState stored = stored_state_message(child->stored);
+    response->stored = message_copy(&stored.base);
+    return response;
+}
+
+static bool holds_assignment(const struct child_record *child, const char *node, uint64_t epoch)
+{
+    return child != NULL && g_strcmp0(child->node, node) == 0 && child->epoch == epoch &&
+           !child->removing && !child->assigned->state_replaced;
+}
+
+/* A write that does not grow is always allowed, so that workers can make room. */
+static bool exceeds_limit(const struct state *state, const struct child_record *child,
+                          const struct stored_state *stored)
+{
+    const struct service_record *service = child->is_worker ? state_service_of(state, child) : NULL;
+    if (service == NULL || stored_state_size(stored) <= stored_state_size(child->stored))
+        return false;
+    uint64_t growth = stored_state_size(stored) - stored_state_size(child->stored);
+    return state_service_counts(state, service).state_bytes + growth >
+           worker_limits(service).max_state_bytes;
+}
+
+static Brood__StateResponse__Refusal find_refusal(const struct state *state,
+                                                  const struct child_record *child,
+                                                  const struct stored_state *stored,
+                                                  bool disk_is_low)
+{
+    /* Its state is deleted with it, so no caller may rely on that. */
+    if (child->rare->surge && stored->from_reply) return REFUSAL(NOT_ASSIGNED);
+    if (disk_is_low) return REFUSAL(NO_SPACE);
+    if (exceeds_limit(state, child, stored)) return REFUSAL(LIMIT);
+    return REFUSAL(NONE);
+}
+
+static void record_limit(struct state *state, const struct child_record *child)
+{
+    const char *text = "its state was not stored, because on_demand.max_state_bytes is reached";
+    struct child_record *next = child_copy(child);
+    child_note_incident(state, next, text);
+    state_note_child(state, next, "state_refused", text);
+    child_store(state, next, NULL);
+}
+
+static void store(struct state *state, const struct child_record *child,
+                  const struct stored_state *stored, bool is_handoff)
+{
+    bool is_first = stored_state_text(child->stored) == NULL && stored_state_text(stored) != NULL;
+    struct child_record *next = child_copy(child);
+    child_set_stored(next, stored_state_ref(stored));
+    if (is_handoff && child->rare->handoff_index != 0) {
+        handoff_finish(state, next, true);
+        child_store(state, next, "state");
+    } else if (is_first) {
+        next->wanted_index = state->revision; /* Assignment.has_state has changed */
+        child_store(state, next, "state_stored");
+    } else {
+        /* No decision depends on the state, so a write neither wakes watchers nor fails a request
+         * with If-Match. */
+        state_load_child(state, next);
+    }
+}
+
+static Brood__StateResponse__Refusal apply_change(struct state *state,
+                                                  const struct child_record *child,
+                                                  const Brood__StateRequest *request,
+                                                  bool disk_is_low)
+{
+    Brood__StoredState change = *request->change;
+    MESSAGE_SET(&change, index, state->revision);
+    /* The hand-off has brought a state that no reply had stored. */
+    if (request->handoff && !change.from_reply) MESSAGE_SET(&change, from_reply, false);
+    g_autoptr(stored_state_scope) stored = stored_state_apply(child->stored, &change);
+
+    bool is_last_chance = request->handoff && child->want_down;
+    Brood__StateResponse__Refusal refusal =
+        is_last_chance ? REFUSAL(NONE) : find_refusal(state, child, stored, disk_is_low);
+    if (refusal == REFUSAL(NONE)) store(state, child, stored, request->handoff);
+    else if (refusal == REFUSAL(LIMIT)) record_limit(state, child);
+    return refusal;
+}
+
+Brood__StateResponse *state_request_apply(struct state *state, const Brood__Report *report,
+                                          const Brood__StateRequest *request)
+{
+    const struct child_record *child = state_child(state, request->name);
+    bool is_holder = holds_assignment(child, report->node, request->epoch);
+    Brood__StateResponse__Refusal refusal = is_holder ? REFUSAL(NONE) : REFUSAL(NOT_ASSIGNED);
+    if (is_holder && request->change != NULL)
+        refusal = apply_change(state, child, request, report->disk_is_low);
+
+    /* After a refusal, the agent cannot know whether an earlier attempt was applied. */
+    bool returns_state = is_holder && (request->load || refusal != REFUSAL(NONE));
+    Brood__StateResponse *response = returns_state
+                                         ? state_response_new(state_child(state, request->name))
+                                         : empty_response_new(request->name, request->epoch);
+    if (refusal != REFUSAL(NONE)) MESSAGE_SET(response, refusal, refusal);
+    return response;
+}

@@ -1,0 +1,18 @@
+/* state_writes.h — the changes to children's stored states that agents send in their reports
+ * (docs/decisions/0080-stored-state.md). Pure.
+ *
+ * A write is fenced by the child's epoch and by its node's session. Within a session, reports are
+ * applied in order, and the agent orders the writes of an epoch's processes. */
+#ifndef BROOD_RAFT_FSM_CHILD_STATE_WRITES_H
+#define BROOD_RAFT_FSM_CHILD_STATE_WRITES_H
+
+#include "raft_fsm/store/state.h"
+
+/* Applies or refuses one request of `report`, whose change has passed stored_state_check. Returns
+ * the response, for message_free. */
+Brood__StateResponse *state_request_apply(struct state *state, const Brood__Report *report,
+                                          const Brood__StateRequest *request);
+/* The stored state of an assigned child, for its agent. For message_free. */
+Brood__StateResponse *state_response_new(const struct child_record *child);
+
+#endif
