@@ -1,5 +1,6 @@
 #include "controlplane/leader_loop.h"
 #include "controlplane/decide/bad_nodes.h"
+#include "controlplane/decide/commands.h"
 #include "controlplane/decide/drain_deadlines.h"
 #include "controlplane/decide/due_times.h"
 #include "controlplane/decide/leases.h"
@@ -16,6 +17,7 @@
 #include "lib/base/random.h"
 #include "lib/base/time_zone.h"
 #include "lib/model/lease_terms.h"
+#include "raft_fsm/commands/key_timers.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/tokens.h"
 
@@ -49,7 +51,7 @@ struct leader_loop {
     bool rebuild;            /* the work list, before the next round */
     /* Proposals of each kind; the next decision of a kind waits until all are applied. */
     unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight,
-        terms_in_flight, schedules_in_flight;
+        terms_in_flight, schedules_in_flight, keys_in_flight;
     uint64_t evaluated_ms;  /* the last search for bad nodes */
     uint64_t sole_until_ms; /* until then, a node may know no other server than this one */
     uint64_t swept_ms;      /* the last sweep of unused records */
@@ -563,6 +565,19 @@ static void tick_membership(struct leader_loop *loop, const struct state *state)
     membership_loop_tick(loop->membership, loop->node);
 }
 
+static void tick_keys(struct leader_loop *loop, const struct state *state)
+{
+    if (loop->keys_in_flight > 0) return;
+    g_autoptr(GPtrArray) due =
+        key_timers_due(state, shared_state_steady_ms(loop->state), clock_wall_ms());
+    GPtrArray *commands = g_ptr_array_new();
+    EACH_POINTER (const char, service, due) {
+        Brood__Command *command = commands_add(commands, BROOD__COMMAND__KIND_ADVANCE_KEYS);
+        command->advance_keys->service = g_strdup(service);
+    }
+    propose_all(loop, commands, &loop->keys_in_flight);
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct leader_loop *loop = timer->data;
@@ -594,6 +609,7 @@ static void on_tick(uv_timer_t *timer)
     tick_terms(loop, state);
     tick_names_and_balance(loop, state);
     tick_rollouts(loop, state);
+    tick_keys(loop, state);
     uint64_t now_ms = shared_state_steady_ms(loop->state);
     if (loop->in_flight == 0 && reconciler_deadline_ms(loop->reconciler) <= now_ms) run_round(loop);
     if (loop->in_flight == 0) propose_reasons(loop);

@@ -6,6 +6,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/commands/key_timers.h"
 #include <pthread.h>
 #include <sys/random.h>
 
@@ -78,6 +79,7 @@ static size_t count_changes(const Brood__Command *command)
     case BROOD__COMMAND__KIND_ASSIGN: return command->assign->n_items;
     case BROOD__COMMAND__KIND_REPORT: return command->report->report->n_children;
     case BROOD__COMMAND__KIND_FORGET: return command->forget->n_items;
+    case BROOD__COMMAND__KIND_ADVANCE_KEYS: return KEY_TIMERS_BATCH;
     default: return 1;
     }
 }

@@ -5051,8 +5051,9 @@ components:
       properties:
         key_pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a new key must match."}
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker with a channel sleeps after this time without a message. 0 disables this."}
+        expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "x-default": 0, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake."}
-        max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "x-default": 10000, "description": "The limit on all workers."}
+        max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "x-default": 100000, "description": "The limit on keys, awake or asleep."}
         max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, including the replies to idempotent calls, new keys and larger states are refused."}
     Outcome:
       type: "string"
@@ -5735,12 +5736,13 @@ components:
       type: "object"
       nullable: true
       description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
-      required: ["key_pattern", "idle_ms", "max_running", "max_workers", "max_state_bytes"]
+      required: ["key_pattern", "idle_ms", "expire_ms", "max_running", "max_workers", "max_state_bytes"]
       properties:
         key_pattern: {"type": "string", "maxLength": 200, "description": "A regular expression that all of a new key must match."}
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "A worker with a channel sleeps after this time without a message. 0 disables this."}
+        expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake."}
-        max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "description": "The limit on all workers."}
+        max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "description": "The limit on keys, awake or asleep."}
         max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, including the replies to idempotent calls, new keys and larger states are refused."}
     StoredPace:
       type: "object"

@@ -6,6 +6,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/keys.h"
 
 #define WAIT_DEFAULT_MS 30000
 #define GRID_MS 50
@@ -89,6 +90,8 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
     case WAITER_CHILD: {
         const struct child_record *child = state_child(state, interest->name);
         if (child != NULL) return child->modify_index > index;
+        const struct key_record *sleeper = state_sleeper(state, interest->name);
+        if (sleeper != NULL) return sleeper->modify_index > index;
         break;
     }
     case WAITER_CHILDREN:

@@ -15,6 +15,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/blobs.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workload.h"
 
@@ -138,7 +139,7 @@ static struct awaited render_awaited(struct request *request, const struct state
         request->etag = service->modify_index;
         return (struct awaited){"service", .json = json_encode_text(&service->base, NULL)};
     }
-    const struct child_record *child = state_child(state, expected->name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, expected->name);
     if (child == NULL) return (struct awaited){0};
     const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
     bool is_name = expected->goal == GOAL_READY && outcome_is_reached(wait->verdict->outcome);

@@ -13,6 +13,7 @@
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/format.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/state_internal.h"
 #include <raft.h>
@@ -266,6 +267,12 @@ static void fsm_unlock(const struct fsm *fsm)
     if (fsm->hooks.unlock != NULL) fsm->hooks.unlock(fsm->hooks.data);
 }
 
+static void fsm_dispose(const struct fsm *fsm, void *garbage, GDestroyNotify release)
+{
+    if (fsm->hooks.dispose != NULL) fsm->hooks.dispose(fsm->hooks.data, garbage, release);
+    else release(garbage);
+}
+
 /* Fails only for a malformed entry or a newer format; a refused command is a normal result. An
  * error stops this server's state machine for good, as it must: its state would diverge. */
 static int on_apply(struct raft_fsm *raft, const struct raft_buffer *buffer, void **result)
@@ -276,7 +283,9 @@ static int on_apply(struct raft_fsm *raft, const struct raft_buffer *buffer, voi
     *result = NULL;
     fsm_lock(fsm);
     bool valid = state_apply_entry(fsm->state, buffer->base, buffer->len, &applied);
+    GPtrArray *dropped = keys_take_dropped(fsm->state);
     fsm_unlock(fsm);
+    if (dropped != NULL) fsm_dispose(fsm, dropped, (GDestroyNotify)g_ptr_array_unref);
     if (!valid) return RAFT_MALFORMED;
     if (state_settings(fsm->state).format > STATE_FORMAT) {
         apply_result_clear(&applied);
@@ -341,8 +350,7 @@ static int on_restore(struct raft_fsm *raft, struct raft_buffer *buffer)
     struct state *old = fsm->state;
     fsm->state = state;
     fsm_unlock(fsm);
-    if (fsm->hooks.replaced != NULL) fsm->hooks.replaced(fsm->hooks.data, old);
-    else state_free(old);
+    fsm_dispose(fsm, old, (GDestroyNotify)state_free);
     fsm->snapshot_size = buffer->len;
     raft_free(buffer->base); /* ours once the restore has succeeded */
     if (fsm->hooks.restored != NULL) fsm->hooks.restored(fsm->hooks.data);

@@ -45,8 +45,9 @@ struct fsm_hooks {
     void (*unlock)(void *data);
     void (*applied)(void *data, const struct entry_header *header, struct apply_result *result);
     void (*restored)(void *data);
-    /* Takes ownership of the state that a restore has replaced, to free it off the loop thread. */
-    void (*replaced)(void *data, struct state *old);
+    /* Takes ownership of something large, such as the state that a restore has replaced, to free it
+     * off the loop thread. */
+    void (*dispose)(void *data, void *garbage, GDestroyNotify release);
     bool (*snapshot_allowed)(void *data); /* false: not now; called again at the next entry */
     void (*snapshot_taken)(void *data);   /* another thread serialises it from here on */
 };

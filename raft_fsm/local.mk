@@ -38,6 +38,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/groups.c \
 	raft_fsm/commands/handlers.h \
 	raft_fsm/commands/join.c \
+	raft_fsm/commands/key_timers.c raft_fsm/commands/key_timers.h \
 	raft_fsm/commands/lease_settings.c \
 	raft_fsm/commands/manifest.c \
 	raft_fsm/commands/names.c \
@@ -66,7 +67,9 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/service_changes.c raft_fsm/rollout/service_changes.h \
 	raft_fsm/rollout/steps.c \
 	raft_fsm/rollout/trial.c raft_fsm/rollout/trial.h \
+	raft_fsm/rollout/wake.c raft_fsm/rollout/wake.h \
 	raft_fsm/snapshot/deployment_snapshot.c raft_fsm/snapshot/deployment_snapshot.h \
+	raft_fsm/snapshot/key_snapshot.c raft_fsm/snapshot/key_snapshot.h \
 	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
 	raft_fsm/snapshot/snapshot_restore.c \
@@ -89,12 +92,15 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/groups.c \
 	raft_fsm/store/history.c raft_fsm/store/history.h \
 	raft_fsm/store/invariants.c \
+	raft_fsm/store/key_table.c raft_fsm/store/key_table.h \
+	raft_fsm/store/keys.c raft_fsm/store/keys.h raft_fsm/store/keys_internal.h \
 	raft_fsm/store/memory.c raft_fsm/store/memory.h \
 	raft_fsm/store/name_set.c raft_fsm/store/name_set.h \
 	raft_fsm/store/penalties.c raft_fsm/store/penalties.h \
 	raft_fsm/store/placement_warnings.c raft_fsm/store/placement_warnings.h \
 	raft_fsm/store/record_ref.h \
 	raft_fsm/store/records.c raft_fsm/store/records.h \
+	raft_fsm/store/removed_states.c \
 	raft_fsm/store/runs.c raft_fsm/store/runs.h \
 	raft_fsm/store/schedules.c raft_fsm/store/schedules.h \
 	raft_fsm/store/sealed_secrets.c raft_fsm/store/sealed_secrets.h \

@@ -113,7 +113,9 @@ static void show_result(struct api *api, const struct pending *pending, const st
     else if (wait_options.no_wait) printf("%s: %s\n", name, action->accepted);
     else if (action->goal == GOAL_REMOVED || action->goal == GOAL_RELOADED)
         printf("%s: %s\n", name, goal_name(action->goal));
-    else if (json_number(pending->resource.service, "replicas") > WAIT_LISTED_MAX)
+    else if (json_number(pending->resource.service, "replicas") +
+                 json_number(pending->resource.service, "sleeping") >
+             WAIT_LISTED_MAX)
         show_service_line(object);
     else if (pending->resource.service != NULL) show_replicas(api, &pending->resource);
     else if (action->goal == GOAL_MOVED && json_is(object, "desired", "stopped"))

@@ -105,7 +105,7 @@ struct fsm_hooks raft_node_fsm_hooks(struct raft_node *node)
                               .unlock = node_unlock,
                               .applied = node_applied,
                               .restored = node_restored,
-                              .replaced = raft_node_free_replaced,
+                              .dispose = raft_node_dispose,
                               .snapshot_allowed = node_snapshot_allowed,
                               .snapshot_taken = node_snapshot_taken};
 }

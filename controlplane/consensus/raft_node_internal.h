@@ -110,7 +110,7 @@ struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node);
 void raft_node_count_applied(struct raft_node *node, uint64_t bytes);
 bool raft_node_snapshot_allowed(struct raft_node *node);
 void raft_node_snapshot_put(void *data, int status);
-void raft_node_free_replaced(void *data, struct state *old);
+void raft_node_dispose(void *data, void *garbage, GDestroyNotify release);
 /* How long libraft waits for a snapshot that it has sent. */
 void raft_node_set_install_timeout(struct raft_node *node);
 /* The clock of `newest_ms` and `failed_ms`: never 0. */

@@ -36,15 +36,17 @@ static unsigned node_trailing(const struct raft_node *node)
 
 /* libraft checks its threshold after each run of applied entries. A snapshot writes the whole
  * state, however little has changed. So the next one is due when the log has grown by the size of
- * the last: that bounds write amplification by two. bytes_max bounds the log's memory. */
+ * the last: that bounds write amplification by two. bytes_max bounds the log's memory, unless
+ * the state is so large that the log hardly adds to it. */
 static void node_set_threshold(struct raft_node *node)
 {
     const struct raft_node_snapshots *snapshots = &node->snapshots;
     uint64_t since = snapshots->applied - snapshots->counted_from;
     unsigned threshold = snapshots->threshold;
-    if (since >= snapshots->bytes_max) threshold = 1;
-    else if (since < MIN(fsm_snapshot_size(node->fsm), snapshots->bytes_max / 2))
-        threshold = UINT_MAX;
+    uint64_t state_bytes = fsm_snapshot_size(node->fsm);
+    uint64_t log_bytes_max = MAX(snapshots->bytes_max, state_bytes / 2);
+    if (since >= log_bytes_max) threshold = 1;
+    else if (since < MIN(state_bytes, log_bytes_max / 2)) threshold = UINT_MAX;
     raft_set_snapshot_threshold(&node->raft, threshold);
 }
 
@@ -108,33 +110,35 @@ uint64_t raft_node_snapshot_age_ms(const struct raft_node *node)
     return newest_ms == 0 ? UINT64_MAX : raft_node_now_ms() - newest_ms;
 }
 
-/* ---- a state that the leader's snapshot has replaced is freed off the loop: it may be large */
+/* ---- large parts of the state are freed off the loop */
 
-struct replaced {
+struct disposal {
     uv_work_t work;
-    struct state *state;
+    void *garbage;
+    GDestroyNotify release;
 };
 
-static void replaced_free(uv_work_t *work)
+static void disposal_run(uv_work_t *work)
 {
-    struct replaced *replaced = work->data;
-    state_free(g_steal_pointer(&replaced->state));
+    struct disposal *disposal = work->data;
+    disposal->release(g_steal_pointer(&disposal->garbage));
 }
 
-static void replaced_freed(uv_work_t *work, int status)
+static void disposal_done(uv_work_t *work, int status)
 {
-    struct replaced *replaced = work->data;
+    struct disposal *disposal = work->data;
     (void)status;
-    state_free(replaced->state); /* when it was cancelled */
-    g_free(replaced);
+    if (disposal->garbage != NULL) disposal_run(work); /* it was cancelled */
+    g_free(disposal);
 }
 
-void raft_node_free_replaced(void *data, struct state *old)
+void raft_node_dispose(void *data, void *garbage, GDestroyNotify release)
 {
     const struct raft_node *node = data;
-    struct replaced *replaced = g_new0(struct replaced, 1);
-    replaced->work.data = replaced;
-    replaced->state = old;
-    if (uv_queue_work(node->loop, &replaced->work, replaced_free, replaced_freed) != 0)
-        replaced_freed(&replaced->work, UV_ECANCELED);
+    struct disposal *disposal = g_new0(struct disposal, 1);
+    disposal->work.data = disposal;
+    disposal->garbage = garbage;
+    disposal->release = release;
+    if (uv_queue_work(node->loop, &disposal->work, disposal_run, disposal_done) != 0)
+        disposal_done(&disposal->work, UV_ECANCELED);
 }

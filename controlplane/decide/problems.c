@@ -10,10 +10,12 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/selection.h"
 
+#define SLEEPERS_MAX 100
 #define CHILD(state) BROOD__CHILD_STATE__##state
 #define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
 #define READ BROOD__RULE__RIGHT__READ
@@ -130,8 +132,25 @@ static void judge_deployment(const struct deployment *deployment, struct problem
     problem_advise(problem, "%s", advice);
 }
 
+/* Only the latest are examined, because a service can have very many. */
+static void judge_sleepers(const struct service_record *service, struct problem_search *search)
+{
+    unsigned examined = 0;
+    EACH_KEY(key, walk_troubled_sleepers(search->state, service->name))
+    {
+        if (examined == SLEEPERS_MAX || key->used_ms + RECENT_MS <= search->now_ms) break;
+        examined += 1;
+        g_autoptr(child_scope) worker = key_as_child(search->state, key);
+        const char *incident = child_recent_incident(worker, search->now_ms);
+        if (incident != NULL && selection_has_child(search->selection, worker) &&
+            access_child(search->token, READ, worker, NULL))
+            problem_raise_child(search->list, PROBLEM_CHILD_INCIDENT, worker, "%s", incident);
+    }
+}
+
 static bool judge_service(const struct service_record *record, struct problem_search *search)
 {
+    judge_sleepers(record, search);
     /* Without a cached result, the replicas are examined. */
     size_t cost = g_atomic_int_get(&record->converged) ? 1 : PROBLEMS_STEP_RECORDS;
     enum service_difference difference = convergence_of_service(search->state, record);

@@ -7,6 +7,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/followers.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/placement_warnings.h"
 #include <math.h>
 #include <stdlib.h>
@@ -240,6 +241,16 @@ static Brood__Placement__Strategy strategy_of(const Brood__ChildSpec *spec)
                                                    : BROOD__PLACEMENT__STRATEGY__SPREAD;
 }
 
+/* A sleeper will wake on the node that has its data, so it counts as a replica there. */
+static void add_sleepers(struct spread *spread, const struct state *state, const char *service)
+{
+    EACH_NODE (node, state, NULL) {
+        uint32_t count = state_sleepers_on(state, service, node->name);
+        if (count > 0 && !node->draining && !node_is_gone(node))
+            spread_add(spread, node, (int)count);
+    }
+}
+
 /* The replicas that the child is kept away from; NULL if it is not spread. */
 static struct spread *spread_of(struct scheduler *scheduler, const struct child_record *child,
                                 const Brood__ChildSpec *spec)
@@ -247,7 +258,10 @@ static struct spread *spread_of(struct scheduler *scheduler, const struct child_
     if (child->spec->service == NULL || child->rare->pinned_node != NULL ||
         strategy_of(spec) != BROOD__PLACEMENT__STRATEGY__SPREAD)
         return NULL;
-    return spreads_get(scheduler->spreads, scheduler->state, child->spec->service);
+    bool is_new = !g_hash_table_contains(scheduler->spreads, child->spec->service);
+    struct spread *spread = spreads_get(scheduler->spreads, scheduler->state, child->spec->service);
+    if (is_new && child->is_worker) add_sleepers(spread, scheduler->state, child->spec->service);
+    return spread;
 }
 
 static struct peers peers_at(const struct spread *spread, const struct candidate *candidate)

@@ -13,6 +13,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/keys.h"
 
 #include <string.h>
 
@@ -30,7 +31,8 @@ void children_respond_not_found(struct request *request, const char *name)
 static void respond_current(struct request *request)
 {
     const struct state *state = request_read_lock(request);
-    struct child_view view = child_view_acquire(state, state_child(state, request->arguments[0]));
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, request->arguments[0]);
+    struct child_view view = child_view_acquire(state, child);
     request_read_unlock(request);
     if (view.child == NULL) children_respond_not_found(request, request->arguments[0]);
     else response_child(request, MHD_HTTP_OK, view, render_child);
@@ -40,7 +42,7 @@ static void respond_current(struct request *request)
 static void explain(struct request *request)
 {
     const struct state *state = request_read_lock(request);
-    const struct child_record *child = state_child(state, request->arguments[0]);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, request->arguments[0]);
     message_autofree Brood__Placing *placing = NULL;
 
     if (child != NULL) {
@@ -73,8 +75,7 @@ static bool passes_filter(const struct waiter_interest *filter, const struct chi
            (filter->node == NULL || g_strcmp0(child->node, filter->node) == 0) &&
            (filter->supervisor == NULL ||
             strcmp(child->spec->supervisor, filter->supervisor) == 0) &&
-           (filter->group == NULL || child_in_group(child, filter->group)) &&
-           (filter->service != NULL || !child_is_asleep(child));
+           (filter->group == NULL || child_in_group(child, filter->group));
 }
 
 /* False: the list is full. */
@@ -123,6 +124,30 @@ bool children_check_supervisor(struct request *request)
                                      "supervisor '%s' not found", supervisor);
 }
 
+/* Sleepers are listed only if all of them match, so that no request searches through them. */
+static bool selects_all_sleepers(const struct waiter_interest *filter)
+{
+    return filter->service != NULL && filter->prefix == NULL && filter->node == NULL &&
+           filter->supervisor == NULL && filter->group == NULL &&
+           (filter->state < 0 || filter->state == BROOD__CHILD_STATE__STOPPED);
+}
+
+/* References to the next SCAN_BATCH children of the service (NULL: of the cluster). */
+static GPtrArray *read_batch(const struct state *state, const struct request *request,
+                             const char *service, const char *after, bool with_sleepers)
+{
+    if (with_sleepers &&
+        access_name(state, request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL))
+        return state_service_page(state, service, after, SCAN_BATCH);
+    GPtrArray *batch = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    EACH_CHILD (child, service == NULL ? walk_children(state, after)
+                                       : walk_replicas(state, service, after)) {
+        g_ptr_array_add(batch, child_ref(child));
+        if (batch->len == SCAN_BATCH) break;
+    }
+    return batch;
+}
+
 void children_list(struct request *request)
 {
     struct waiter_interest filter;
@@ -134,9 +159,10 @@ void children_list(struct request *request)
         !about_read(request, ABOUT_OPTIONAL) || !request_flag(request, "failed_run", &failed_run) ||
         !list_open(&list, request))
         return;
+    bool with_sleepers = selects_all_sleepers(&filter) && request->about == NULL && !failed_run;
     if (request->about != NULL && request->about->kind == SELECTS(SERVICE) &&
         filter.service == NULL)
-        filter.service = request->about->name; /* uses the index, and includes sleeping workers */
+        filter.service = request->about->name; /* uses the index */
     g_autofree char *resume = g_strdup(list.after);
     for (bool first = true; room && (first || resume != NULL); first = false) {
         g_autofree char *after = g_steal_pointer(&resume);
@@ -144,9 +170,9 @@ void children_list(struct request *request)
         const struct state *state = request_read_lock(request);
         size_t scanned = 0;
         if (first) index = request->shown_index;
-        EACH_CHILD (child, filter.service == NULL
-                               ? walk_children(state, after)
-                               : walk_service_children(state, filter.service, after)) {
+        g_autoptr(GPtrArray) batch =
+            read_batch(state, request, filter.service, after, with_sleepers);
+        EACH_POINTER (const struct child_record, child, batch) {
             /* Names come in order, so no later name can have the prefix. */
             if (filter.prefix != NULL &&
                 strncmp(child->name, filter.prefix, strlen(filter.prefix)) > 0)

@@ -12,6 +12,7 @@
 #include "http/response.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/keys.h"
 
 #include <string.h>
 
@@ -282,7 +283,7 @@ void children_events(struct request *request)
         return;
     if (reading_refuses_lost(request, after, "/after")) return;
     const struct state *state = request_read_lock(request);
-    bool known = state_child(state, name) != NULL;
+    bool known = state_child(state, name) != NULL || state_sleeper(state, name) != NULL;
     g_autoptr(GPtrArray) all = state_child_events(state, name);
     for (guint end = all->len; end > 0 && events->len < limit; end--) {
         const struct event *event = all->pdata[end - 1];

@@ -192,7 +192,7 @@ void names_list(struct request *request)
     scan.room = list.limit + 1;
     scan.state = request_read_lock(request);
     EACH_CHILD (child, walk_children(scan.state, list.after))
-        if (!child_is_asleep(child) && !scan_member(child, &scan)) break;
+        if (!scan_member(child, &scan)) break;
     for (const struct name_record *name = state_name_after(scan.state, list.after);
          name != NULL && registered->len < scan.room;
          name = state_name_after(scan.state, name->name))

@@ -13,6 +13,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/keys.h"
 
 #include <string.h>
 
@@ -277,7 +278,10 @@ static void set_absent(struct recipient *recipient, const struct state *state, c
                  "same name";
     } else if (recipient->delivery->target.wake != NULL) {
         code = FAULT_UNAVAILABLE;
-        detail = "the worker has not been created yet";
+        detail = "the worker has not been started yet";
+    } else if (state_sleeper(state, name) != NULL) {
+        code = FAULT_CONFLICT;
+        detail = "the worker is asleep; a request for its key wakes it";
     } else if (recipient->delivery->maybe_behind) {
         code = FAULT_NO_LEADER;
         detail = "the name is unknown to this server, which cannot reach a leader";

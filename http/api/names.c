@@ -5,6 +5,7 @@
 #include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/keys.h"
 
 void names_respond_not_found(struct request *request)
 {
@@ -33,7 +34,8 @@ static void respond_current(struct request *request, unsigned status)
 {
     const char *name = request->arguments[0];
     const struct state *state = request_read_lock(request);
-    struct child_view view = child_view_acquire(state, state_child(state, name));
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
+    struct child_view view = child_view_acquire(state, child);
     const struct name_record *external = view.child == NULL ? state_name(state, name) : NULL;
     struct name_record *record = external == NULL ? NULL : name_ref(external);
     request_read_unlock(request);
@@ -52,7 +54,9 @@ static bool is_external(struct request *request)
 
 static bool is_child(struct request *request)
 {
-    bool found = state_child(request_read_lock(request), request->arguments[0]) != NULL;
+    const struct state *state = request_read_lock(request);
+    const char *name = request->arguments[0];
+    bool found = state_child(state, name) != NULL || state_sleeper(state, name) != NULL;
     request_read_unlock(request);
     return found;
 }
@@ -73,7 +77,7 @@ static void compare_fencing_token(struct request *request, struct operation *ope
         return;
     }
     const char *name = request->arguments[0];
-    const struct child_record *child = state_child(request_read_lock(request), name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(request_read_lock(request), name);
     bool found = child != NULL;
     Brood__FenceCheckResponse response = BROOD__FENCE_CHECK_RESPONSE__INIT;
     response.fence = found ? child_fencing_token(child) : 0;

@@ -45,7 +45,7 @@ static void submit(struct request *request, bool removes, write_done done)
     Brood__WorkerRequest worker = BROOD__WORKER_REQUEST__INIT;
     worker.service = (char *)request->arguments[0];
     worker.key = (char *)request->arguments[1];
-    worker.remove = removes;
+    if (removes) worker.kind = BROOD__WORKER_REQUEST__KIND__REMOVE;
     bool undelivered = false;
     if (!request_flag(request, "undelivered", &undelivered)) return;
     worker.has_undelivered = worker.undelivered = undelivered;
@@ -111,9 +111,9 @@ static bool wake(struct request *request, const struct child_record *child, void
                  struct fault *fault)
 {
     struct waking *waking = data;
-    if (child != NULL && child->state == BROOD__CHILD_STATE__FAILED && !child_is_asleep(child))
+    if (child != NULL && child->state == BROOD__CHILD_STATE__FAILED)
         return fault_set(fault, FAULT_CONFLICT, "", "the worker has failed: %s", child->reason);
-    if (child != NULL && !child_is_asleep(child)) return true;
+    if (child != NULL) return true;
     if (waking->refusal.code != FAULT_NONE) {
         *fault = waking->refusal;
         return false;

@@ -5,6 +5,7 @@
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
@@ -156,9 +157,7 @@ void adoption_confirm_service(struct state *state, const char *name)
         next->lineage.deployment = state->revision;
         state_store_service(state, next, "updated");
     }
-    g_autoptr(GPtrArray) children = children_collect(walk_service_children(state, name, NULL));
-    EACH_POINTER (const struct child_record, child, children)
-        if (child_is_asleep(child)) adoption_confirm(state, child); /* the others have steps */
+    sleepers_confirm(state, name); /* the other replicas have steps */
 }
 
 void adoption_admit(struct state *state, const char *name)

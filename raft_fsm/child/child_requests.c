@@ -121,6 +121,17 @@ static bool starts_process(const struct child_record *child, Brood__ChildRequest
                                     kind == BROOD__CHILD_REQUEST__KIND__TRIGGER));
 }
 
+/* These requests take effect without waking the worker. */
+static bool applies_to_sleeper(const Brood__ChildRequest *command)
+{
+    switch (command->kind) {
+    case BROOD__CHILD_REQUEST__KIND__STOP: return true;
+    case BROOD__CHILD_REQUEST__KIND__MOVE: return command->rebind;
+    case BROOD__CHILD_REQUEST__KIND__RESTART: return command->discard_state;
+    default: return false;
+    }
+}
+
 bool child_request_check(const struct state *state, const struct child_record *child,
                          const Brood__ChildRequest *command, struct fault *fault)
 {
@@ -128,7 +139,7 @@ bool child_request_check(const struct state *state, const struct child_record *c
         return check_not_managed(child, "", fault);
     if (child->removing)
         return fault_set(fault, FAULT_CONFLICT, "", "the child '%s' is being removed", child->name);
-    if (child_is_asleep(child) && command->kind != BROOD__CHILD_REQUEST__KIND__STOP)
+    if (child_is_asleep(child) && !applies_to_sleeper(command))
         return fault_set(fault, FAULT_CONFLICT, "",
                          "the worker '%s' is asleep; a request for its key wakes it", child->name);
     if (child_risks_downgrade(child) && child->rare->recovery->differs &&
@@ -197,6 +208,7 @@ static const char *apply_stop(struct state *state, const struct child_record *ol
 static const char *apply_restart(struct state *state, const struct child_record *old,
                                  struct child_record *next)
 {
+    if (child_is_asleep(old)) return NULL;
     if (old->node == NULL) return apply_start(state, old, next);
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     child_reset_restarts(state, next);

@@ -94,6 +94,11 @@ static struct child_record *successor_of(struct state *state, const struct child
     g_clear_pointer(&next->rare->schedule, message_free);
     child_set_stored(next, NULL);
     next->assigned->state_replaced = true;
+    if (removed->is_worker) {
+        g_clear_pointer(&next->rare->data, message_free);
+        string_set(&next->rare->files_on, NULL);
+        string_set(&next->rare->worker_failure, NULL);
+    }
     if (next->rare->data != NULL) next->rare->data->rebind = false;
     child_reset_restarts(state, next);
     penalties_forget(state, next->name);
@@ -130,6 +135,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     if (origin->deployed && state_service(state, name) != NULL) continue_history(state, next);
     else begin_generation(state, next, NULL);
     next->create_index = state->revision;
+    child_set_stored(next, stored_state_ref(origin->stored));
     next->place = state->made++;
     set_initial_state(state, next, origin);
     string_set(&next->rare->pinned_node, origin->pinned_node);

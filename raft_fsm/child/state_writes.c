@@ -4,6 +4,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/state_internal.h"
 
 #define REFUSAL(kind) BROOD__STATE_RESPONSE__REFUSAL__##kind
@@ -38,7 +39,7 @@ static bool exceeds_limit(const struct state *state, const struct child_record *
     if (service == NULL || stored_state_size(stored) <= stored_state_size(child->stored))
         return false;
     uint64_t growth = stored_state_size(stored) - stored_state_size(child->stored);
-    return state_service_counts(state, service).state_bytes + growth >
+    return state_key_totals(state, service->name).state_bytes + growth >
            worker_limits(service).max_state_bytes;
 }
 

@@ -5,6 +5,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workload.h"
 
@@ -20,7 +21,7 @@ Brood__OnDemand worker_limits(const struct service_record *service)
 bool worker_check_name(const struct state *state, const char *name, const char *key,
                        struct fault *fault)
 {
-    const struct child_record *child = state_child(state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     bool is_free = child != NULL
                        ? g_strcmp0(child_key(child), key) == 0
                        : state_name(state, name) == NULL && state_service(state, name) == NULL &&
@@ -48,6 +49,21 @@ bool worker_stop_idle(struct state *state, const char *node, const Brood__ChildS
     return true;
 }
 
+/* Why the worker has failed or waits for a restart, borrowed; NULL in any other state. */
+static const char *present_failure(const struct child_record *worker)
+{
+    if (worker->state != BROOD__CHILD_STATE__FAILED && worker->state != BROOD__CHILD_STATE__BACKOFF)
+        return NULL;
+    return worker->reported_reason[0] != '\0' ? worker->reported_reason : worker->reason;
+}
+
+static void set_asleep(struct child_record *next, enum child_event event)
+{
+    next->desired = BROOD__DESIRED__DESIRED_STOPPED;
+    child_set_idle(next, event);
+    shared_string_set(&next->reason, REASON_ASLEEP);
+}
+
 void worker_fall_asleep(struct state *state, struct child_record *next)
 {
     /* A release that found every worker asleep has no other way to become known as good. */
@@ -56,13 +72,22 @@ void worker_fall_asleep(struct state *state, struct child_record *next)
         next->rare->state_lost_index < next->epoch &&
         state_change(state, next->spec->service) == NULL)
         workload_record_good_run(state, next->spec->service, next->spec);
-    next->desired = BROOD__DESIRED__DESIRED_STOPPED;
-    child_set_idle(next, ON_STOP_ENDED);
-    child_reset_restarts(state, next);
-    shared_string_set(&next->reason, "asleep until it is requested");
+    set_asleep(next, ON_STOP_ENDED);
+    string_set(&next->rare->worker_failure, NULL);
 }
 
-void worker_set_spec(struct state *state, struct child_record *next, const struct spec *spec,
+void worker_put_to_sleep(struct state *state, const struct child_record *worker,
+                         const char *failure)
+{
+    g_assert(worker->is_worker && worker->node == NULL);
+    struct child_record *next = child_copy(worker);
+    set_asleep(next, ON_PUT_TO_SLEEP);
+    if (failure == NULL) failure = present_failure(worker);
+    if (failure != NULL) string_set(&next->rare->worker_failure, failure);
+    child_store(state, next, "stop");
+}
+
+static void set_spec(struct state *state, struct child_record *next, const struct spec *spec,
                      uint64_t revision)
 {
     child_set_revision(next, revision);
@@ -73,17 +98,27 @@ void worker_set_spec(struct state *state, struct child_record *next, const struc
     data_follow_spec(state, next);
 }
 
+void worker_start(struct state *state, const char *name, const struct spec *spec, uint64_t revision)
+{
+    const struct child_record *worker = sleeper_load(state, name);
+    g_assert(worker != NULL && worker->is_worker && !worker->removing);
+    struct child_record *next = child_copy(worker);
+    next->desired = BROOD__DESIRED__DESIRED_RUNNING;
+    next->rare->falls_asleep = false;
+    if (next->node == NULL) {
+        set_spec(state, next, spec, revision);
+        child_make_pending(state, next);
+    }
+    child_store(state, next, "start");
+}
+
 void worker_update_record(struct state *state, struct child_record *next)
 {
-    if (!child_is_asleep(next)) return;
-    /* Only an agent needs these. Without them, the record usually shares the default `rare`. */
-    next->rare->ends = 0;
-    STRINGS_CLEAR(next->rare, kept_folders);
-
-    /* It may sleep for ever, and must not keep an old revision's secrets and blobs alive. */
-    const struct service_record *service = state_service_of(state, next);
-    if (service == NULL) return;
-    const struct supervisor_record *supervisor = state_supervisor(state, service->spec->supervisor);
-    if (supervisor != NULL && !supervisor->removing)
-        worker_set_spec(state, next, service->spec, service->revision);
+    if (child_is_asleep(next)) next->since_ms = state->steady_ms; /* becomes the key's used_ms */
+    const struct child_record *old = state_child(state, next->name);
+    bool is_stopped = old != NULL && old->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+                      next->desired == BROOD__DESIRED__DESIRED_STOPPED;
+    /* An assignment that ends here has ended well, whatever was reported before. */
+    if (is_stopped && g_strcmp0(old->node, next->node) == 0 && next->rare->worker_failure == NULL)
+        string_set(&next->rare->worker_failure, present_failure(old));
 }

@@ -1,7 +1,7 @@
-/* workers.h — how the workers of an on-demand service fall asleep. Pure.
+/* workers.h — how the workers of an on-demand service fall asleep and start again. Pure.
  *
- * A worker is a replica with a key. While it sleeps it is a stopped child that holds its state, and
- * rollouts ignore it. commands/workers.c wakes it. */
+ * A worker is a replica with a key. One that has stopped is asleep, and becomes a key record before
+ * the command ends (store/keys.h). */
 #ifndef BROOD_RAFT_FSM_CHILD_WORKERS_H
 #define BROOD_RAFT_FSM_CHILD_WORKERS_H
 
@@ -17,9 +17,15 @@ bool worker_check_name(const struct state *state, const char *name, const char *
 bool worker_stop_idle(struct state *state, const char *node, const Brood__ChildStatus *status);
 /* For a worker whose assignment has ended with an idle stop or a successful exit. */
 void worker_fall_asleep(struct state *state, struct child_record *next);
-/* Gives a worker without a node another revision of its service. Borrows `spec`. */
-void worker_set_spec(struct state *state, struct child_record *next, const struct spec *spec,
-                     uint64_t revision);
+/* Puts a stored worker without a node to sleep. Its key remembers `failure`; if that is NULL, the
+ * worker's own failure, if any. */
+void worker_put_to_sleep(struct state *state, const struct child_record *worker,
+                         const char *failure);
+/* Wakes an existing worker, for which worker_check_record must pass, in that revision of its
+ * service. One that is still stopping keeps its spec, and starts again afterwards. Borrows `spec`.
+ */
+void worker_start(struct state *state, const char *name, const struct spec *spec,
+                  uint64_t revision);
 /* The part of child_store that applies only to workers. */
 void worker_update_record(struct state *state, struct child_record *next);
 

@@ -17,6 +17,7 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
@@ -196,8 +197,9 @@ static bool check_restart(const struct state *state, const struct child_record *
 bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result)
 {
-    const struct child_record *child = state_child(state, command->name);
-    if (child == NULL) return state_no_child(state, command->name, "", &result->fault);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, command->name);
+    if (child == NULL || state_supervisor(state, child->spec->supervisor) == NULL)
+        return state_no_child(state, command->name, "", &result->fault);
     result->child = child_ref(child);
     bool stops = command->kind == BROOD__CHILD_REQUEST__KIND__STOP ||
                  command->kind == BROOD__CHILD_REQUEST__KIND__RESTART;
@@ -222,7 +224,7 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
         result->deployment = workload_remove(state, command->name);
         result->changed = true;
     } else {
-        result->changed = child_request_apply(state, result->child, command);
+        result->changed = child_request_apply(state, sleeper_load(state, command->name), command);
     }
     const struct child_record *now = state_child(state, command->name);
     child_unref(result->child);

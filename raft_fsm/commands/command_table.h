@@ -41,6 +41,8 @@
     ROW(ASSIGN, assign, apply_assign, no_dry_run, USES_RESERVE, permit_admin, no_specs)            \
     ROW(REPORT, report, apply_report, check_report, USES_RESERVE, permit_report, no_specs)         \
     ROW(FORGET, forget, apply_forget, no_dry_run, USES_RESERVE, permit_admin, no_specs)            \
+    ROW(ADVANCE_KEYS, advance_keys, apply_advance_keys, no_dry_run, USES_RESERVE, permit_admin,    \
+        no_specs)                                                                                  \
     ROW(ADVANCE_SCHEDULES, advance_schedules, apply_advance_schedules, no_dry_run, USES_RESERVE,   \
         permit_admin, no_specs)                                                                    \
     ROW(PUT_CLUSTER, put_cluster, apply_put_cluster, check_put_cluster, USES_RESERVE,              \

@@ -10,6 +10,7 @@
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys_internal.h"
 #include <string.h>
 
 static void note_era(struct state *state, const char *type, const char *reason)
@@ -178,6 +179,13 @@ static void review_strays(struct state *state, const char *node, GHashTable *kno
             g_tree_remove(state->strays, stray);
 }
 
+/* A worker that sleeps in the copy may have been woken in the lost history. */
+static void load_sleepers(struct state *state, Brood__LiveChild *const *reported, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (reported[i]->name != NULL) sleeper_load(state, reported[i]->name);
+}
+
 void era_adopt_processes(struct state *state, const char *node,
                          const Brood__AgentRegistration *registration, bool is_first)
 {
@@ -186,6 +194,8 @@ void era_adopt_processes(struct state *state, const char *node,
     g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);
     g_autoptr(GHashTable) idle =
         past != NULL ? by_name(past->idle, past->n_idle) : by_name(NULL, 0);
+    load_sleepers(state, registration->children, registration->n_children);
+    if (past != NULL) load_sleepers(state, past->idle, past->n_idle);
     review_strays(state, node, known, idle);
     if (!is_first || past == NULL) return;
     bool claims = may_claim(state, node);

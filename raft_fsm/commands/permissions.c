@@ -11,6 +11,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/keys.h"
 #include <string.h>
 
 #define READ BROOD__RULE__RIGHT__READ
@@ -167,7 +168,7 @@ static bool may_preempt(struct trial *trial, const char *name)
 static bool may_replace_all(struct trial *trial, const char *name)
 {
     const struct service_record *service = state_service(trial->state, name);
-    const struct child_record *child = state_child(trial->state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(trial->state, name);
     if ((child != NULL && !may_replace(trial, name, child->spec, child)) ||
         (service != NULL && !may_replace(trial, name, service->spec, NULL)))
         return false;
@@ -607,9 +608,10 @@ static bool may_request_child(struct trial *trial, const Brood__Command *command
 static bool may_request_worker(struct trial *trial, const Brood__Command *command)
 {
     const Brood__WorkerRequest *request = command->worker_request;
-    return access_name(trial->state, trial->token,
-                       request->remove ? OPERATE : BROOD__RULE__RIGHT__CALL, request->service,
-                       trial->fault);
+    return access_name(
+        trial->state, trial->token,
+        request->kind != BROOD__WORKER_REQUEST__KIND__WAKE ? OPERATE : BROOD__RULE__RIGHT__CALL,
+        request->service, trial->fault);
 }
 
 static bool may_put_supervisor(struct trial *trial, const Brood__Command *command)

@@ -5,6 +5,7 @@
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/keys_internal.h"
 
 /* Takes a name that is still in use out of the expired ones. Accepts NULL. */
 static void keep(GTree *expired, const char *name)
@@ -30,6 +31,9 @@ static void remove_departed_nodes(struct state *state)
         EACH_REPEATED (const Brood__Overlap, overlap, child->rare, overlaps)
             keep(expired, overlap->node);
     }
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->tables)
+        EACH_HASH_KEY (const char, node, table->by_node)
+            keep(expired, node);
     EACH_TREE_KEY (const char, name, expired) {
         node_release_key(state, name);
         state_remove_node(state, name);

@@ -78,7 +78,7 @@ void apply_delete_supervisor(struct state *state, const Brood__DeleteSupervisor 
         if (strcmp(service->spec->supervisor, command->name) == 0)
             g_ptr_array_add(services, g_strdup(service->name));
     for (guint i = 0; i < services->len; i++)
-        service_remove(state, services->pdata[i]);
+        service_remove(state, services->pdata[i], 0);
     const struct supervisor_slot *slot = state_supervisor_slot(state, command->name);
     if (name_set_count(slot->children) == 0) {
         state_remove_supervisor(state, command->name);

@@ -7,6 +7,7 @@
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/store/keys_internal.h"
 #include <string.h>
 
 /* The children of a first release start together, and one may crash until another is running. */
@@ -230,6 +231,8 @@ void change_put_service(struct state *state, const struct change *change)
                                         .returns_to = change->returns_to};
     settings.update = change_stored_policy(change, &settings.start_first);
     const struct child_record *child = state_child(state, change->name);
+    if (change->target->service != NULL && change->count == COUNT_ON_DEMAND)
+        removed_states_restore_keys(state, change->name, change->restores);
     if (change->target->service != NULL) service_put(state, &settings);
     if (change->target->service != NULL || child == NULL) return;
     Brood__Deployment__Kind kind = change->deployment->head->kind;

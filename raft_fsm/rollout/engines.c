@@ -7,6 +7,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/defect.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/services_internal.h"
 
 #define ROUNDS_MIN 1024
@@ -68,6 +69,8 @@ static bool run_to_fixed_point(struct state *state)
         followers_advance(state);
         moves_advance(state);
         places_review(state);
+        /* Only now, because the engines must see a worker stop before its record goes. */
+        if (!changes_are_pending(state)) sleepers_unload(state);
         if (!changes_are_pending(state)) return true;
     }
     return false;
@@ -91,5 +94,7 @@ void engines_run(struct state *state)
                     REASON_ENDLESS);
     /* A paused deployment begins no steps, which normally lets the remaining work finish. */
     pause_marked_deployments(state);
-    if (!run_to_fixed_point(state)) changes_discard(state);
+    if (run_to_fixed_point(state)) return;
+    sleepers_unload(state);
+    changes_discard(state);
 }

@@ -4,14 +4,17 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/rollout/trial.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 
 /* While `count` is being added or removed, the name belongs to both a service and a child. */
-static void remove_records(struct state *state, const char *name)
+static void remove_records(struct state *state, const char *name, uint64_t deployment)
 {
     struct workload workload;
-    if (state_service(state, name) != NULL) service_remove(state, name);
-    if (state_workload(state, name, &workload)) child_remove(state, workload.child);
+    if (state_service(state, name) != NULL) service_remove(state, name, deployment);
+    if (!state_workload(state, name, &workload)) return;
+    removed_states_keep_child(state, workload.child, deployment);
+    child_remove(state, workload.child);
 }
 
 /* Tidying up a job that has ended must not abort the release that ran it. */
@@ -57,7 +60,7 @@ uint64_t workload_remove(struct state *state, const char *name)
         number = deployment_begin(state, draft);
     }
     state->deployments->acting = number;
-    remove_records(state, name);
+    remove_records(state, name, number);
     state->deployments->acting = 0;
     return number;
 }
@@ -69,7 +72,7 @@ void workload_purge(struct state *state, const char *name)
         g_autofree char *reason = g_strdup_printf("'%s' was purged", name);
         rollout_end(state, deployment_edit(state, change->deployment), DEPLOYMENT(ABORTED), reason);
     }
-    remove_records(state, name);
+    remove_records(state, name, 0);
     deployments_erase_workload(state, name, 0, UINT64_MAX);
 }
 

@@ -11,7 +11,8 @@ bool check_removal_room(const struct state *state, const char *name, struct faul
  * the number of a new deployment whose rollback restores it. Otherwise returns 0. `name` must not
  * point into the state. */
 uint64_t workload_remove(struct state *state, const char *name);
-/* Removes the workload if it exists, and erases its specs and secrets from all deployments. */
+/* Removes the workload if it exists, and erases its specs, secrets and states from all deployments.
+ */
 void workload_purge(struct state *state, const char *name);
 /* The changes that the stored deployments have for this name, newest first. The array borrows them
  * from the state, and the caller unrefs it. Cost: O(stored changes). */

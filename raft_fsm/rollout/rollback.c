@@ -6,6 +6,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/store/access.h"
+#include "raft_fsm/store/keys_internal.h"
 #include <string.h>
 
 /* A draft, with an index of its changes. */
@@ -91,6 +92,17 @@ static void undo_policy(struct returning *returning, const struct change *undone
     return_to_policy(change, undone->update_before, undone->start_first_before);
 }
 
+/* Changes are undone from the newest to the oldest. What was removed after a creation belongs to
+ * another workload than anything before it. */
+static void choose_states(const struct state *state, struct change *change,
+                          const struct change *undone)
+{
+    uint64_t number = undone->deployment->head->create_index;
+    if (undone->before == NULL) change->restores = 0;
+    else if (change->restores == 0 && removed_states(state, undone->name, number) != NULL)
+        change->restores = number;
+}
+
 /* A count that was changed later is kept. */
 static void undo_change(struct returning *returning, const struct change *undone)
 {
@@ -101,7 +113,7 @@ static void undo_change(struct returning *returning, const struct change *undone
     }
     struct change *change = change_of(returning, undone->name, undone);
     change->unchanged = false;
-
+    choose_states(returning->state, change, undone);
     return_to_policy(change, undone->update_before, undone->start_first_before);
     bool is_service = change->target != NULL && change->target->service != NULL;
     bool was_scaled = is_service && change->count != undone->count;

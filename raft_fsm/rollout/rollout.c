@@ -19,6 +19,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/tokens.h"
@@ -270,7 +271,26 @@ static void create_subject(struct state *state, const struct step *step, const c
                                            ? trial_find_proven_replica(state, service)
                                            : NULL;
     if (model != NULL) origin.revision = model->lineage.revision;
+    g_autoptr(stored_state_scope) stored =
+        removed_states_take(state, change->name, name, change->restores);
+    origin.stored = stored;
     child_create(state, name, spec_ref(model != NULL ? model->spec : spec), &origin);
+}
+
+/* The deployment whose rollback would bring back what this change removes; 0 if there is none. */
+static uint64_t undone_through(const struct change *change)
+{
+    const Brood__Deployment *head = change->deployment->head;
+    return change->before != NULL && head->kind != DEPLOYMENT_KIND(SCALE) ? head->create_index : 0;
+}
+
+static void remove_subject(struct state *state, const struct step *step,
+                           const struct child_record *child)
+{
+    const char *workload = child->spec->service != NULL ? child->spec->service : child->name;
+    if (strcmp(workload, step->change->name) == 0)
+        removed_states_keep_child(state, child, undone_through(step->change));
+    child_remove(state, child);
 }
 
 /* A child that a failed release has left without a node does not count: the next release may have
@@ -292,7 +312,7 @@ static void step_begin(struct state *state, struct step *step)
     step_enter(state, step, STEP(STARTING));
     trial_note_begin(step);
     if (target == NULL) {
-        if (child != NULL) child_remove(state, child);
+        if (child != NULL) remove_subject(state, step, child);
         return;
     }
     /* A worker that has been deleted in the meantime is not created again. */
@@ -429,7 +449,7 @@ static void remove_emptied_services(struct state *state, const struct deployment
         if (service == NULL || (service->count == COUNT_ON_DEMAND && !is_complete)) continue;
         if (!change->unchanged && (change->target == NULL || change->target->service == NULL) &&
             !service_has_replicas(state, change->name))
-            service_remove(state, change->name);
+            service_remove(state, change->name, undone_through(change));
     }
 }
 
@@ -486,6 +506,8 @@ void deployment_discard_states(struct state *state, uint64_t number)
     g_autoptr(GPtrArray) children = g_ptr_array_new();
     EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
         if (change->unchanged) continue;
+        sleepers_discard_states(state, change->name);
+        removed_states_drop(state, change->name, change->restores);
         collect_with_state(state_child(state, change->name), children);
         EACH_CHILD (child, walk_service_children(state, change->name, NULL))
             collect_with_state(child, children);

@@ -3,6 +3,7 @@
 #include "raft_fsm/child/admission.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
 
@@ -59,13 +60,12 @@ static void begin_revision(const struct state *state, struct service_record *nex
     next->name = next->spec->service;
 }
 
-/* A rollback returns to a template that some replicas have never left. Sleeping workers get the new
- * template from child_store. */
+/* A rollback returns to a template that some replicas have never left. */
 static void renumber_replicas(struct state *state, const struct service_record *service)
 {
     g_autoptr(GPtrArray) replicas = replicas_of(state, service->name);
     EACH_POINTER (const struct child_record, replica, replicas) {
-        if (!spec_equal(replica->spec, service->spec) && !child_is_asleep(replica)) continue;
+        if (!spec_equal(replica->spec, service->spec)) continue;
         struct child_record *next = child_copy(replica);
         child_set_revision(next, service->revision);
         child_store(state, next, NULL);
@@ -143,12 +143,15 @@ void child_put_policy(struct state *state, const char *name, const Brood__Update
     child_store(state, next, "policy");
 }
 
-void service_remove(struct state *state, const char *name)
+void service_remove(struct state *state, const char *name, uint64_t deployment)
 {
     g_autoptr(GPtrArray) replicas = replicas_of(state, name);
     state_remove_service(state, name);
-    for (guint i = 0; i < replicas->len; i++)
-        child_remove(state, replicas->pdata[i]);
+    EACH_POINTER (const struct child_record, replica, replicas) {
+        removed_states_keep_child(state, replica, deployment);
+        child_remove(state, replica);
+    }
+    removed_states_keep_keys(state, name, deployment);
 }
 
 struct planning {

@@ -38,8 +38,9 @@ void child_put_policy(struct state *state, const char *name, const Brood__Update
                       bool start_first);
 bool workload_has_policy(const struct workload *workload, const Brood__UpdatePolicy *update,
                          bool start_first);
-/* Removes the record, and all replicas at once. */
-void service_remove(struct state *state, const char *name);
+/* Removes the record, and all replicas at once. Their stored states are kept for a rollback of
+ * `deployment`, unless that is 0. */
+void service_remove(struct state *state, const char *name, uint64_t deployment);
 /* Does it have a replica that is not being removed? */
 bool service_has_replicas(const struct state *state, const char *name);
 

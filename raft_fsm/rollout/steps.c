@@ -353,6 +353,7 @@ void deployment_reverse(struct state *state, struct deployment *deployment)
     struct replacement replacement;
     replacement_begin(&replacement, state, deployment);
     EACH_IN (struct change, change, deployment->changes, deployment->change_count) {
+        change->restores = deployment->head->create_index;
         if (change->unchanged || change_is_irreversible(change))
             keep_steps(&replacement, change, true);
         else reverse_change(&replacement, change);

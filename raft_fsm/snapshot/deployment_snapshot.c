@@ -55,6 +55,7 @@ static void fill_change(Brood__SnapshotDeployment__Change *message, const struct
     fill_trial(message, &change->trial);
     message->adopts = change->adopts;
     message->was_stopped = change->was_stopped;
+    message->restores = change->restores;
     message->has_no_fallback = change->has_no_fallback;
     if (change->before != NULL) MESSAGE_SET(message, before, bytes_of(change->before));
     if (change->target == NULL) return;
@@ -155,6 +156,7 @@ static bool restore_change(const struct state *state, struct deployment *deploym
                                               .returns_to = message->returns_to,
                                               .adopts = message->adopts,
                                               .was_stopped = message->was_stopped,
+                                              .restores = message->restores,
                                               .has_no_fallback = message->has_no_fallback,
                                           });
     if (message->has_before) change->before = restore_spec(state, &message->before, change->name);

@@ -2,6 +2,7 @@
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
 #include "raft_fsm/snapshot/deployment_snapshot.h"
+#include "raft_fsm/snapshot/key_snapshot.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/history.h"
@@ -13,7 +14,7 @@
 #define KIND(name) BROOD__SNAPSHOT_RECORD__KIND_##name
 
 /* One record to write: a reference to an immutable record of the state, or else a finished message.
- * A single entry stands for all children. */
+ * A single entry stands for all children, or for all keys of a table. */
 struct entry {
     Brood__SnapshotRecord__KindCase kind;
     void *record;
@@ -134,6 +135,14 @@ static void keep_supervisor(struct snapshot *snapshot, const struct supervisor_s
     keep(snapshot, KIND(SUPERVISOR), message_copy(&message.base), message_free);
 }
 
+static void keep_key_tables(struct snapshot *snapshot, GTree *tables)
+{
+    EACH_TREE_VALUE (const struct key_table, table, tables) {
+        keep(snapshot, KIND(KEY_TABLE), message_copy(&table->head->base), message_free);
+        keep(snapshot, KIND(KEY), kept_keys_new(table), (GDestroyNotify)kept_keys_free);
+    }
+}
+
 /* The first era is implicit. */
 static Brood__SnapshotEra *era_new(const struct state *state)
 {
@@ -220,6 +229,8 @@ struct snapshot *snapshot_take(const struct state *state)
         keep(snapshot, KIND(SERVICE), service_ref(service), (GDestroyNotify)service_unref);
         g_ptr_array_add(snapshot->services, (void *)service);
     }
+    keep_key_tables(snapshot, state->keys->tables);
+    keep_key_tables(snapshot, state->keys->removed);
     snapshot->children = name_set_copy(state->children);
     keep(snapshot, KIND(CHILD), snapshot->children, (GDestroyNotify)name_set_free);
     EACH_DEPLOYMENT (each, state, UINT64_MAX)
@@ -530,6 +541,10 @@ bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *plac
 {
     for (; place->entry < snapshot->entries->len; place->entry++) {
         const struct entry *entry = &g_array_index(snapshot->entries, struct entry, place->entry);
+        if (entry->kind == KIND(KEY)) {
+            if (kept_keys_append(entry->record, &place->key, bytes, enough)) return true;
+            continue;
+        }
         if (entry->kind != KIND(CHILD)) {
             if (bytes->len >= enough) return true;
             append_entry(bytes, snapshot, entry);

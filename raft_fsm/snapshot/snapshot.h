@@ -20,6 +20,7 @@ bool snapshot_has_plain_secrets(const struct snapshot *snapshot);
 struct snapshot_place {
     unsigned entry;
     const char *child; /* the last one; the snapshot's */
+    const char *key;   /* likewise, within the current table of keys */
 };
 /* Appends whole records until `bytes` has at least `enough`; false once there are no more. */
 bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *place,

@@ -4,6 +4,7 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/artifact.h"
 #include "raft_fsm/snapshot/deployment_snapshot.h"
+#include "raft_fsm/snapshot/key_snapshot.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
@@ -310,6 +311,8 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
     case BROOD__SNAPSHOT_RECORD__KIND_TOKEN: return state_restore_token(state, record->token);
     case BROOD__SNAPSHOT_RECORD__KIND_NODE: return restore_node(state, record->node);
     case BROOD__SNAPSHOT_RECORD__KIND_SERVICE: return restore_service(state, record->service);
+    case BROOD__SNAPSHOT_RECORD__KIND_KEY_TABLE: return key_table_restore(state, record->key_table);
+    case BROOD__SNAPSHOT_RECORD__KIND_KEY: return key_restore(state, record->key);
     case BROOD__SNAPSHOT_RECORD__KIND_CHILD: return restore_child(state, record->child);
     case BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT:
         return deployment_restore(state, record->deployment);

@@ -1,6 +1,7 @@
 #include "raft_fsm/store/access.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/keys.h"
 #include <string.h>
 
 #define READ BROOD__RULE__RIGHT__READ
@@ -49,7 +50,7 @@ bool access_name(const struct state *state, const Brood__Token *token, Brood__Ru
 {
     const struct service_record *service = state_service(state, name);
     if (service != NULL && !access_service(token, right, service, fault)) return false;
-    const struct child_record *child = state_child(state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     if (child != NULL) return access_child(token, right, child, fault);
     return state_name(state, name) == NULL || access_registered(token, right, name, fault);
 }
@@ -148,7 +149,7 @@ bool access_deployment(const struct state *state, const Brood__Token *token,
 static bool access_child_event(const struct state *state, const Brood__Token *token,
                                const struct event *event)
 {
-    const struct child_record *child = state_child(state, event->name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, event->name);
     return token_allows(token, READ,
                         &(struct subject){.name = event->name, .supervisor = event->supervisor}) ||
            token_allows(token, READ, &(struct subject){.supervisor = event->previous_supervisor}) ||

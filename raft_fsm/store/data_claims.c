@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/expansion.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -12,7 +13,7 @@
 /* Each location also has an entry with the empty path, and those are ordered by node. */
 struct claim {
     const char *path, *node, *name;
-    const struct child_record *child; /* NULL: removed */
+    const struct spec *spec; /* NULL: removed, or in the index of a table of keys */
     const Brood__DataLocation *data;
 };
 
@@ -23,7 +24,7 @@ static int compare_claims(const void *a, const void *b, void *unused)
     int order = strcmp(left->path, right->path);
     if (order == 0 && left->path[0] == '\0') order = g_strcmp0(left->node, right->node);
     if (order == 0) order = strcmp(left->name, right->name);
-    return order != 0 ? order : (left->child != NULL) - (right->child != NULL);
+    return order != 0 ? order : (left->spec != NULL) - (right->spec != NULL);
 }
 
 GTree *claims_new(void)
@@ -39,33 +40,44 @@ const Brood__DataLocation *claims_of(const struct child_record *child)
     return may_use && g_strcmp0(child->node, data->node) == 0 ? data : NULL;
 }
 
-void claims_count(GTree *claims, const char *name, const struct child_record *child,
+void claims_count(GTree *claims, const char *name, const struct spec *spec,
                   const Brood__DataLocation *data, bool one_more)
 {
     for (size_t i = 0; data != NULL && i <= data->n_paths; i++) {
-        struct claim claim = {i < data->n_paths ? data->paths[i] : "", data->node, name, child,
+        struct claim claim = {i < data->n_paths ? data->paths[i] : "", data->node, name, spec,
                               data};
         if (one_more) g_tree_replace(claims, g_memdup2(&claim, sizeof claim), NULL);
         else g_tree_remove(claims, &claim);
     }
 }
 
-/* Adds the claims on `path` to `found`. A path that ends in '/' stands for all paths below it. */
-static void find_claims(const struct state *state, const char *path, GPtrArray *found)
+/* Adds copies of the claims on `path` to `found`. A path that ends in '/' stands for all paths
+ * below it. `spec` is NULL, or the one that all claims of this index have. */
+static void find_in_index(GTree *index, const struct spec *spec, const char *path, GArray *found)
 {
     size_t size = strlen(path) + !g_str_has_suffix(path, "/");
-    GTreeNode *at = g_tree_lower_bound(state->claims, &(struct claim){path, .name = ""});
+    GTreeNode *at = g_tree_lower_bound(index, &(struct claim){path, .name = ""});
     for (; at != NULL; at = g_tree_node_next(at)) {
-        struct claim *claim = g_tree_node_key(at);
-        if (strncmp(claim->path, path, size) != 0) return;
-        g_ptr_array_add(found, claim);
+        struct claim claim = *(const struct claim *)g_tree_node_key(at);
+        if (strncmp(claim.path, path, size) != 0) return;
+        if (spec != NULL) claim.spec = spec;
+        g_array_append_val(found, claim);
     }
 }
 
-/* The claims on the path, and on those below and above it. For g_ptr_array_unref. */
-static GPtrArray *find_overlapping(const struct state *state, const char *path)
+static void find_claims(const struct state *state, const char *path, GArray *found)
 {
-    GPtrArray *found = g_ptr_array_new();
+    find_in_index(state->claims, NULL, path, found);
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
+        const struct spec *spec = state_service(state, table->head->workload)->spec;
+        if (spec->bound) find_in_index(table->claims, spec, path, found);
+    }
+}
+
+/* The claims on the path, and on those below and above it. For g_array_unref. */
+static GArray *find_overlapping(const struct state *state, const char *path)
+{
+    GArray *found = g_array_new(FALSE, FALSE, sizeof(struct claim));
     g_autofree char *prefix = g_strconcat(path, "/", NULL);
     find_claims(state, prefix, found);
     for (char *slash; (slash = strrchr(prefix, '/')) != NULL;) {
@@ -101,8 +113,8 @@ enum rank { RANK_NONE, RANK_GUEST, RANK_REMOVED_OWNER, RANK_PREDECESSOR, RANK_OW
 static enum rank rank_of(const struct claim *claim, const struct node_record *node,
                          const struct child_record *child)
 {
-    if (claim->child != NULL && !claim->child->spec->bound) return RANK_NONE;
-    if (claim->child != NULL && is_owner(claim->data)) return RANK_OWNER;
+    if (claim->spec != NULL && !claim->spec->bound) return RANK_NONE;
+    if (claim->spec != NULL && is_owner(claim->data)) return RANK_OWNER;
     if (child->rare->data != NULL || child->rare->pinned_node != NULL) return RANK_NONE;
     /* The directory of a backup job must not draw all replicas below it to one node. */
     if (child->spec->service != NULL && !is_owner(claim->data)) return RANK_NONE;
@@ -119,16 +131,16 @@ static enum rank rank_of(const struct claim *claim, const struct node_record *no
 static void survey_path(struct claims_survey *survey, const struct state *state,
                         const struct child_record *child, const char *path, bool is_free)
 {
-    g_autoptr(GPtrArray) claims = find_overlapping(state, path);
+    g_autoptr(GArray) claims = find_overlapping(state, path);
     g_autoptr(GHashTable) homes = g_hash_table_new(NULL, NULL);
     const struct claim *example = NULL;
     enum rank best = RANK_NONE;
-    EACH_POINTER (const struct claim, claim, claims) {
+    EACH_ELEMENT (const struct claim, claim, claims) {
         if (strcmp(claim->name, child->name) == 0) continue;
         const struct node_record *node = state_node(state, claim->data->node);
         if (!data_is_on(claim->data, node)) node = NULL; /* removed or reinstalled */
-        if (claim->child != NULL && child->spec->service != NULL &&
-            g_strcmp0(claim->child->spec->service, child->spec->service) == 0) {
+        if (claim->spec != NULL && child->spec->service != NULL &&
+            g_strcmp0(claim->spec->service, child->spec->service) == 0) {
             g_hash_table_insert(survey->taken, (void *)node, (char *)claim->path);
             is_free = is_free || is_owner(claim->data); /* each replica has data of its own */
             if (is_free && child->rare->pinned_node != NULL) return; /* none is on its node */
@@ -198,24 +210,62 @@ bool claims_have_changed(const struct child_record *old, const struct child_reco
     return after->n_paths > 0 && old->epoch != next->epoch; /* an assignment records the paths */
 }
 
+static const void *next_on_node(struct record_walk *walk)
+{
+    const struct claim *claim = walk_next_key(walk);
+    bool is_there = claim != NULL && claim->path[0] == '\0' && strcmp(claim->node, walk->key) == 0;
+    return is_there ? claim : NULL;
+}
+
+/* One claim for each location on the node. */
+static struct record_walk walk_locations(GTree *index, const char *node)
+{
+    GTreeNode *first = g_tree_lower_bound(index, &(struct claim){"", node, .name = ""});
+    return (struct record_walk){next_on_node, first, .key = node};
+}
+
+static void describe_location(GString *text, unsigned *count, const struct claim *claim,
+                              bool is_removed)
+{
+    *count += 1;
+    if (*count > DESCRIBED_MAX) return;
+    g_string_append_printf(text, "%s%s%s", *count > 1 ? "; " : "", claim->name,
+                           is_removed ? " (removed)" : "");
+    for (size_t i = 0; i < claim->data->n_paths; i++)
+        g_string_append_printf(text, "%s '%s'", i == 0 ? ", state directory" : " and",
+                               claim->data->paths[i]);
+}
+
+static void describe_keys(GString *text, unsigned *count, const struct key_table *table,
+                          const char *node)
+{
+    unsigned total = *count + GPOINTER_TO_UINT(g_hash_table_lookup(table->by_node, node));
+    EACH_RECORD(claim, location, walk_locations(table->claims, node))
+    {
+        describe_location(text, count, location, table->head->removed_by != 0);
+        if (*count <= DESCRIBED_MAX) continue;
+        *count = total;
+        break;
+    }
+}
+
 char *claims_describe_node(const struct state *state, const char *node)
 {
     g_autoptr(GString) text = g_string_new(NULL);
     unsigned count = 0;
-    GTreeNode *at = g_tree_lower_bound(state->claims, &(struct claim){"", node, .name = ""});
-    for (; at != NULL; at = g_tree_node_next(at)) {
-        const struct claim *claim = g_tree_node_key(at);
-        if (claim->path[0] != '\0' || strcmp(claim->node, node) != 0) break;
-        const Brood__DataLocation *data = claim->data;
-        bool is_removed = claim->child == NULL;
-        bool is_bound = is_removed ? !data->guest && !data->provisional : claim->child->spec->bound;
-        if (!is_bound || ++count > DESCRIBED_MAX) continue;
-        g_string_append_printf(text, "%s%s%s", count > 1 ? "; " : "", claim->name,
-                               is_removed ? " (removed)" : "");
-        for (size_t j = 0; j < data->n_paths; j++)
-            g_string_append_printf(text, "%s '%s'", j == 0 ? ", state directory" : " and",
-                                   data->paths[j]);
+    EACH_RECORD(claim, location, walk_locations(state->claims, node))
+    {
+        const Brood__DataLocation *data = location->data;
+        bool is_removed = location->spec == NULL;
+        bool is_bound = is_removed ? !data->guest && !data->provisional : location->spec->bound;
+        if (is_bound) describe_location(text, &count, location, is_removed);
     }
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
+        if (state_service(state, table->head->workload)->spec->bound)
+            describe_keys(text, &count, table, node);
+    }
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->removed)
+        describe_keys(text, &count, table, node);
     if (count > DESCRIBED_MAX) g_string_append_printf(text, "; and %u more", count - DESCRIBED_MAX);
     return count > 0 ? g_strdup_printf("data stays on %s: %s", node, text->str) : NULL;
 }

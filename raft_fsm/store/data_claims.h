@@ -26,7 +26,7 @@ struct claims_survey claims_survey(const struct state *state, const struct child
 void claims_survey_clear(struct claims_survey *survey);
 
 /* A sentence that names the bound data on the node, also that of stopped and removed children. For
- * g_free; NULL if there is none. Cost: O(locations on the node). */
+ * g_free; NULL if there is none. Cost: O(children with data there + tables of keys). */
 char *claims_describe_node(const struct state *state, const char *node);
 
 /* ---- For raft_fsm/ alone. */
@@ -42,9 +42,9 @@ bool claims_have_changed(const struct child_record *old, const struct child_reco
 const Brood__DataLocation *claims_of(const struct child_record *child);
 /* An empty index, for g_tree_unref. */
 GTree *claims_new(void);
-/* Adds or removes the claims of `data`, which may be NULL. `child` is NULL if the child of that
- * name has been removed. The index borrows all three. */
-void claims_count(GTree *claims, const char *name, const struct child_record *child,
+/* Adds or removes the claims of `data`, which may be NULL. `spec` is that of the child, or
+ * NULL if it has been removed or is a key in a table. The index borrows all three. */
+void claims_count(GTree *claims, const char *name, const struct spec *spec,
                   const Brood__DataLocation *data, bool one_more);
 
 #endif

@@ -3,6 +3,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/data_marks.h"
 #include "raft_fsm/store/data_claims.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
@@ -58,9 +59,10 @@ bool child_awaits_data(const struct child_record *child)
 
 bool data_is_in_use(const struct state *state, const char *name, const char *node)
 {
-    const struct child_record *child = state_child(state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     /* After a recovery, the state may not know the child, or where it ran last. */
     if (!state_knows_all_nodes(state) || state_stray(state, name) != NULL) return true;
+    if (state_key_uses_node(state, name, node)) return true;
     if (child == NULL || child_is_in_doubt(child)) return child != NULL;
     for (size_t i = 0; i < child->rare->n_runs; i++)
         if (g_strcmp0(child->rare->runs[i]->node, node) == 0) return true;
@@ -305,8 +307,8 @@ void data_complete_list(const struct state *state, const char *node, Brood__Node
 
 void data_forget(struct state *state, const char *name)
 {
-    message_free(
-        take_retained(state->retained, g_hash_table_lookup(state->retained->by_name, name)));
+    GList *link = g_hash_table_lookup(state->retained->by_name, name);
+    if (link != NULL) message_free(take_retained(state->retained, link));
 }
 
 void data_inherit(struct state *state, struct child_record *next)

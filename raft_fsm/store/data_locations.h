@@ -66,7 +66,7 @@ void retained_locations_free(struct retained_locations *retained);
 size_t data_retained_count(const struct state *state);
 /* The child is being removed. */
 void data_retain(struct state *state, const struct child_record *child);
-/* Drops the location of a removed child, which must have one. */
+/* Drops the location of a removed child, if it has one. */
 void data_forget(struct state *state, const char *name);
 /* A new child takes over the location of the removed one of its name. */
 void data_inherit(struct state *state, struct child_record *next);

@@ -4,6 +4,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/tokens.h"
 #include "raft_fsm/store/workload.h"
@@ -594,6 +595,7 @@ void deployments_erase_workload(struct state *state, const char *name, uint64_t 
         if (change != NULL && first <= number && number <= last &&
             (change->unchanged || !deployment_is_active(deployment))) {
             remove_from_indexes(state, deployment);
+            removed_states_drop(state, name, number);
             deployment = deployment_copy(deployment, change);
             drop_failures(deployment, name);
             state_load_deployment(state, deployment);
@@ -623,6 +625,8 @@ void deployments_trim(struct state *state)
     while (g_tree_nnodes(store->ended) > LIMIT_DEPLOYMENTS ||
            (store->ended_bytes > LIMIT_DEPLOYMENTS_BYTES && g_tree_nnodes(store->ended) > 1)) {
         const struct deployment *oldest = g_tree_node_key(g_tree_node_first(store->ended));
+        EACH_IN (const struct change, change, oldest->changes, oldest->change_count)
+            removed_states_drop(state, change->name, oldest->head->create_index);
         remove_from_indexes(state, oldest);
         g_tree_remove(store->all, oldest);
     }

@@ -65,7 +65,8 @@ struct change {
     int32_t count, count_before;        /* where `target` or `before` is a template */
     uint64_t revision_before;           /* the generation that `before` was */
     uint64_t returns_to;                /* not 0: `target` is a return to this generation */
-    size_t first_step, step_count;      /* its part of the deployment's steps */
+    uint64_t restores; /* not 0: new children get the states that this deployment removed */
+    size_t first_step, step_count; /* its part of the deployment's steps */
     struct exposure trial;
     bool start_first_before;
     /* The release lists it, but changes at most its policy. It has no steps, and does not hold the

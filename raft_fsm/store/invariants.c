@@ -4,6 +4,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
@@ -253,6 +254,7 @@ const char *state_check_invariants(const struct state *state)
     if (audit.broken == NULL) audit.broken = strays_check_invariants(state);
     if (audit.broken == NULL) audit.broken = blobs_check_invariants(state);
     if (audit.broken == NULL) audit.broken = data_check_invariants(state);
+    if (audit.broken == NULL) audit.broken = keys_check_invariants(state);
     if (audit.broken == NULL)
         EACH_NODE (node, state, NULL)
             if (!audit_node(node, &audit)) break;

@@ -17,6 +17,7 @@ struct name_set {
     GPtrArray *chunks; /* in order */
     size_t count;
     name_set_counter ref, unref;
+    name_set_order order;
 };
 
 static void release(const struct name_set *set, char *name)
@@ -46,6 +47,14 @@ struct name_set *name_set_new(name_set_counter ref, name_set_counter unref)
     set->chunks = g_ptr_array_new();
     set->ref = ref;
     set->unref = unref;
+    set->order = strcmp;
+    return set;
+}
+
+struct name_set *name_set_new_ordered(name_set_order order)
+{
+    struct name_set *set = name_set_new(NULL, NULL);
+    set->order = order;
     return set;
 }
 
@@ -94,7 +103,7 @@ static guint find_chunk(const struct name_set *set, const char *name)
     guint low = 0, high = set->chunks->len;
     while (high - low > 1) {
         guint middle = low + (high - low) / 2;
-        if (strcmp(chunk_at(set, middle)->items[0], name) <= 0) low = middle;
+        if (set->order(chunk_at(set, middle)->items[0], name) <= 0) low = middle;
         else high = middle;
     }
     return low;
@@ -109,7 +118,7 @@ static struct place find(const struct name_set *set, const char *name)
     guint high = chunk->count;
     while (place.item < high) {
         guint middle = place.item + (high - place.item) / 2;
-        int order = strcmp(chunk->items[middle], name);
+        int order = set->order(chunk->items[middle], name);
         if (order == 0) return (struct place){.chunk = place.chunk, .item = middle, .found = true};
         if (order < 0) place.item = middle + 1;
         else high = middle;
@@ -137,6 +146,22 @@ const char *name_cursor_next(struct name_cursor *cursor)
         if (cursor->item < chunk->count) return chunk->items[cursor->item++];
     }
     return NULL;
+}
+
+struct name_cursor name_set_end(const struct name_set *set)
+{
+    return (struct name_cursor){set, set->chunks->len, 0};
+}
+
+const char *name_cursor_previous(struct name_cursor *cursor)
+{
+    if (cursor->item == 0) {
+        if (cursor->chunk == 0) return NULL;
+        cursor->chunk -= 1;
+        cursor->item = chunk_at(cursor->set, cursor->chunk)->count;
+    }
+    cursor->item -= 1;
+    return chunk_at(cursor->set, cursor->chunk)->items[cursor->item];
 }
 
 /* ---- changing */
@@ -204,6 +229,21 @@ void name_set_put(struct name_set *set, char *name)
     set->count += 1;
 }
 
+/* Joins a chunk with the next one if both are nearly empty. Otherwise a set that is ordered by
+ * time, whose old chunks only ever lose names, could end up with a chunk for each name. */
+static void merge_chunks(struct name_set *set, guint at)
+{
+    if (at + 1 >= set->chunks->len ||
+        chunk_at(set, at)->count + chunk_at(set, at + 1)->count > CHUNK_MAX / 2)
+        return;
+    struct chunk *chunk = own_chunk(set, at);
+    struct chunk *next = own_chunk(set, at + 1);
+    memcpy(chunk->items + chunk->count, next->items, next->count * sizeof *next->items);
+    chunk->count += next->count;
+    g_ptr_array_remove_index(set->chunks, at + 1);
+    g_free(next);
+}
+
 void name_set_remove(struct name_set *set, const char *name)
 {
     struct place place = find(set, name);
@@ -218,5 +258,7 @@ void name_set_remove(struct name_set *set, const char *name)
         g_ptr_array_remove_index(set->chunks, place.chunk);
         chunk_unref(set, chunk);
     }
+    merge_chunks(set, place.chunk);
+    if (place.chunk > 0) merge_chunks(set, place.chunk - 1);
     release(set, old);
 }

@@ -16,6 +16,10 @@ struct name_set;
 typedef void (*name_set_counter)(char *name);
 /* With two NULLs, the names are borrowed. */
 struct name_set *name_set_new(name_set_counter ref, name_set_counter unref);
+/* A set of borrowed names in another order than that of strcmp. Every name that is passed to it
+ * must be one that `order` accepts. */
+typedef int (*name_set_order)(const char *a, const char *b);
+struct name_set *name_set_new_ordered(name_set_order order);
 /* Accepts NULL. */
 void name_set_free(struct name_set *set);
 struct name_set *name_set_copy(const struct name_set *set);
@@ -40,5 +44,9 @@ struct name_cursor {
 struct name_cursor name_set_after(const struct name_set *set, const char *after);
 /* Returns the name at the cursor and advances it; NULL at the end. */
 const char *name_cursor_next(struct name_cursor *cursor);
+/* The position after the last name. */
+struct name_cursor name_set_end(const struct name_set *set);
+/* Moves the cursor back, and returns the name at it; NULL at the beginning. */
+const char *name_cursor_previous(struct name_cursor *cursor);
 
 #endif

@@ -1,12 +1,14 @@
 #include "raft_fsm/store/selection.h"
 #include "lib/model/json/json.h"
+#include "raft_fsm/store/keys.h"
 #include <string.h>
 
 static bool exists(const struct state *state, int kind, const char *name)
 {
     switch (kind) {
     case SELECTS(SERVICE): return state_service(state, name) != NULL;
-    case SELECTS(CHILD): return state_child(state, name) != NULL;
+    case SELECTS(CHILD):
+        return state_child(state, name) != NULL || state_sleeper(state, name) != NULL;
     case SELECTS(ROLLOUT): return state_deployment(state, deployment_number(name)) != NULL;
     case SELECTS(SUPERVISOR): return state_supervisor(state, name) != NULL;
     default: return state_node(state, name) != NULL;

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/history.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/workload.h"
@@ -89,6 +90,7 @@ void state_load_service(struct state *state, struct service_record *service)
     g_tree_replace(state->services->all, (char *)service->name, service);
     if (service->count == COUNT_PER_NODE)
         g_tree_insert(state->services->per_node, (char *)service->name, service);
+    keys_follow_service(state, service);
 }
 
 void state_store_service(struct state *state, struct service_record *next, const char *type)
@@ -282,17 +284,15 @@ struct service_counts state_service_counts(const struct state *state,
                                            const struct service_record *service)
 {
     message_autofree Brood__ChildSpec *unpacked = unpack_if_per_node(service);
-    struct service_counts counts = {.count = (uint32_t)MAX(service->count, 0)};
+    struct key_totals keys = state_key_totals(state, service->name);
+    struct service_counts counts = {.count = (uint32_t)MAX(service->count, 0),
+                                    .sleeping = keys.asleep,
+                                    .state_bytes = keys.state_bytes};
     for (struct node_cursor at = {0}; unpacked != NULL && state_next_node(state, &at);)
         counts.count += per_node_wants(state, unpacked, at.node);
-    EACH_CHILD (replica, walk_service_children(state, service->name, NULL)) {
+    EACH_CHILD (replica, walk_replicas(state, service->name, NULL)) {
         if (replica->rare->surge || replica->removing) continue;
-        if (replica->is_worker) {
-            counts.state_bytes += stored_state_size(replica->stored);
-            counts.sleeping += child_is_asleep(replica);
-            if (child_is_asleep(replica)) continue;
-            counts.count += !worker_is_in_transit(replica);
-        }
+        if (replica->is_worker) counts.count += !worker_is_in_transit(replica);
         counts.replicas += 1;
         counts.ready += replica->state == BROOD__CHILD_STATE__RUNNING;
         counts.unknown += replica->state == BROOD__CHILD_STATE__UNKNOWN;

@@ -46,7 +46,7 @@ size_t state_service_count(const struct state *state);
  * including surge replicas and those that are being removed, but not sleeping workers. Cost:
  * O(children whose name begins with "SERVICE-"). */
 struct record_walk walk_replicas(const struct state *state, const char *service, const char *after);
-/* The same, including sleeping workers. */
+/* The same, including workers that have fallen asleep in the current command (keys.h). */
 struct record_walk walk_service_children(const struct state *state, const char *service,
                                          const char *after);
 /* Whether the child is a replica beyond the service's count. */

@@ -9,6 +9,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/format.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
@@ -96,6 +97,7 @@ struct state *state_new(void)
     state->groups = groups_new();
     state->blobs = blobs_new();
     state->claims = claims_new();
+    state->keys = keys_new();
     state->retained = retained_locations_new(state->claims);
     state->services = services_new();
     state->waiting_moves = waiting_moves_new();
@@ -128,6 +130,7 @@ void state_free(struct state *state)
     g_tree_unref(state->supervisors);
     groups_free(state->groups);
     blobs_free(state->blobs);
+    keys_free(state->keys);
     retained_locations_free(state->retained);
     g_tree_unref(state->claims);
     waiting_moves_free(state->waiting_moves);
@@ -556,8 +559,9 @@ void state_remember_key(struct state *state, struct idempotency *record)
 bool state_no_child(const struct state *state, const char *name, const char *field,
                     struct fault *fault)
 {
-    const char *hint = state_service(state, name) != NULL ? ": it is the name of a service"
-                       : state_node(state, name) != NULL  ? ": it is the name of a node"
-                                                          : "";
+    const char *hint = state_service(state, name) != NULL   ? ": it is the name of a service"
+                       : state_node(state, name) != NULL    ? ": it is the name of a node"
+                       : state_sleeper(state, name) != NULL ? ": it is a worker that is asleep"
+                                                            : "";
     return fault_set(fault, FAULT_NOT_FOUND, field, "child '%s' not found%s", name, hint);
 }

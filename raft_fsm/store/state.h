@@ -153,7 +153,7 @@ typedef struct child_record child_scope;
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(child_scope, child_unref)
 /* The key of a worker, borrowed from the record; NULL for any other child. */
 const char *child_key(const struct child_record *child);
-/* Whether it is a worker that has no process, and gets none until it is requested. */
+/* Whether it is a worker that has no process, and gets none until it is requested. See keys.h. */
 bool child_is_asleep(const struct child_record *child);
 /* epoch · 65536 + incarnation; 0 before the first start. */
 uint64_t child_fencing_token(const struct child_record *child);

@@ -127,6 +127,7 @@ struct state {
     size_t overlapping;         /* children that may live twice */
     struct groups *groups;
     struct services *services;
+    struct keys *keys;
     struct deployments *deployments;
     GTree *owned;             /* the records of children that have an owner, by owner and name */
     GTree *followers;         /* see followers_new */
@@ -188,6 +189,8 @@ void state_store_node(struct state *state, struct node_record *next, const char 
 void state_remove_node(struct state *state, const char *name);
 void state_store_supervisor(struct state *state, struct supervisor_record *next, const char *type);
 void state_remove_supervisor(struct state *state, const char *name);
+/* state_remove_child without an event, for a worker that continues to exist as a key. */
+void state_unload_child(struct state *state, const char *name);
 /* Stores a change of a supervisor's restart bookkeeping. Its spec is the same, so modify_index
  * stays. `type` NULL: no event. */
 void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,

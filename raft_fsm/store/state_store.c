@@ -6,6 +6,7 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/workload.h"
 
@@ -88,7 +89,8 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
         g_tree_insert(state->followers, (void *)child, NULL);
     else if (child->spec->follows != NULL) g_tree_remove(state->followers, child);
     memory_sums_count(state->memory, child, one_more);
-    claims_count(state->claims, child->name, child, claims_of(child), one_more);
+    claims_count(state->claims, child->name, child->spec, claims_of(child), one_more);
+    keys_count_child(state, child, one_more);
     schedules_count(state, child, one_more);
     if (child_waits_to_leave(child) && one_more) waiting_moves_add(state->waiting_moves, child);
     else if (child_waits_to_leave(child)) waiting_moves_remove(state->waiting_moves, child);
@@ -261,14 +263,20 @@ void state_store_child(struct state *state, struct child_record *next, const cha
 
 void state_remove_child(struct state *state, const char *name)
 {
-    g_assert(state_child(state, name) != NULL);
+    const struct child_record *old = state_child(state, name);
+    g_assert(old != NULL);
+    state->specs_index = state->revision;
+    add_child_event(state, "removed", old, NULL, NULL);
+    if (!old->is_worker) data_retain(state, old); /* a key that is created again starts afresh */
+    state_unload_child(state, name);
+}
+
+void state_unload_child(struct state *state, const char *name)
+{
     struct child_record *old = child_ref(state_child(state, name));
     blobs_note_child(state->blobs, old, NULL);
     struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->supervisor);
     state->children_index = state->revision;
-    state->specs_index = state->revision;
-    add_child_event(state, "removed", old, NULL, NULL);
-    data_retain(state, old);
     changes_record_child(state, old, NULL);
     unindex_child(state, state_child_slot(state, old->name));
     g_hash_table_remove(state->names, old->name);

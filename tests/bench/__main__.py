@@ -24,6 +24,7 @@ from tests.bench import crash_figures  # noqa: F401
 from tests.bench import etcd_figures  # noqa: F401
 from tests.bench import failover_figures  # noqa: F401
 from tests.bench import fleet_figures  # noqa: F401
+from tests.bench import key_figures  # noqa: F401
 from tests.bench import memory_figures  # noqa: F401
 from tests.bench import nomad_figures  # noqa: F401
 from tests.bench import raft_figures  # noqa: F401
@@ -263,7 +264,14 @@ def measure(bench, name):
     """Runs a group. False if it broke off."""
     bench.group = name
     bench.skipped.setdefault(name, set())
-    needs_wrk = ("http_figures", "etcd_figures", "tls_figures", "call_figures", "durable_figures")
+    needs_wrk = (
+        "key_figures",
+        "http_figures",
+        "etcd_figures",
+        "tls_figures",
+        "call_figures",
+        "durable_figures",
+    )
     if name in needs_wrk and not shutil.which("wrk"):
         bench.skip("wrk is not installed (Debian: wrk)")
         return True
@@ -319,6 +327,7 @@ def main():
     parser.add_argument("--seconds", type=int, default=4, help="of each run of wrk")
     parser.add_argument("--scratch", default="/var/tmp", help="a directory on a real disk")
     parser.add_argument("--repeats", type=int, default=3, help="of what is told as a median")
+    parser.add_argument("--keys", type=int, default=1000000, help="asleep in key_figures")
     parser.add_argument("--kills", type=int, default=5, help="of each leader in failover_figures")
     parser.add_argument(
         "--minutes", type=float, default=10, help="of load for each setting in election_figures"

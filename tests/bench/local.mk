@@ -17,7 +17,7 @@ tests_bench_sleepers_SOURCES = tests/bench/sleepers.c tests/unit/raft_fsm/build.
 tests_bench_sleepers_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 endif
 EXTRA_DIST += tests/bench/run tests/bench/targets tests/bench/put.lua tests/bench/etcd-put.lua \
-	tests/bench/call.lua tests/bench/workerd.capnp tests/bench/workerd-counter.js
+	tests/bench/call.lua tests/bench/keys.lua tests/bench/workerd.capnp tests/bench/workerd-counter.js
 
 .PHONY: bench
 bench: all

@@ -323,8 +323,9 @@ static void request_worker(void *data)
     command->worker_request = request;
     request->service = g_strdup(SERVICE_ON_DEMAND);
     request->key = g_strdup_printf("%u", draw(3));
-    request->remove = draw(10) == 0;
-    set_key(command, "%s worker %s", request->remove ? "remove" : "wake", request->key);
+    bool removes = draw(10) == 0;
+    if (removes) request->kind = BROOD__WORKER_REQUEST__KIND__REMOVE;
+    set_key(command, "%s worker %s", removes ? "remove" : "wake", request->key);
     workload_submit(command, NULL, NULL);
     world_in(random_below(RANDOM_WORKLOAD, GAP), NULL, request_worker, NULL, data);
 }

@@ -6,6 +6,7 @@
 #include "lib/model/spec/signals.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
@@ -201,8 +202,8 @@ void judge_child(struct judgement *judgement, const struct child_record *child, 
 static void judge_replica(const struct child_record *replica, struct judgement *judgement)
 {
     const struct expectation *expected = judgement->expected;
-    bool is_concerned = !replica->removing && !replica->rare->surge &&
-                        !worker_is_in_transit(replica) && !child_is_asleep(replica);
+    bool is_concerned =
+        !replica->removing && !replica->rare->surge && !worker_is_in_transit(replica);
     if (expected->goal == GOAL_STOPPED) is_concerned = true;
     if (expected->goal == GOAL_REMOVED) is_concerned = replica->create_index <= expected->since;
     if (expected->goal == GOAL_RELOADED) is_concerned = replica->assigned->reload_index != 0;
@@ -239,11 +240,25 @@ static void judge_removal(struct judgement *judgement, const struct child_record
     }
 }
 
+/* Workers that have stopped are asleep by now. Their keys say whether a stop went wrong. */
+static void judge_stopped_workers(struct judgement *judgement, const char *service)
+{
+    EACH_KEY(key, walk_troubled_sleepers(judgement->state, service))
+    {
+        if (key->modify_index < judgement->expected->since ||
+            judgement->verdict->outcome == OUTCOME(STATE_LOST))
+            break;
+        g_autoptr(child_scope) worker = key_as_child(judgement->state, key);
+        judge_replica(worker, judgement);
+    }
+}
+
 /* A deployment watches only the replicas that it changes, and there may have been none. */
 static void judge_service(struct judgement *judgement, const struct service_record *record)
 {
-    EACH_CHILD (child, walk_service_children(judgement->state, record->name, NULL))
+    EACH_CHILD (child, walk_replicas(judgement->state, record->name, NULL))
         judge_replica(child, judgement);
+    if (judgement->expected->goal == GOAL_STOPPED) judge_stopped_workers(judgement, record->name);
     if (!goal_is_of_deployment(judgement->expected->goal)) return;
     message_autofree Brood__Service *service = service_describe(judgement->state, record);
     if (!service->mixed) return;
@@ -265,7 +280,7 @@ void judge_name(struct judgement *judgement)
 {
     const struct expectation *expected = judgement->expected;
     const struct service_record *service = state_service(judgement->state, expected->name);
-    const struct child_record *child = state_child(judgement->state, expected->name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(judgement->state, expected->name);
     if (expected->goal == GOAL_REMOVED) judge_removal(judgement, child);
     else if (service != NULL && expected->goal != GOAL_READY) judge_service(judgement, service);
     else if (child == NULL && expected->goal == GOAL_ROLLED_BACK)

@@ -182,6 +182,10 @@ static bool read_count(const cJSON *object, const struct json_path *path,
     if (g_strcmp0(cJSON_GetStringValue(item), COUNT_ON_DEMAND_TEXT) == 0) {
         entry->is_service = true;
         entry->count = COUNT_ON_DEMAND;
+        if (spec->has_retain_ms)
+            return json_path_refuse_key(path, "retain_ms", fault,
+                                        "'retain_ms' cannot be used with 'count: on_demand': set "
+                                        "'on_demand.expire_ms' to delete unused keys");
         return spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
                json_path_refuse_key(path, "restart", fault,
                                     "'restart' cannot be changed with 'count: on_demand': a worker "

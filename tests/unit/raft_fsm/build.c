@@ -119,6 +119,14 @@ Brood__Command *by_token(const char *id, Brood__Command *command)
     return command;
 }
 
+Brood__Command *advance_keys(const char *service)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_ADVANCE_KEYS);
+    command->advance_keys = message_new(&brood__advance_keys__descriptor);
+    command->advance_keys->service = g_strdup(service);
+    return command;
+}
+
 Brood__Command *worker_request(const char *key, bool removes)
 {
     Brood__Command *command = message_new(&brood__command__descriptor);
@@ -126,7 +134,7 @@ Brood__Command *worker_request(const char *key, bool removes)
     command->worker_request = message_new(&brood__worker_request__descriptor);
     command->worker_request->service = g_strdup("web");
     command->worker_request->key = g_strdup(key);
-    command->worker_request->remove = removes;
+    if (removes) command->worker_request->kind = BROOD__WORKER_REQUEST__KIND__REMOVE;
     return command;
 }
 

@@ -16,6 +16,7 @@ Suite *suite_rollout(void);
 Suite *suite_runs(void);
 Suite *suite_sealed_secrets(void);
 Suite *suite_service_revisions(void);
+Suite *suite_keys(void);
 Suite *suite_workers(void);
 Suite *suite_workloads(void);
 Suite *suite_services(void);
@@ -46,6 +47,7 @@ Suite *suite_wording(void);
 Brood__Command *put_child(const char *name, const char *program);
 Brood__Command *child_request(const char *name, Brood__ChildRequest__Kind kind, const char *node);
 Brood__Command *worker_request(const char *key, bool removes); /* of the service "web" */
+Brood__Command *advance_keys(const char *service);
 Brood__Command *put_member(const char *group, const char *name, bool leave);
 Brood__Command *put_name(const char *name, const char *address, int64_t ttl_ms);
 Brood__Command *delete_name(const char *name);

@@ -15,6 +15,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_era.c \
 	tests/unit/raft_fsm/test_adoption.c \
 	tests/unit/raft_fsm/test_handoff.c \
+	tests/unit/raft_fsm/test_keys.c \
 	tests/unit/raft_fsm/test_lease_settings.c \
 	tests/unit/raft_fsm/test_main.c \
 	tests/unit/raft_fsm/test_manifest.c \

@@ -32,6 +32,7 @@ int main(void)
     srunner_add_suite(runner, suite_sealed_secrets());
     srunner_add_suite(runner, suite_service_revisions());
     srunner_add_suite(runner, suite_workloads());
+    srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_workers());
     srunner_add_suite(runner, suite_services());
     srunner_add_suite(runner, suite_supervisors());

@@ -1,5 +1,6 @@
 /* The workers of an on-demand service, where they meet releases. */
 #include "lib/base/message.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/services.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
@@ -13,9 +14,13 @@ static const char *name_of(const char *key)
     return g_intern_string(name);
 }
 
+/* Awake or asleep. Valid until the next call. */
 static const struct child_record *worker(const char *key)
 {
-    return state_child(state, name_of(key));
+    static struct child_record *last;
+    child_unref(last);
+    last = state_child_or_sleeper(state, name_of(key));
+    return last;
 }
 
 static void wake(const char *key)
@@ -70,8 +75,8 @@ START_TEST(a_sleeping_worker_keeps_its_state_and_needs_no_rare_fields)
 {
     ck_assert(child_is_asleep(worker("c")));
     ck_assert_str_eq(stored_state_text(worker("c")->stored), "7");
-    DO(put_child("plain", "/bin/1"));
-    ck_assert_ptr_eq(worker("c")->rare, state_child(state, "plain")->rare);
+    ck_assert_ptr_null(state_child(state, name_of("c")));
+    ck_assert_ptr_null(state_sleeper(state, name_of("c"))->rare);
     REFUSED(CHILD(name_of("c"), START), CONFLICT);
     REFUSED(put_child(name_of("d"), "/bin/1"), EXISTS);
 }

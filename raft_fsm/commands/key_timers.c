@@ -1,0 +1,119 @@
+#include "raft_fsm/commands/key_timers.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/wake.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/keys_internal.h"
+
+/* ------------------------------------------------- the next due key, or NULL */
+
+static const struct key_record *due_alarm(const struct state *state, const struct key_table *table,
+                                          uint64_t date_ms)
+{
+    const struct key_record *key = key_table_first(table, KEYS_WITH_ALARM);
+    if (key == NULL || key->wake_at_ms > date_ms) return NULL;
+    const struct service_record *service = state_service(state, table->head->workload);
+    bool must_wait =
+        table->children.awake >= table->max_running || service->stopped || !service->spec->channel;
+    return must_wait ? NULL : key;
+}
+
+static const struct key_record *due_expiry(const struct state *state, const struct key_table *table,
+                                           uint64_t steady_ms)
+{
+    const struct key_record *key = key_table_first(table, KEYS_WITHOUT_ALARM);
+    if (key == NULL || table->expire_ms == 0 || key->used_ms + table->expire_ms > steady_ms)
+        return NULL;
+    /* The release that has set expire_ms may still be rolled back. After a recovery, the worker may
+     * be running on a node that has not reported yet. */
+    bool must_wait =
+        state_change(state, table->head->workload) != NULL || !state_knows_all_nodes(state);
+    return must_wait ? NULL : key;
+}
+
+static const struct key_record *due_receipts(const struct key_table *table, uint64_t steady_ms)
+{
+    const struct key_record *key = key_table_first(table, KEYS_WITH_RECEIPTS);
+    return key != NULL && key->used_ms + LIMIT_RECEIPT_MS <= steady_ms ? key : NULL;
+}
+
+GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_t date_ms)
+{
+    GPtrArray *services = g_ptr_array_new();
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
+        if (table->head->sweep_after != NULL || due_alarm(state, table, date_ms) != NULL ||
+            due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL)
+            g_ptr_array_add(services, table->head->workload);
+    }
+    return services;
+}
+
+/* ---------------------------- timers: each handles one key, or returns false */
+
+static bool wake_for_alarm(struct state *state, struct key_table *table)
+{
+    const struct key_record *key = due_alarm(state, table, state->stamp_ms);
+    if (key == NULL) return false;
+    const char *service = table->head->workload;
+    const struct stored_state *stored = key_table_stored(table, key);
+    struct fault fault;
+    if (stored != NULL &&
+        worker_check_wake(state, state_service(state, service), key_text(key), &fault)) {
+        worker_wake(state, service, key_text(key));
+        return true;
+    }
+    struct key_record *next = key_copy(key);
+    next->wake_at_ms = sleeper_wake_at_ms(state, stored);
+    key_table_put(table, next);
+    return true;
+}
+
+static bool expire_key(struct state *state, struct key_table *table)
+{
+    const struct key_record *key = due_expiry(state, table, state->steady_ms);
+    if (key == NULL) return false;
+    sleeper_delete(state, key, "it was not used for on_demand.expire_ms");
+    return true;
+}
+
+static bool drop_receipts(struct state *state, struct key_table *table)
+{
+    const struct key_record *key = due_receipts(table, state->steady_ms);
+    if (key == NULL) return false;
+    struct key_record *next = key_copy(key);
+    stored_state_unref(next->stored);
+    next->stored = stored_state_without_receipts(key->stored);
+    key_table_put(table, next);
+    return true;
+}
+
+static bool free_discarded_state(struct state *state, struct key_table *table)
+{
+    (void)state;
+    if (table->head->sweep_after == NULL) return false;
+    struct name_cursor cursor = name_set_after(table->keys, table->head->sweep_after);
+    const struct key_record *key = key_of_name(name_cursor_next(&cursor));
+    string_set(&table->head->sweep_after, key != NULL ? key->name : NULL);
+    if (key == NULL || key_table_stored(table, key) == key->stored) return true;
+    struct key_record *next = key_copy(key);
+    g_clear_pointer(&next->stored, stored_state_unref);
+    next->wake_at_ms = 0;
+    key_table_put(table, next);
+    return true;
+}
+
+void apply_advance_keys(struct state *state, const Brood__AdvanceKeys *command,
+                        struct apply_result *result)
+{
+    typedef bool (*key_timer)(struct state *state, struct key_table *table);
+    static const key_timer timers[] = {wake_for_alarm, expire_key, drop_receipts,
+                                       free_discarded_state};
+    struct key_table *table = state_key_table(state, command->service);
+    if (table == NULL) return; /* it has been removed since */
+    for (size_t i = 0; i < G_N_ELEMENTS(timers); i++) {
+        for (unsigned count = 0; count < KEY_TIMERS_BATCH; count++) {
+            if (!timers[i](state, table)) break;
+            result->changed = true;
+        }
+    }
+}

@@ -1,0 +1,136 @@
+#include "raft_fsm/rollout/wake.h"
+#include "lib/base/message.h"
+#include "lib/model/manifest/worker_key.h"
+#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_specs.h"
+#include "raft_fsm/child/workers.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/trial.h"
+
+static bool refuse_at_limit(const struct service_record *service, const char *limit, uint64_t value,
+                            struct fault *fault)
+{
+    return fault_set(fault, FAULT_THROTTLED, "",
+                     "the service '%s' has reached its on_demand.%s of %" G_GUINT64_FORMAT
+                     "; delete workers, or raise the limit",
+                     service->name, limit, value);
+}
+
+/* A worker without a process that has failed, or keeps crashing; or NULL. A rollout keeps its own.
+ */
+static const struct child_record *find_broken(const struct state *state, const char *service)
+{
+    g_autoptr(GPtrArray) workers = workload_children(state, service);
+    EACH_POINTER (const struct child_record, worker, workers) {
+        if (worker->node == NULL && state_step(state, worker->name) == NULL &&
+            !worker->rare->stopped_by_supervisor &&
+            (worker->state == BROOD__CHILD_STATE__FAILED ||
+             worker->state == BROOD__CHILD_STATE__BACKOFF))
+            return worker;
+    }
+    return NULL;
+}
+
+static bool is_awake(const struct state *state, const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    return child != NULL && !child->removing && !child_is_asleep(child);
+}
+
+bool worker_exists(const struct state *state, const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    return (child != NULL && !child->removing) || state_sleeper(state, name) != NULL;
+}
+
+bool worker_check_state_room(const struct state *state, const struct service_record *service,
+                             struct fault *fault)
+{
+    uint64_t limit = worker_limits(service).max_state_bytes;
+    if (state_key_totals(state, service->name).state_bytes < limit) return true;
+    return refuse_at_limit(service, "max_state_bytes", limit, fault);
+}
+
+/* A stricter pattern must not make the states of existing keys unreachable. */
+static bool check_key(const struct service_record *service, const char *key, bool creates,
+                      struct fault *fault)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    if (creates) return worker_key_check_new(spec, key, fault);
+    return worker_key_check_path(spec, key, fault);
+}
+
+bool worker_check_record(const struct state *state, const struct service_record *service,
+                         const char *key, struct fault *fault)
+{
+    g_autofree char *name = worker_name(service->name, key);
+    if (!worker_check_name(state, name, key, fault)) return false;
+    const struct change *change = state_change(state, service->name);
+    if (change != NULL && change->target == NULL)
+        return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is being removed",
+                         service->name);
+    if (!check_key(service, key, !worker_exists(state, name), fault)) return false;
+    if (is_awake(state, name)) return true;
+    if (state_child(state, name) != NULL && state_sleeper(state, name) != NULL)
+        return fault_set(fault, FAULT_UNAVAILABLE, "",
+                         "the worker's process from before its removal is still stopping");
+    struct room_request room = {service->spec->supervisor, .field = ""};
+    if (!check_supervisor_room(state, &room, fault)) return false;
+    if (worker_exists(state, name)) return true;
+    Brood__OnDemand limits = worker_limits(service);
+    struct key_totals totals = state_key_totals(state, service->name);
+    if (!worker_check_state_room(state, service, fault)) return false;
+    if (totals.awake + totals.asleep >= limits.max_workers)
+        return refuse_at_limit(service, "max_workers", limits.max_workers, fault);
+    return true;
+}
+
+/* The worker that must sleep before another can wake; NULL if none must, or none can. */
+static const struct child_record *find_evicted(const struct state *state,
+                                               const struct service_record *service)
+{
+    if (state_key_totals(state, service->name).awake != worker_limits(service).max_running)
+        return NULL;
+    return find_broken(state, service->name);
+}
+
+bool worker_check_wake(const struct state *state, const struct service_record *service,
+                       const char *key, struct fault *fault)
+{
+    if (service->stopped)
+        return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is stopped", service->name);
+    if (!worker_check_record(state, service, key, fault)) return false;
+    g_autofree char *name = worker_name(service->name, key);
+    if (is_awake(state, name)) return true;
+    uint32_t max_running = worker_limits(service).max_running;
+    if (state_key_totals(state, service->name).awake >= max_running &&
+        find_evicted(state, service) == NULL)
+        return refuse_at_limit(service, "max_running", max_running, fault);
+    struct room_request room = {service->spec->supervisor, .joining = 1, .field = ""};
+    return check_supervisor_room(state, &room, fault) && check_cluster_room(state, 1, "", fault);
+}
+
+/* While a release is held back, only workers that it has already reached start with it. The others
+ * join the deployment, so that they are updated when it continues. */
+void worker_wake(struct state *state, const char *service, const char *key)
+{
+    g_autofree char *name = worker_name(service, key);
+    if (!is_awake(state, name)) {
+        const struct child_record *evicted = find_evicted(state, state_service(state, service));
+        if (evicted != NULL) worker_put_to_sleep(state, evicted, NULL);
+    }
+    struct workload workload = service_workload(state_service(state, service));
+    const struct step *step = state_step(state, name);
+    uint64_t revision = workload.newest.number;
+    g_autoptr(spec_scope) spec = step != NULL && step->state != STEP(WAITING)
+                                     ? spec_ref(workload.newest.spec)
+                                     : trial_accepted_spec(state, &workload, &revision);
+    bool joins = step == NULL && !spec_equal(spec, workload.newest.spec);
+    if (worker_exists(state, name)) worker_start(state, name, spec, revision);
+    else
+        child_create(state, name, spec_ref(spec),
+                     &(struct child_origin){.key = key, .revision = revision});
+    if (!joins) return;
+    struct change *change = change_edit(state, state_change(state, service));
+    change_amend(state, change, change->target, change->count);
+}

@@ -1,0 +1,23 @@
+/* wake.h — wakes or creates a worker, within its service's limits and in the revision that the
+ * service's deployment allows. Pure. `key` is a valid key, and may belong to a key record. */
+#ifndef BROOD_RAFT_FSM_ROLLOUT_WAKE_H
+#define BROOD_RAFT_FSM_ROLLOUT_WAKE_H
+
+#include "raft_fsm/store/keys.h"
+
+/* Whether there is a sleeper with this worker name, or a child that is not being removed. */
+bool worker_exists(const struct state *state, const char *name);
+/* Returns false with a fault if the service has reached on_demand.max_state_bytes. */
+bool worker_check_state_room(const struct state *state, const struct service_record *service,
+                             struct fault *fault);
+/* Returns false with a fault unless the key's worker can have a child record now. For a new key,
+ * that includes the service's limits. */
+bool worker_check_record(const struct state *state, const struct service_record *service,
+                         const char *key, struct fault *fault);
+/* The same, and the worker must also be allowed to run. */
+bool worker_check_wake(const struct state *state, const struct service_record *service,
+                       const char *key, struct fault *fault);
+/* Requires that worker_check_wake has passed. */
+void worker_wake(struct state *state, const char *service, const char *key);
+
+#endif

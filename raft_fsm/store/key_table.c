@@ -1,0 +1,184 @@
+#include "raft_fsm/store/key_table.h"
+#include "lib/base/message.h"
+#include "lib/base/shared_string.h"
+#include "raft_fsm/store/data_claims.h"
+#include <string.h>
+
+/* ------------------------------------------------------------------ records */
+
+struct key_record *key_record_new(const char *name, const char *text)
+{
+    size_t name_size = strlen(name) + 1, text_size = strlen(text) + 1;
+    struct key_record *key = g_malloc0(sizeof *key + name_size + text_size);
+    g_atomic_ref_count_init(&key->references);
+    memcpy(key->name, name, name_size);
+    memcpy(key->name + name_size, text, text_size);
+    return key;
+}
+
+struct key_record *key_copy(const struct key_record *key)
+{
+    struct key_record *copy = key_record_new(key->name, key_text(key));
+    /* Another thread may be changing the reference count. */
+    size_t first = offsetof(struct key_record, revision);
+    memcpy((char *)copy + first, (const char *)key + first,
+           offsetof(struct key_record, name) - first);
+    stored_state_ref(copy->stored);
+    shared_string_ref(copy->node);
+    if (key->data != NULL) copy->data = message_copy(&key->data->base);
+    if (key->rare != NULL) copy->rare = message_copy(&key->rare->base);
+    return copy;
+}
+
+void key_unref(struct key_record *key)
+{
+    if (!g_atomic_int_dec_and_test(&key->references)) return;
+    stored_state_unref(key->stored);
+    shared_string_unref(key->node);
+    message_free(key->data);
+    message_free(key->rare);
+    g_free(key);
+}
+
+static struct key_record *record_of(const char *name)
+{
+    return (void *)(name - offsetof(struct key_record, name));
+}
+
+const struct key_record *key_of_name(const char *name)
+{
+    return name != NULL ? record_of(name) : NULL;
+}
+
+const char *key_text(const struct key_record *key)
+{
+    return key->name + strlen(key->name) + 1;
+}
+
+const char *key_failure(const struct key_record *key)
+{
+    return key->rare != NULL ? key->rare->worker_failure : NULL;
+}
+
+/* ------------------------------------------------------------------ indexes */
+
+static int compare_uses(const char *a, const char *b)
+{
+    uint64_t left = record_of(a)->used_ms, right = record_of(b)->used_ms;
+    if (left != right) return left < right ? -1 : 1;
+    return strcmp(a, b);
+}
+
+static int compare_alarms(const char *a, const char *b)
+{
+    uint64_t left = record_of(a)->wake_at_ms, right = record_of(b)->wake_at_ms;
+    if (left != right) return left < right ? -1 : 1;
+    return strcmp(a, b);
+}
+
+static bool is_troubled(const struct key_record *key)
+{
+    const Brood__ChildRare *rare = key->rare;
+    return rare != NULL && (rare->worker_failure != NULL || rare->incident != NULL ||
+                            rare->killed_index > key->epoch);
+}
+
+static bool belongs_to(const struct key_record *key, enum key_index index)
+{
+    switch (index) {
+    case KEYS_HEALTHY: return key->incarnation > 0 && key_failure(key) == NULL;
+    case KEYS_TROUBLED: return is_troubled(key);
+    case KEYS_WITH_RECEIPTS: return key->stored != NULL && key->stored->receipt_count > 0;
+    case KEYS_WITHOUT_ALARM: return key->wake_at_ms == 0;
+    default: return key->wake_at_ms != 0;
+    }
+}
+
+static void count_on_node(struct key_table *table, const char *node, bool one_more)
+{
+    guint count = GPOINTER_TO_UINT(g_hash_table_lookup(table->by_node, node));
+    count = one_more ? count + 1 : count - 1;
+    if (count == 0) g_hash_table_remove(table->by_node, node);
+    else g_hash_table_insert(table->by_node, g_strdup(node), GUINT_TO_POINTER(count));
+}
+
+static void count_key(struct key_table *table, const struct key_record *key, bool one_more)
+{
+    for (enum key_index index = 0; index < KEY_INDEXES; index++) {
+        if (!belongs_to(key, index)) continue;
+        if (one_more) name_set_put(table->indexes[index], (char *)key->name);
+        else name_set_remove(table->indexes[index], key->name);
+    }
+    size_t size = stored_state_size(key_table_stored(table, key));
+    table->state_bytes = one_more ? table->state_bytes + size : table->state_bytes - size;
+    claims_count(table->claims, key->name, NULL, key->data, one_more);
+    if (key->data != NULL) count_on_node(table, key->data->node, one_more);
+    else if (key->has_files) count_on_node(table, key->node, one_more);
+}
+
+/* ---------------------------------------------------------------- the table */
+
+static void ref_name(char *name)
+{
+    g_atomic_int_inc(&record_of(name)->references);
+}
+
+static void unref_name(char *name)
+{
+    key_unref(record_of(name));
+}
+
+struct key_table *key_table_new(const Brood__KeyTable *head)
+{
+    struct key_table *table = g_new0(struct key_table, 1);
+    table->head = message_copy(&head->base);
+    table->keys = name_set_new(ref_name, unref_name);
+    for (enum key_index index = 0; index < KEY_INDEXES; index++)
+        table->indexes[index] =
+            name_set_new_ordered(index == KEYS_WITH_ALARM ? compare_alarms : compare_uses);
+    table->claims = claims_new();
+    table->by_node = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    return table;
+}
+
+void key_table_free(struct key_table *table)
+{
+    g_hash_table_unref(table->by_node);
+    g_tree_unref(table->claims);
+    for (enum key_index index = 0; index < KEY_INDEXES; index++)
+        name_set_free(table->indexes[index]);
+    name_set_free(table->keys);
+    message_free(table->head);
+    g_free(table);
+}
+
+const struct key_record *key_table_get(const struct key_table *table, const char *name)
+{
+    return table != NULL ? key_of_name(name_set_get(table->keys, name)) : NULL;
+}
+
+const struct key_record *key_table_first(const struct key_table *table, enum key_index index)
+{
+    struct name_cursor first = name_set_after(table->indexes[index], NULL);
+    return key_of_name(name_cursor_next(&first));
+}
+
+const struct stored_state *key_table_stored(const struct key_table *table,
+                                            const struct key_record *key)
+{
+    return key->modify_index >= table->head->discarded_index ? key->stored : NULL;
+}
+
+void key_table_put(struct key_table *table, struct key_record *key)
+{
+    const struct key_record *old = key_table_get(table, key->name);
+    if (old != NULL) count_key(table, old, false);
+    count_key(table, key, true);
+    name_set_put(table->keys, key->name);
+}
+
+void key_table_remove(struct key_table *table, const struct key_record *key)
+{
+    count_key(table, key, false);
+    name_set_remove(table->keys, key->name);
+}

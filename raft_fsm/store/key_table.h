@@ -1,0 +1,55 @@
+/* key_table.h — the key records of one workload, with their indexes and totals. Private to
+ * raft_fsm/. Pure. Every operation on one key costs O(log keys). */
+#ifndef BROOD_RAFT_FSM_STORE_KEY_TABLE_H
+#define BROOD_RAFT_FSM_STORE_KEY_TABLE_H
+
+#include "raft_fsm/store/keys.h"
+
+/* A record with all other fields zero. It may be edited until it is put into a table. */
+struct key_record *key_record_new(const char *name, const char *text);
+struct key_record *key_copy(const struct key_record *key);
+/* Any thread. */
+void key_unref(struct key_record *key);
+/* The record that contains this name, which comes from one of a table's sets. Accepts NULL. */
+const struct key_record *key_of_name(const char *name);
+
+/* Each index holds the keys that meet a condition, in the order of used_ms unless noted. */
+enum key_index {
+    KEYS_HEALTHY,  /* see walk_healthy_sleepers */
+    KEYS_TROUBLED, /* see walk_troubled_sleepers */
+    KEYS_WITH_RECEIPTS,
+    KEYS_WITHOUT_ALARM,
+    KEYS_WITH_ALARM, /* in the order of wake_at_ms */
+    KEY_INDEXES,
+};
+
+struct key_table {
+    Brood__KeyTable *head; /* the replicated fields; the rest is derived */
+    struct name_set *keys; /* owns the records; shared with snapshots */
+    struct name_set *indexes[KEY_INDEXES];
+    GTree *claims;        /* of the keys' data locations: see claims_new */
+    GHashTable *by_node;  /* see state_sleepers_on; its iteration order is never used */
+    uint64_t state_bytes; /* of the keys */
+
+    /* Only while its service exists: */
+    struct key_totals children; /* of the workers that have child records */
+    uint64_t expire_ms;         /* these two are from the newest spec */
+    uint32_t max_running;
+};
+/* Copies `head`. */
+struct key_table *key_table_new(const Brood__KeyTable *head);
+/* Cost: O(keys). Any thread, once the state no longer refers to the table. */
+void key_table_free(struct key_table *table);
+
+/* The next three return borrowed pointers, or NULL. This one accepts a NULL table. */
+const struct key_record *key_table_get(const struct key_table *table, const char *name);
+const struct key_record *key_table_first(const struct key_table *table, enum key_index index);
+/* The key's stored state, unless it has been discarded. */
+const struct stored_state *key_table_stored(const struct key_table *table,
+                                            const struct key_record *key);
+/* Takes ownership of the record, which replaces one of the same name. */
+void key_table_put(struct key_table *table, struct key_record *key);
+/* `key` must be in the table, and is invalid afterwards. */
+void key_table_remove(struct key_table *table, const struct key_record *key);
+
+#endif

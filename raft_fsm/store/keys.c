@@ -1,0 +1,430 @@
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/keys_internal.h"
+#include <string.h>
+
+#define ALARM_RETRY_MIN_MS 1000
+#define ALARM_RETRY_MAX_MS 3600000
+
+/* ---------------------------------------------------------------- the store */
+
+static int compare_heads(const void *a, const void *b, void *unused)
+{
+    const Brood__KeyTable *left = a, *right = b;
+    (void)unused;
+    int order = strcmp(left->workload, right->workload);
+    if (order != 0) return order;
+    return (left->removed_by > right->removed_by) - (left->removed_by < right->removed_by);
+}
+
+struct keys *keys_new(void)
+{
+    struct keys *keys = g_new0(struct keys, 1);
+    keys->tables = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)key_table_free);
+    keys->removed = g_tree_new_full(compare_heads, NULL, NULL, (GDestroyNotify)key_table_free);
+    keys->asleep = g_tree_new_with_data(compare_keys, NULL);
+    keys->dropped = g_ptr_array_new_with_free_func((GDestroyNotify)key_table_free);
+    return keys;
+}
+
+void keys_free(struct keys *keys)
+{
+    g_ptr_array_unref(keys->dropped);
+    g_tree_unref(keys->asleep);
+    g_tree_unref(keys->removed);
+    g_tree_unref(keys->tables);
+    g_free(keys);
+}
+
+GPtrArray *keys_take_dropped(struct state *state)
+{
+    GPtrArray *dropped = state->keys->dropped;
+    if (dropped->len == 0) return NULL;
+    state->keys->dropped = g_ptr_array_new_with_free_func((GDestroyNotify)key_table_free);
+    return dropped;
+}
+
+struct key_table *state_key_table(const struct state *state, const char *service)
+{
+    return g_tree_lookup(state->keys->tables, service);
+}
+
+/* The table in which a worker of this name would be, or NULL. */
+static struct key_table *table_of_worker(const struct state *state, const char *name)
+{
+    g_autofree char *service = worker_name_service(name);
+    return service != NULL ? state_key_table(state, service) : NULL;
+}
+
+void keys_follow_service(struct state *state, const struct service_record *service)
+{
+    if (service->count != COUNT_ON_DEMAND) return;
+    struct key_table *table = state_key_table(state, service->name);
+    if (table == NULL) {
+        Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
+        head.workload = (char *)service->name;
+        head.on_demand = true;
+        table = key_table_new(&head);
+        g_tree_insert(state->keys->tables, table->head->workload, table);
+    }
+    const Brood__OnDemand defaults = BROOD__ON_DEMAND__INIT;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    const Brood__OnDemand *limits = spec->on_demand != NULL ? spec->on_demand : &defaults;
+    table->expire_ms = (uint64_t)limits->expire_ms;
+    table->max_running = limits->max_running;
+}
+
+void keys_count_child(struct state *state, const struct child_record *child, bool one_more)
+{
+    if (!child->is_worker || child->removing) return;
+    struct key_table *table = state_key_table(state, child->spec->service);
+    if (table == NULL) return; /* a damaged snapshot, which keys_check_invariants rejects */
+    struct key_totals *totals = &table->children;
+    uint32_t step = one_more ? 1 : (uint32_t)-1;
+    size_t size = stored_state_size(child->stored);
+    totals->state_bytes = one_more ? totals->state_bytes + size : totals->state_bytes - size;
+    if (!child_is_asleep(child)) {
+        totals->awake += step;
+        return;
+    }
+    totals->asleep += step;
+    if (one_more) g_tree_insert(state->keys->asleep, child->name, (void *)child);
+    else g_tree_remove(state->keys->asleep, child->name);
+}
+
+/* ------------------------------------------------------ from a child to a key */
+
+uint64_t sleeper_wake_at_ms(const struct state *state, const struct stored_state *stored)
+{
+    if (stored == NULL || stored->alarm_at_ms == 0) return 0;
+    if (stored->alarm_at_ms > state->stamp_ms) return stored->alarm_at_ms;
+    uint64_t overdue_ms = state->stamp_ms - stored->alarm_at_ms;
+    return state->stamp_ms + CLAMP(overdue_ms, ALARM_RETRY_MIN_MS, ALARM_RETRY_MAX_MS);
+}
+
+/* The rare fields that still have a meaning without a process, for message_free. Returns NULL for
+ * most workers, because the message is several times as large as a key record. */
+static Brood__ChildRare *lasting_rare_fields(const struct state *state,
+                                             const struct child_record *worker)
+{
+    const Brood__ChildRare *rare = worker->rare;
+    Brood__ChildRare kept = BROOD__CHILD_RARE__INIT;
+    kept.worker_failure = rare->worker_failure;
+    kept.stopped_by_supervisor = rare->stopped_by_supervisor;
+    kept.move_to = rare->move_to;
+    kept.recovery = rare->recovery;
+    kept.joined = rare->joined;
+    kept.n_joined = rare->n_joined;
+    if (rare->killed_index > worker->epoch) {
+        kept.killed_index = rare->killed_index;
+        kept.killed_reason = rare->killed_reason;
+    }
+    if (child_recent_incident(worker, state->steady_ms) != NULL) {
+        kept.incident = rare->incident;
+        kept.incident_ms = rare->incident_ms;
+        kept.state_lost_index = rare->state_lost_index;
+        kept.handoff_error = rare->handoff_error;
+    }
+    bool is_needed = kept.worker_failure != NULL || kept.stopped_by_supervisor ||
+                     kept.move_to != NULL || kept.recovery != NULL || kept.n_joined > 0 ||
+                     kept.killed_index != 0 || kept.incident != NULL;
+    return is_needed ? message_copy(&kept.base) : NULL;
+}
+
+static const char *last_node(const struct child_record *worker)
+{
+    if (worker->node != NULL) return worker->node;
+    return worker->rare->files_on != NULL ? worker->rare->files_on : worker->previous_node;
+}
+
+void sleeper_store(struct state *state, const struct child_record *worker)
+{
+    struct key_record *key = key_record_new(worker->name, child_key(worker));
+    bool is_asleep = child_is_asleep(worker);
+    key->revision = (uint32_t)child_revision(worker);
+    key->create_index = worker->create_index;
+    key->modify_index = is_asleep ? worker->modify_index : state->revision;
+    key->used_ms = is_asleep ? worker->since_ms : state->steady_ms;
+    key->epoch = worker->epoch;
+    key->started_at_ms = worker->started_at_ms;
+    key->incarnation = worker->incarnation;
+    key->restarts = worker->restarts;
+    key->has_run = worker->has_run;
+    key->stored = stored_state_ref(worker->stored);
+    key->wake_at_ms = sleeper_wake_at_ms(state, worker->stored);
+    key->node = string_cache_get(state->strings, last_node(worker));
+    key->has_files = worker->rare->files_on != NULL;
+    key->rare = lasting_rare_fields(state, worker);
+    if (worker->rare->data != NULL) {
+        key->data = message_copy(&worker->rare->data->base);
+        if (worker->node != NULL) key->data->provisional = false; /* it may have started */
+    }
+    key_table_put(state_key_table(state, worker->spec->service), key);
+}
+
+void sleepers_unload(struct state *state)
+{
+    GTree *asleep = state->keys->asleep;
+    while (g_tree_nnodes(asleep) > 0) {
+        const struct child_record *worker = g_tree_node_value(g_tree_node_first(asleep));
+        sleeper_store(state, worker);
+        state_unload_child(state, worker->name);
+    }
+}
+
+/* ------------------------------------------------------ from a key to a child */
+
+/* Catches up on adoption_begin_era and adoption_confirm, which visit only child records. */
+static void follow_recovery(const struct state *state, const struct key_table *table,
+                            struct child_record *next)
+{
+    Brood__ChildRare *rare = next->rare;
+    if (state->era.number > 1 && next->modify_index < state->era.index) {
+        if (rare->recovery == NULL)
+            rare->recovery = message_new(&brood__child_recovery__descriptor);
+        rare->recovery->unconfirmed = true;
+        rare->recovery->found = false;
+        rare->recovery->was_stopped = true;
+    }
+    if (child_is_in_doubt(next) &&
+        table->head->confirmed_index > MAX(next->modify_index, state->era.index))
+        rare->recovery->unconfirmed = false;
+}
+
+struct child_record *key_as_child(const struct state *state, const struct key_record *key)
+{
+    const struct key_table *table = table_of_worker(state, key->name);
+    const struct service_record *service = state_service(state, table->head->workload);
+    struct child_record *next = child_record_new(key->name, spec_ref(service->spec));
+    next = child_with_key(next, key_text(key));
+    if (key->rare != NULL) child_set_rare(next, message_copy(&key->rare->base));
+    next->generation = next->assigned_generation = 1;
+    next->lineage.at_ms = service->lineage.at_ms;
+    child_set_revision(next, service->revision);
+    next->desired = BROOD__DESIRED__DESIRED_STOPPED;
+    next->state = next->reported_state = BROOD__CHILD_STATE__STOPPED;
+    const char *failure = key_failure(key);
+    g_autofree char *reason = g_strconcat(
+        REASON_ASLEEP, failure != NULL ? "; its last run failed: " : NULL, failure, NULL);
+    shared_string_set(&next->reason, reason);
+    next->create_index = key->create_index;
+    next->modify_index = key->modify_index;
+    next->since_ms = key->used_ms;
+    next->epoch = key->epoch;
+    next->started_at_ms = key->started_at_ms;
+    next->incarnation = key->incarnation;
+    next->restarts = key->restarts;
+    next->has_run = key->has_run && key->revision == service->revision;
+    next->stored = stored_state_ref(key_table_stored(table, key));
+    next->previous_node = shared_string_ref(key->node);
+    if (key->has_files) string_set(&next->rare->files_on, key->node);
+    if (key->data != NULL) next->rare->data = message_copy(&key->data->base);
+    data_follow_spec(state, next);
+    follow_recovery(state, table, next);
+    return next;
+}
+
+const struct child_record *sleeper_load(struct state *state, const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child != NULL) return child;
+    struct key_table *table = table_of_worker(state, name);
+    const struct key_record *key = key_table_get(table, name);
+    if (key == NULL) return NULL;
+    const struct service_record *service = state_service(state, table->head->workload);
+    if (state_supervisor(state, service->spec->supervisor) == NULL) return NULL;
+    struct child_record *loaded = key_as_child(state, key);
+    key_table_remove(table, key);
+    data_forget(state, loaded->name); /* the name was free while its service was removed */
+    state_load_child(state, loaded);
+    return loaded;
+}
+
+/* ------------------------------------------------------------ other changes */
+
+void sleeper_delete(struct state *state, const struct key_record *key, const char *reason)
+{
+    struct key_table *table = table_of_worker(state, key->name);
+    const struct service_record *service = state_service(state, table->head->workload);
+    struct event event = {.topic = BROOD__EVENT__TOPIC__CHILD,
+                          .type = "removed",
+                          .name = key->name,
+                          .supervisor = service->spec->supervisor,
+                          .reason = reason,
+                          .state = -1,
+                          .previous_state = BROOD__CHILD_STATE__STOPPED,
+                          .epoch = key->epoch,
+                          .frees_place = key->data != NULL};
+    state_emit(state, &event);
+    state->children_index = state->revision;
+    key_table_remove(table, key);
+}
+
+void sleepers_discard_states(struct state *state, const char *service)
+{
+    struct key_table *table = state_key_table(state, service);
+    if (table == NULL) return;
+    /* This command may have stored keys already, but it cannot store another state. */
+    table->head->discarded_index = state->revision + 1;
+    table->state_bytes = 0;
+    string_set(&table->head->sweep_after, "");
+}
+
+void sleepers_confirm(struct state *state, const char *service)
+{
+    struct key_table *table = state_key_table(state, service);
+    if (table != NULL) table->head->confirmed_index = state->revision;
+}
+
+/* ------------------------------------------------------------------ reading */
+
+const struct key_record *state_sleeper(const struct state *state, const char *name)
+{
+    return key_table_get(table_of_worker(state, name), name);
+}
+
+const struct service_record *state_sleeper_service(const struct state *state, const char *name)
+{
+    const struct key_table *table = table_of_worker(state, name);
+    return key_table_get(table, name) != NULL ? state_service(state, table->head->workload) : NULL;
+}
+
+const struct stored_state *key_stored(const struct state *state, const struct key_record *key)
+{
+    return key_table_stored(table_of_worker(state, key->name), key);
+}
+
+struct child_record *state_child_or_sleeper(const struct state *state, const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child != NULL) return child_ref(child);
+    const struct key_record *key = state_sleeper(state, name);
+    return key != NULL ? key_as_child(state, key) : NULL;
+}
+
+static const void *next_key(struct record_walk *walk)
+{
+    return key_of_name(name_cursor_next(&walk->names));
+}
+
+static const void *previous_key(struct record_walk *walk)
+{
+    return key_of_name(name_cursor_previous(&walk->names));
+}
+
+struct record_walk walk_sleepers(const struct state *state, const char *service, const char *after)
+{
+    const struct key_table *table = state_key_table(state, service);
+    struct record_walk walk = {.next = next_key};
+    if (table != NULL) walk.names = name_set_after(table->keys, after);
+    return walk;
+}
+
+static struct record_walk walk_backwards(const struct key_table *table, enum key_index index)
+{
+    struct record_walk walk = {.next = previous_key};
+    if (table != NULL) walk.names = name_set_end(table->indexes[index]);
+    return walk;
+}
+
+struct record_walk walk_healthy_sleepers(const struct state *state, const char *service)
+{
+    return walk_backwards(state_key_table(state, service), KEYS_HEALTHY);
+}
+
+struct record_walk walk_troubled_sleepers(const struct state *state, const char *service)
+{
+    return walk_backwards(state_key_table(state, service), KEYS_TROUBLED);
+}
+
+GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,
+                              size_t limit)
+{
+    GPtrArray *page = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    struct record_walk children = walk_service_children(state, service, after);
+    struct record_walk keys = walk_sleepers(state, service, after);
+    const struct child_record *child = children.next(&children);
+    const struct key_record *key = keys.next(&keys);
+    while (page->len < limit && (child != NULL || key != NULL)) {
+        if (key == NULL || (child != NULL && strcmp(child->name, key->name) < 0)) {
+            g_ptr_array_add(page, child_ref(child));
+            child = children.next(&children);
+            continue;
+        }
+        g_ptr_array_add(page, key_as_child(state, key));
+        /* After a removal has been undone, the key's former process may still be stopping. */
+        if (child != NULL && strcmp(child->name, key->name) == 0) child = children.next(&children);
+        key = keys.next(&keys);
+    }
+    return page;
+}
+
+struct key_totals state_key_totals(const struct state *state, const char *service)
+{
+    const struct key_table *table = state_key_table(state, service);
+    if (table == NULL) return (struct key_totals){0};
+    struct key_totals totals = table->children;
+    totals.asleep += (uint32_t)name_set_count(table->keys);
+    totals.state_bytes += table->state_bytes;
+    return totals;
+}
+
+uint32_t state_sleepers_on(const struct state *state, const char *service, const char *node)
+{
+    const struct key_table *table = state_key_table(state, service);
+    return table != NULL ? GPOINTER_TO_UINT(g_hash_table_lookup(table->by_node, node)) : 0;
+}
+
+/* --------------------------------------------------------------- invariants */
+
+static const char *check_table(const struct state *state, const struct key_table *table)
+{
+    const struct service_record *service = state_service(state, table->head->workload);
+    if (service == NULL || service->count != COUNT_ON_DEMAND)
+        return "there are keys without an on-demand service";
+    struct key_totals counted = {0};
+    EACH_CHILD (worker, walk_service_children(state, service->name, NULL)) {
+        if (!worker->is_worker || worker->removing) continue;
+        if (key_table_get(table, worker->name) != NULL) return "a key is both awake and asleep";
+        counted.awake += 1;
+        counted.state_bytes += stored_state_size(worker->stored);
+    }
+    EACH_KEY(key, walk_sleepers(state, service->name, NULL))
+    {
+        counted.asleep += 1;
+        counted.state_bytes += stored_state_size(key_table_stored(table, key));
+        if (key->rare == NULL) continue;
+        g_autoptr(child_scope) worker = key_as_child(state, key);
+        const char *broken = child_check_invariants(worker);
+        if (broken != NULL) return broken;
+    }
+    struct key_totals totals = state_key_totals(state, service->name);
+    if (totals.awake != counted.awake || totals.asleep != counted.asleep ||
+        totals.state_bytes != counted.state_bytes)
+        return "the totals of a service's keys are wrong";
+    return NULL;
+}
+
+const char *keys_check_invariants(const struct state *state)
+{
+    EACH_CHILD (child, walk_children(state, NULL)) {
+        if (child_is_asleep(child)) return "a sleeping worker has a child record";
+        if (!child->is_worker || child->removing) continue;
+        const struct key_table *table = state_key_table(state, child->spec->service);
+        if (table == NULL || table != table_of_worker(state, child->name))
+            return "a worker does not belong to an on-demand service";
+    }
+    EACH_TREE_KEY (const Brood__KeyTable, head, state->keys->removed) {
+        const struct deployment *removal = state_deployment(state, head->removed_by);
+        if (removal == NULL || deployment_find_change(removal, head->workload) == NULL)
+            return "states are kept for a removal that cannot be undone";
+    }
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
+        const char *broken = check_table(state, table);
+        if (broken != NULL) return broken;
+    }
+    return NULL;
+}

@@ -1,0 +1,76 @@
+/* keys.h — the keys of an on-demand service whose workers are asleep
+ * (docs/decisions/0051-on-demand.md). Pure; the state's lock guards it.
+ *
+ * A key is either awake and has a child record, or asleep and has a key record. Within a command, a
+ * sleeper can also be a stopped child record (child_is_asleep), so that the code for children
+ * applies to it. Such records become key records before the command ends.
+ *
+ * Pointers are borrowed until the state changes, and no function walks all keys. */
+#ifndef BROOD_RAFT_FSM_STORE_KEYS_H
+#define BROOD_RAFT_FSM_STORE_KEYS_H
+
+#include "lib/model/stored_state.h"
+#include "raft_fsm/store/services.h"
+
+#define REASON_ASLEEP "asleep until it is requested"
+
+/* Immutable once stored. The fields without a comment are those of the worker's child record. */
+struct key_record {
+    gatomicrefcount references;
+    uint32_t revision; /* of the service, when the worker was last awake */
+    uint64_t create_index, modify_index;
+    uint64_t epoch, started_at_ms;
+    uint64_t used_ms;            /* steady time: when it fell asleep, or its state was replaced */
+    uint64_t wake_at_ms;         /* the date at which it is woken for its alarm; 0: it has none */
+    struct stored_state *stored; /* may have been discarded: read it with key_stored */
+    const char *node;            /* where it ran last, or NULL; a shared string */
+    Brood__DataLocation *data;   /* or NULL */
+    Brood__ChildRare *rare;      /* only the fields that outlast a process; usually NULL */
+    uint32_t incarnation, restarts;
+    bool has_run;
+    bool has_files; /* in its BROOD_DATA_DIR on `node` */
+    char name[];    /* of the worker, followed by the key */
+};
+/* The key itself. */
+const char *key_text(const struct key_record *key);
+/* Why its last run failed, or NULL if it did not. */
+const char *key_failure(const struct key_record *key);
+/* The stored state of a sleeper, or NULL. */
+const struct stored_state *key_stored(const struct state *state, const struct key_record *key);
+
+/* The sleeper with this worker name (see worker_name), or NULL. */
+const struct key_record *state_sleeper(const struct state *state, const char *name);
+/* The service of the sleeper with this name, or NULL if there is no such sleeper. */
+const struct service_record *state_sleeper_service(const struct state *state, const char *name);
+/* A sleeper as a stopped child with its service's newest spec, for child_unref. The record is not
+ * part of the state. Its since_ms is the key's used_ms. */
+struct child_record *key_as_child(const struct state *state, const struct key_record *key);
+/* A reference to the child of this name, or else key_as_child of the sleeper, or else NULL. */
+struct child_record *state_child_or_sleeper(const struct state *state, const char *name);
+
+/* Loops (walk.h) over the sleepers of a service, which need not exist. */
+#define EACH_KEY(key, walk) EACH_RECORD(key_record, key, walk)
+/* In the order of worker names, from the first after `after` (NULL: all). */
+struct record_walk walk_sleepers(const struct state *state, const char *service, const char *after);
+/* Those that have run, and whose last run did not fail; the most recently used first. */
+struct record_walk walk_healthy_sleepers(const struct state *state, const char *service);
+/* Those whose last run failed, had an incident or had to be killed; the most recent first. */
+struct record_walk walk_troubled_sleepers(const struct state *state, const char *service);
+/* References to at most `limit` children of the service, with its sleepers as by key_as_child, in
+ * the order of names from the first after `after` (NULL: all). The caller unrefs the array. */
+GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,
+                              size_t limit);
+
+/* Running totals, without workers that are being removed. All are 0 for any other name. */
+struct key_totals {
+    uint32_t awake, asleep;
+    uint64_t state_bytes; /* of both */
+};
+struct key_totals state_key_totals(const struct state *state, const char *service);
+/* How many sleepers of the service have a data location or files on the node. */
+uint32_t state_sleepers_on(const struct state *state, const char *service, const char *node);
+/* Whether the worker `name` has its data or its last run on the node, and is either asleep or
+ * belongs to a removal that can be undone. */
+bool state_key_uses_node(const struct state *state, const char *name, const char *node);
+
+#endif

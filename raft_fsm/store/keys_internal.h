@@ -1,0 +1,71 @@
+/* keys_internal.h — how workers change between child records and key records, and how stored states
+ * are kept while a removal can be undone. Private to raft_fsm/. Pure. */
+#ifndef BROOD_RAFT_FSM_STORE_KEYS_INTERNAL_H
+#define BROOD_RAFT_FSM_STORE_KEYS_INTERNAL_H
+
+#include "raft_fsm/store/key_table.h"
+#include "raft_fsm/store/state_internal.h"
+
+struct keys {
+    GTree *tables;      /* name of an on-demand service → its key_table */
+    GTree *removed;     /* Brood__KeyTable → key_table, by workload and then by removed_by */
+    GTree *asleep;      /* name → child record that is asleep; empty between two commands */
+    GPtrArray *dropped; /* tables that wait to be freed; not replicated */
+};
+struct keys *keys_new(void);
+void keys_free(struct keys *keys);
+/* The tables that commands have deleted, or NULL. Unreffing the array frees them, which can take
+ * long and may be done by any thread. */
+GPtrArray *keys_take_dropped(struct state *state);
+/* NULL, or the first invariant that does not hold. */
+const char *keys_check_invariants(const struct state *state);
+
+/* ---- The keys of existing services (keys.c). */
+
+/* NULL unless it is an on-demand service. */
+struct key_table *state_key_table(const struct state *state, const char *service);
+/* Call when a service's record is stored. Creates its table if it needs one. */
+void keys_follow_service(struct state *state, const struct service_record *service);
+/* Adds a child to the totals or takes it out, if it is a worker. */
+void keys_count_child(struct state *state, const struct child_record *child, bool one_more);
+
+/* Turns the sleeper of this name into a stopped child for the rest of the command, without an
+ * event. Does nothing if there is no such sleeper, if a child has the name, or if the service's
+ * supervisor is missing. Returns the child of that name, or NULL. */
+const struct child_record *sleeper_load(struct state *state, const char *name);
+/* Turns every child that is asleep into a key record. */
+void sleepers_unload(struct state *state);
+/* Stores the key record of a worker whose child record the caller is about to remove. */
+void sleeper_store(struct state *state, const struct child_record *worker);
+/* Deletes a sleeper with its state, and adds an event. `reason` may be NULL. */
+void sleeper_delete(struct state *state, const struct key_record *key, const char *reason);
+/* The date at which to wake a sleeper for the alarm in `stored`; 0 if there is none. An alarm that
+ * is overdue has just failed, so it waits for as long again, within bounds. */
+uint64_t sleeper_wake_at_ms(const struct state *state, const struct stored_state *stored);
+
+/* Both take effect at once for all sleepers of a service, and ignore any other name. The first
+ * deletes their stored states. The second is adoption_confirm. */
+void sleepers_discard_states(struct state *state, const char *service);
+void sleepers_confirm(struct state *state, const char *service);
+
+/* ---- The states of removed workloads (removed_states.c). `deployment` is the number of the one
+ * whose rollback undoes the removal. If it is 0, nothing is kept or restored. */
+
+/* The table that is kept for that removal, or NULL. */
+struct key_table *removed_states(const struct state *state, const char *workload,
+                                 uint64_t deployment);
+/* Call before a child is removed. A worker's key stays with its service, as a sleeper. */
+void removed_states_keep_child(struct state *state, const struct child_record *child,
+                               uint64_t deployment);
+/* Call after a service and its children have been removed. */
+void removed_states_keep_keys(struct state *state, const char *service, uint64_t deployment);
+/* Takes out the state of a child that is no worker. For stored_state_unref; NULL if none is kept.
+ */
+struct stored_state *removed_states_take(struct state *state, const char *workload,
+                                         const char *child, uint64_t deployment);
+/* Call before an on-demand service is stored. Returns its keys to it, unless it exists already. */
+void removed_states_restore_keys(struct state *state, const char *service, uint64_t deployment);
+/* Deletes what is kept, because the removal can no longer be undone. */
+void removed_states_drop(struct state *state, const char *workload, uint64_t deployment);
+
+#endif

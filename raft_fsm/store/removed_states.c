@@ -1,0 +1,96 @@
+/* removed_states.c — keeps stored states while their removal can be undone. See keys_internal.h.
+ *
+ * They belong to a deployment, not to a name, so a new workload of the same name never gets them.
+ */
+#include "raft_fsm/store/keys_internal.h"
+#include <string.h>
+
+struct key_table *removed_states(const struct state *state, const char *workload,
+                                 uint64_t deployment)
+{
+    Brood__KeyTable head = {.workload = (char *)workload, .removed_by = deployment};
+    return g_tree_lookup(state->keys->removed, &head);
+}
+
+void removed_states_keep_child(struct state *state, const struct child_record *child,
+                               uint64_t deployment)
+{
+    if (deployment == 0 || child->removing || child->rare->surge) return;
+    if (child->is_worker) {
+        sleeper_store(state, child);
+        return;
+    }
+    if (child->stored == NULL) return;
+    Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
+    head.workload = child->spec->service != NULL ? child->spec->service : child->name;
+    head.removed_by = deployment;
+    struct key_table *table = removed_states(state, head.workload, deployment);
+    if (table == NULL) {
+        table = key_table_new(&head);
+        g_tree_insert(state->keys->removed, table->head, table);
+    }
+    struct key_record *record = key_record_new(child->name, "");
+    record->stored = stored_state_ref(child->stored);
+    key_table_put(table, record);
+}
+
+void removed_states_keep_keys(struct state *state, const char *service, uint64_t deployment)
+{
+    struct key_table *table = state_key_table(state, service);
+    if (table == NULL) return;
+    g_tree_steal(state->keys->tables, service);
+    table->head->removed_by = deployment;
+    if (deployment == 0) g_ptr_array_add(state->keys->dropped, table);
+    else g_tree_replace(state->keys->removed, table->head, table);
+}
+
+struct stored_state *removed_states_take(struct state *state, const char *workload,
+                                         const char *child, uint64_t deployment)
+{
+    struct key_table *table = removed_states(state, workload, deployment);
+    const struct key_record *record = key_table_get(table, child);
+    if (record == NULL || table->head->on_demand) return NULL;
+    struct stored_state *stored = stored_state_ref(record->stored);
+    key_table_remove(table, record);
+    if (name_set_count(table->keys) == 0) g_tree_remove(state->keys->removed, table->head);
+    return stored;
+}
+
+void removed_states_restore_keys(struct state *state, const char *service, uint64_t deployment)
+{
+    struct key_table *table = removed_states(state, service, deployment);
+    if (table == NULL || !table->head->on_demand || state_service(state, service) != NULL) return;
+    g_tree_steal(state->keys->removed, table->head);
+    table->head->removed_by = 0;
+    g_tree_insert(state->keys->tables, table->head->workload, table);
+}
+
+void removed_states_drop(struct state *state, const char *workload, uint64_t deployment)
+{
+    struct key_table *table = removed_states(state, workload, deployment);
+    if (table == NULL) return;
+    g_tree_steal(state->keys->removed, table->head);
+    g_ptr_array_add(state->keys->dropped, table);
+}
+
+static bool uses_node(const struct key_record *key, const char *node)
+{
+    if (key == NULL) return false;
+    return g_strcmp0(key->node, node) == 0 ||
+           (key->data != NULL && strcmp(key->data->node, node) == 0) ||
+           (key->rare != NULL && g_strcmp0(key->rare->move_to, node) == 0);
+}
+
+bool state_key_uses_node(const struct state *state, const char *name, const char *node)
+{
+    g_autofree char *service = worker_name_service(name);
+    if (service == NULL) return false;
+    GTreeNode *at =
+        g_tree_lower_bound(state->keys->removed, &(Brood__KeyTable){.workload = service});
+    for (; at != NULL; at = g_tree_node_next(at)) {
+        const struct key_table *table = g_tree_node_value(at);
+        if (strcmp(table->head->workload, service) != 0) break;
+        if (uses_node(key_table_get(table, name), node)) return true;
+    }
+    return uses_node(state_sleeper(state, name), node);
+}

@@ -1,0 +1,146 @@
+"""What a million sleeping keys cost the servers."""
+
+import os
+import random
+import re
+import subprocess
+import time
+
+from tests.bench.bench import HERE, median, memory_kib, named_only, process_cpu_ms, report
+from tests.lib.cluster import Cluster
+from tests.lib.harness import expect, expect_equal, free_port, wait_until
+
+ROOM = "/v1/services/room"
+FEW = 200
+ROUNDS, WAKES = 5, 100
+
+
+def metric(cluster, name):
+    """Its value on each server."""
+    texts = [cluster.get("/metrics", server=number).text for number in cluster.numbers()]
+    return [float(re.search(rf"^{name} (\S+)$", text, re.M).group(1)) for text in texts]
+
+
+def server_pids(cluster):
+    return [cluster.server(number).process.pid for number in cluster.numbers()]
+
+
+def run(cluster, *arguments):
+    done = cluster.run(*arguments, timeout=300)
+    expect(done.returncode == 0, f"{arguments}: {done.stderr}")
+
+
+def release(cluster, number):
+    spec = {
+        "count": "on_demand",
+        "command": [os.path.abspath(f"{cluster.build}/examples/hello")],
+        "channel": True,
+        "env": {"RELEASE": str(number)},
+        "on_demand": {"idle_ms": 100, "max_workers": 1000000},
+    }
+    cluster.api("PUT", ROOM + "?wait", spec, timeout=120)
+
+
+def wait_asleep(cluster, count, seconds=60):
+    def all_sleep():
+        return cluster.api("GET", ROOM)["sleeping"] == count
+
+    wait_until(f"{count} keys sleep", all_sleep, seconds, every=0.5)
+
+
+def write_keys_until(cluster, count, wait):
+    script = os.path.join(HERE, "keys.lua")
+    command = ["wrk", "-t1", "-c128", "-d1h", "-s", script, cluster.url(cluster.wait_leader())]
+    environment = dict(os.environ, FIRST="1", LAST=str(count))
+    with subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL) as load:
+        try:
+            wait()
+        finally:
+            load.terminate()
+
+
+def fill(cluster, count):
+    cluster.start()
+    release(cluster, 1)
+    write_keys_until(cluster, count, lambda: wait_asleep(cluster, count, 1800))
+
+
+def wake_cost_ms(cluster, count):
+    """The CPU time of all servers together for one wake-up, call and sleep."""
+    leader = cluster.wait_leader()
+    before = sum(map(process_cpu_ms, server_pids(cluster)))
+    for number in random.sample(range(1, count + 1), WAKES):
+        cluster.api("POST", f"{ROOM}/workers/user-{number}/call", {}, server=leader)
+    wait_asleep(cluster, count)
+    return (sum(map(process_cpu_ms, server_pids(cluster))) - before) / WAKES
+
+
+def force_snapshots(cluster, count):
+    """Writes until every server has taken a snapshot of its own."""
+    began = time.monotonic()
+
+    def all_are_new():
+        elapsed = time.monotonic() - began
+        return max(metric(cluster, "brood_snapshot_age_seconds")) < elapsed
+
+    write_keys_until(cluster, count, lambda: wait_until("snapshots", all_are_new, 600, every=0.5))
+
+
+def report_memory(cluster, name):
+    report(name, max(memory_kib(pid)[0] for pid in server_pids(cluster)) / 1024, "MiB")
+
+
+def peak_mib(pid):
+    with open(f"/proc/{pid}/status", encoding="ascii") as file:
+        return int(re.search(r"VmHWM:\s*(\d+)", file.read()).group(1)) / 1024
+
+
+def measure_operations(cluster, count):
+    def undo():
+        run(cluster, "rollback", "room")
+        service = cluster.api("GET", ROOM)
+        expect_equal(service["sleeping"] + service["replicas"], count, "the restored keys")
+
+    operations = {
+        "status": lambda: cluster.run("status"),
+        "release": lambda: release(cluster, 2),
+        "snapshot_save": lambda: run(cluster, "snapshot", "save", f"{cluster.directory}/copy"),
+        "writes_until_snapshots": lambda: force_snapshots(cluster, count),
+        "rm": lambda: run(cluster, "rm", "room"),
+        "undo_rm": undo,
+        "purge": lambda: run(cluster, "rm", "--purge", "room"),
+    }
+    term, turns = max(metric(cluster, "brood_raft_term")), []
+    for name, operation in operations.items():
+        began = time.monotonic()
+        operation()
+        report(f"keys_{name}", time.monotonic() - began, "s")
+        turns += metric(cluster, "brood_loop_longest_turn_seconds")
+    time.sleep(10)  # the keys are freed in the background
+    turns += metric(cluster, "brood_loop_longest_turn_seconds")
+    report("keys_longest_turn", max(turns) * 1000, "ms")
+    report("keys_elections", max(metric(cluster, "brood_raft_term")) - term, "elections")
+    report("keys_snapshot_size", os.path.getsize(f"{cluster.directory}/copy") / 2**20, "MiB")
+
+
+@named_only
+def key_figures(bench):
+    """Three servers with --keys sleeping keys: their memory, their CPU time for a wake-up beside a
+    cluster with 200 keys, and the elections during a release, snapshots and a removal."""
+    count = bench.options.keys
+    few, many = (Cluster(bench.options, bench.directory(), free_port(), 3, 1) for _ in range(2))
+    try:
+        fill(few, FEW)
+        fill(many, count)
+        time.sleep(21)  # until the metric of the longest turn no longer covers the loading
+        report_memory(few, "server_rss_200_keys")
+        report_memory(many, "server_rss_many_keys")
+        costs = [(wake_cost_ms(few, FEW), wake_cost_ms(many, count)) for _ in range(ROUNDS)]
+        report("wake_cpu_200_keys", median([pair[0] for pair in costs]), "ms")
+        report("wake_cpu_many_keys", median([pair[1] for pair in costs]), "ms")
+        measure_operations(many, count)
+        report("server_peak_rss_many_keys", max(map(peak_mib, server_pids(many))), "MiB")
+        report_memory(many, "server_rss_after_purge")
+    finally:
+        few.stop()
+        many.stop()

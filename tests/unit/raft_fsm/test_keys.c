@@ -1,0 +1,385 @@
+/* Sleeping keys: their timers and data, and the states that a removal keeps. */
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/commands/key_timers.h"
+#include "raft_fsm/store/data_claims.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys_internal.h"
+#include "tests/unit/raft_fsm/service_rig.h"
+
+#define ON_DEMAND "'count':'on_demand','channel':true"
+#define WITH_DATA ON_DEMAND ",'directories':[{'type':'state','path':'w/${BROOD_NAME}'}]"
+#define START_MS 1000 /* the time of the commands of build.h */
+
+static const char *name_of(const char *key)
+{
+    g_autofree char *name = worker_name("web", key);
+    return g_intern_string(name);
+}
+
+/* "-" if there is no such child or key, and "" if it has no state. */
+static const char *state_of(const char *name)
+{
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
+    if (child == NULL) return "-";
+    const char *text = stored_state_text(child->stored);
+    return text != NULL ? g_intern_string(text) : "";
+}
+
+static bool is_awake(const char *key)
+{
+    return state_child(state, name_of(key)) != NULL;
+}
+
+static Brood__Command *at(uint64_t at_ms, Brood__Command *command)
+{
+    MESSAGE_SET(command, at_ms, at_ms);
+    return command;
+}
+
+static Brood__Command *replace_state(const char *key, const char *text)
+{
+    Brood__Command *command = worker_request(key, false);
+    command->worker_request->kind = BROOD__WORKER_REQUEST__KIND__REPLACE_STATE;
+    command->worker_request->state = g_strdup(text);
+    return command;
+}
+
+static void wake(const char *key)
+{
+    DO(worker_request(key, false));
+    bring_up(name_of(key));
+}
+
+static void sleep_with_alarm(const char *key, uint64_t alarm_at_ms)
+{
+    wake(key);
+    Brood__Command *write = report_state(state, name_of(key), "7");
+    MESSAGE_SET(write->report->report->states[0]->change, alarm_at, alarm_at_ms);
+    DO(write);
+    complete(name_of(key));
+}
+
+/* Does what the leader would at that time. Returns how many commands it needed. */
+static unsigned run_timers(uint64_t at_ms)
+{
+    for (unsigned count = 0;; count++) {
+        g_autoptr(GPtrArray) due = key_timers_due(state, at_ms, at_ms);
+        if (due->len == 0) return count;
+        ck_assert_uint_lt(count, 10);
+        DO(at(at_ms, advance_keys("web")));
+    }
+}
+
+static void finish_stops(void)
+{
+    g_autoptr(GPtrArray) children = children_collect(walk_children(state, NULL));
+    EACH_POINTER (const struct child_record, child, children)
+        if (child->removing) bring_up(child->name);
+}
+
+static void set_up_node(void)
+{
+    state = state_new();
+    DO(register_node("n1", "n1", "boot"));
+}
+
+/* ------------------------------------------------------------------ timers */
+
+START_TEST(a_key_expires_after_its_last_use_unless_it_has_an_alarm)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'expire_ms':5000}"));
+    sleep_with_alarm("alarm", MUCH_LATER_MS);
+    wake("awake");
+    DO(replace_state("old", "1"));
+    DO(replace_state("used", "1"));
+    DO(at(START_MS + 1, replace_state("used", "2")));
+    ck_assert_uint_eq(run_timers(START_MS + 4999), 0);
+    run_timers(START_MS + 5000);
+    ck_assert_str_eq(state_of(name_of("old")), "-");
+    ck_assert_str_eq(state_of(name_of("used")), "2");
+    ck_assert_str_eq(state_of(name_of("alarm")), "7");
+    ck_assert(is_awake("awake"));
+}
+END_TEST
+
+START_TEST(a_release_expires_no_key_until_it_has_ended)
+{
+    deploy(web_with(1, ON_DEMAND));
+    wake("awake");
+    DO(replace_state("old", "1"));
+    DO(web_with(2, ON_DEMAND ",'on_demand':{'expire_ms':1}"));
+    ck_assert_uint_eq(run_timers(START_MS + 10), 0);
+    settle();
+    ck_assert_uint_eq(run_timers(START_MS + 10), 1);
+}
+END_TEST
+
+START_TEST(alarms_wake_workers_in_order_when_the_service_has_room_and_is_started)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'max_running':1}"));
+    sleep_with_alarm("second", 3000);
+    sleep_with_alarm("first", 2000);
+    ck_assert_uint_eq(run_timers(1999), 0);
+    DO(WEB("'stop'"));
+    ck_assert_uint_eq(run_timers(5000), 0);
+    DO(WEB("'start'"));
+    ck_assert_uint_eq(run_timers(5000), 1);
+    ck_assert(is_awake("first") && !is_awake("second"));
+    DO(worker_request("first", true));
+    run_timers(5000);
+    ck_assert(is_awake("second"));
+}
+END_TEST
+
+START_TEST(an_alarm_that_was_not_handled_is_retried_ever_later)
+{
+    static const uint64_t attempts_ms[] = {2000, 3000, 4000, 6000, 10000};
+    deploy(web_with(1, ON_DEMAND));
+    sleep_with_alarm("a", 2000);
+    for (size_t i = 0; i < G_N_ELEMENTS(attempts_ms); i++) {
+        ck_assert_uint_eq(run_timers(attempts_ms[i] - 1), 0);
+        run_timers(attempts_ms[i]);
+        ck_assert(is_awake("a"));
+        DO(at(attempts_ms[i], CHILD(name_of("a"), STOP)));
+    }
+}
+END_TEST
+
+START_TEST(sleepers_do_not_fill_a_supervisor_and_an_alarm_waits_while_it_is_full)
+{
+    deploy(web_with(1, ON_DEMAND));
+    DO(put_supervisor("shop", 1));
+    sleep_with_alarm("a", 2000);
+    wake("b");
+    run_timers(2000);
+    ck_assert(!is_awake("a"));
+    complete(name_of("b"));
+    run_timers(3000);
+    ck_assert(is_awake("a"));
+}
+END_TEST
+
+START_TEST(a_sleeper_keeps_its_receipts_for_a_limited_time)
+{
+    deploy(web_with(1, ON_DEMAND));
+    wake("a");
+    Brood__Command *write = report_state(state, name_of("a"), "7");
+    Brood__StoredState *change = write->report->report->states[0]->change;
+    change->receipts = g_strdup_printf("%0*dtrue\n", RECEIPT_ID_SIZE, 0);
+    MESSAGE_SET(change, receipt_total, 1);
+    DO(write);
+    complete(name_of("a"));
+    run_timers(START_MS + LIMIT_RECEIPT_MS - 1);
+    ck_assert_uint_gt(state_key_totals(state, "web").state_bytes, RECEIPT_ID_SIZE);
+    run_timers(START_MS + LIMIT_RECEIPT_MS);
+    ck_assert_uint_eq(state_key_totals(state, "web").state_bytes, 1);
+    ck_assert_str_eq(state_of(name_of("a")), "7");
+}
+END_TEST
+
+static void add_many_keys(void)
+{
+    for (int i = 0; i < KEY_TIMERS_BATCH + 10; i++) {
+        g_autofree char *key = g_strdup_printf("k%d", i);
+        ck_assert_int_eq(apply_code(state, replace_state(key, "1")), FAULT_NONE);
+    }
+}
+
+START_TEST(discarded_states_are_gone_at_once_and_are_freed_in_batches)
+{
+    deploy(web_with(1, ON_DEMAND));
+    add_many_keys();
+    sleep_with_alarm("alarm", 2000);
+    deploy(WEB("'restart','discard_state':true"));
+    ck_assert_str_eq(state_of(name_of("k1")), "");
+    DO(replace_state("k2", "22"));
+    ck_assert_uint_eq(state_key_totals(state, "web").state_bytes, 2);
+    ck_assert_uint_eq(run_timers(2000), 2);
+    ck_assert(!is_awake("alarm"));
+    EACH_KEY(key, walk_sleepers(state, "web", NULL))
+    ck_assert_int_eq(key->stored != NULL, g_str_equal(key_text(key), "k2"));
+}
+END_TEST
+
+START_TEST(many_keys_are_paged_saved_in_parts_and_expired_in_batches)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'expire_ms':1}"));
+    add_many_keys();
+    wake("k1");
+    unsigned count = 0;
+    for (const char *after = ""; after != NULL;) {
+        g_autoptr(GPtrArray) page = state_service_page(state, "web", after, 7);
+        EACH_POINTER (const struct child_record, worker, page) {
+            ck_assert_str_gt(worker->name, after);
+            after = g_intern_string(worker->name);
+        }
+        count += page->len;
+        if (page->len == 0) after = NULL;
+    }
+    ck_assert_uint_eq(count, KEY_TIMERS_BATCH + 10);
+
+    g_autoptr(GByteArray) whole = bytes_of(state), parts = g_byte_array_new();
+    struct snapshot *snapshot = snapshot_take(state);
+    ck_assert_uint_eq(run_timers(START_MS + 1), 2);
+    ck_assert_uint_eq(state_key_totals(state, "web").asleep, 0);
+    struct snapshot_place place = {0};
+    for (bool has_more = true; has_more;)
+        has_more = snapshot_write(snapshot, &place, parts, parts->len + 500);
+    snapshot_free(snapshot);
+    ck_assert(whole->len == parts->len && memcmp(whole->data, parts->data, whole->len) == 0);
+}
+END_TEST
+
+/* -------------------------------------------------------------------- data */
+
+START_TEST(a_sleeper_stays_bound_to_its_data_until_it_is_rebound)
+{
+    DO(register_node("n2", "n2", "boot"));
+    deploy(web_with(1, WITH_DATA));
+    wake("a");
+    complete(name_of("a"));
+    g_autofree char *left = claims_describe_node(state, "n1");
+    ck_assert(left != NULL && strstr(left, name_of("a")) != NULL);
+    ck_assert_uint_eq(state_sleepers_on(state, "web", "n1"), 1);
+    ck_assert(data_is_in_use(state, name_of("a"), "n1"));
+    ck_assert(!data_is_in_use(state, name_of("a"), "n2"));
+    if (_i == 1) {
+        Brood__Command *move = child_request(name_of("a"), BROOD__CHILD_REQUEST__KIND__MOVE, "n2");
+        MESSAGE_SET(move->child_request, rebind, true);
+        DO(move);
+        ck_assert(!is_awake("a"));
+    }
+    DO(worker_request("a", false));
+    ck_assert_str_eq(child_bound_node(state_child(state, name_of("a"))), _i == 1 ? "n2" : "n1");
+}
+END_TEST
+
+START_TEST(the_files_of_removed_keys_are_in_use_until_the_purge)
+{
+    deploy(web_with(1, WITH_DATA));
+    wake("a");
+    deploy(WEB("'remove'"));
+    ck_assert(data_is_in_use(state, name_of("a"), "n1"));
+    DO(WEB("'remove','purge':true"));
+    ck_assert(!data_is_in_use(state, name_of("a"), "n1"));
+}
+END_TEST
+
+START_TEST(a_request_to_a_sleeper_needs_the_scope_of_its_service)
+{
+    deploy(web_with(1, ON_DEMAND));
+    DO(replace_state("a", "7"));
+    g_autofree char *token = token_with("{'right':'deploy','scope':'supervisor:other'}");
+    Brood__Command *discard = CHILD(name_of("a"), RESTART);
+    MESSAGE_SET(discard->child_request, discard_state, true);
+    REFUSED(by_token(token, message_copy(&discard->base)), FORBIDDEN);
+    DO(discard);
+    ck_assert_str_eq(state_of(name_of("a")), "");
+    ck_assert(!is_awake("a"));
+}
+END_TEST
+
+/* ---------------------------------------------------------------- removals */
+
+enum shape { SINGLE, REPLICA, AWAKE, ASLEEP, SHAPES };
+
+/* Creates "web", whose child must have no state yet, and stores one. Returns the child's name. */
+static const char *create_with_state(enum shape shape, const char *text)
+{
+    const char *fields[] = {"'channel':true", "'channel':true,'count':1", ON_DEMAND, ON_DEMAND};
+    const char *names[] = {"web", "web-0", name_of("a"), name_of("a")};
+    deploy(web_with(1, fields[shape]));
+    if (shape >= AWAKE) wake("a");
+    ck_assert_str_eq(state_of(names[shape]), "");
+    DO(report_state(state, names[shape], text));
+    if (shape == ASLEEP) complete(names[shape]);
+    return names[shape];
+}
+
+static Brood__Command *prune(void)
+{
+    return apply_manifest("{'supervisor':'shop','prune':true,'update':{},"
+                          "'children':[{'name':'api','command':['1']}]}");
+}
+
+START_TEST(undoing_a_removal_or_a_pruning_release_restores_the_state)
+{
+    const char *name = create_with_state(_i % SHAPES, "7");
+    deploy(_i < SHAPES ? WEB("'remove'") : prune());
+    ck_assert_str_eq(state_of(name), "-");
+    deploy(_i < SHAPES ? WEB("'rollback'") : deployment_request(current, REQUEST(ROLLBACK)));
+    ck_assert_str_eq(state_of(name), "7");
+}
+END_TEST
+
+START_TEST(a_removal_that_is_undone_while_the_process_stops_restores_the_state)
+{
+    const char *name = create_with_state(_i / 2, "7");
+    DO(_i % 2 == 0 ? WEB("'remove'") : prune());
+    if (_i % 2 == 1) pass("api");
+    ck_assert(state_child(state, name)->removing);
+    DO(deployment_request(current, REQUEST(ROLLBACK)));
+    ask(report_state(state, name, "8"));
+    finish_stops();
+    settle();
+    ck_assert_str_eq(state_of(name), "7");
+}
+END_TEST
+
+START_TEST(each_workload_that_has_had_a_name_gets_only_its_own_state)
+{
+    const char *name = create_with_state(_i % SHAPES, "7");
+    deploy(WEB("'remove'"));
+    uint64_t first = current;
+    create_with_state(_i % SHAPES, "8");
+    deploy(WEB("'remove'"));
+    deploy(deployment_request(_i < SHAPES ? first : current, REQUEST(ROLLBACK)));
+    ck_assert_str_eq(state_of(name), _i < SHAPES ? "7" : "8");
+}
+END_TEST
+
+static bool snapshot_has(const char *text)
+{
+    g_autoptr(GByteArray) bytes = bytes_of(state);
+    return memmem(bytes->data, bytes->len, text, strlen(text)) != NULL;
+}
+
+START_TEST(a_purge_and_the_end_of_the_undo_period_delete_the_state)
+{
+    create_with_state(_i % SHAPES, "\"confidential\"");
+    deploy(WEB("'remove'"));
+    ck_assert(snapshot_has("confidential"));
+    DO(_i < SHAPES ? WEB("'remove','purge':true") : at(MUCH_LATER_MS, sweep_command()));
+    ck_assert(!snapshot_has("confidential"));
+}
+END_TEST
+
+Suite *suite_keys(void)
+{
+    Suite *suite = suite_create("keys");
+    TCase *tests = tcase_create("keys");
+    tcase_set_timeout(tests, 60);
+    tcase_add_checked_fixture(tests, set_up_node, tear_down);
+    tcase_add_test(tests, a_key_expires_after_its_last_use_unless_it_has_an_alarm);
+    tcase_add_test(tests, a_release_expires_no_key_until_it_has_ended);
+    tcase_add_test(tests, alarms_wake_workers_in_order_when_the_service_has_room_and_is_started);
+    tcase_add_test(tests, an_alarm_that_was_not_handled_is_retried_ever_later);
+    tcase_add_test(tests, sleepers_do_not_fill_a_supervisor_and_an_alarm_waits_while_it_is_full);
+    tcase_add_test(tests, a_sleeper_keeps_its_receipts_for_a_limited_time);
+    tcase_add_test(tests, discarded_states_are_gone_at_once_and_are_freed_in_batches);
+    tcase_add_test(tests, many_keys_are_paged_saved_in_parts_and_expired_in_batches);
+    tcase_add_loop_test(tests, a_sleeper_stays_bound_to_its_data_until_it_is_rebound, 0, 2);
+    tcase_add_test(tests, the_files_of_removed_keys_are_in_use_until_the_purge);
+    tcase_add_test(tests, a_request_to_a_sleeper_needs_the_scope_of_its_service);
+    tcase_add_loop_test(tests, undoing_a_removal_or_a_pruning_release_restores_the_state, 0,
+                        2 * SHAPES);
+    tcase_add_loop_test(tests, a_removal_that_is_undone_while_the_process_stops_restores_the_state,
+                        0, 2 * ASLEEP);
+    tcase_add_loop_test(tests, each_workload_that_has_had_a_name_gets_only_its_own_state, 0,
+                        2 * SHAPES);
+    tcase_add_loop_test(tests, a_purge_and_the_end_of_the_undo_period_delete_the_state, 0,
+                        2 * SHAPES);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
