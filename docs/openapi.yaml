@@ -173,6 +173,7 @@ paths:
         - {"name": "to", "in": "query", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "query", "schema": {"type": "string"}}
         - {"name": "timeout_ms", "in": "query", "schema": {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: true
@@ -417,6 +418,7 @@ paths:
           description: "Timeout for the whole group"
           schema: {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: true
@@ -1648,6 +1650,7 @@ paths:
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
         - {"name": "timeout_ms", "in": "query", "description": "How long to wait for the start and the reply", "schema": {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}}
         - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: true
@@ -2000,6 +2003,7 @@ paths:
           description: "How long to wait for the child and its reply"
           schema: {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: true
@@ -3880,7 +3884,7 @@ components:
     Idempotency-Key:
       name: Idempotency-Key
       in: header
-      description: "A request repeated with the same key within an hour takes effect only once, unless 10,000 other requests with keys have arrived in between"
+      description: "A request repeated with the same key within an hour takes effect only once, unless 10,000 other requests with keys have arrived in between. For a call this holds only if the child stores a state with its reply, and within the bounds in docs/guides/state.md"
       schema: {"type": "string", "maxLength": 128}
   responses:
     BadRequest:
@@ -4209,7 +4213,7 @@ components:
       type: "object"
       additionalProperties: false
       properties:
-        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/handoff.md)."}
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
     ChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
@@ -5072,7 +5076,7 @@ components:
       properties:
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
-        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/handoff.md)."}
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
     Placement:
       type: "object"
       additionalProperties: false
@@ -5230,7 +5234,7 @@ components:
         to: {"type": "string", "description": "The release to return to. Default: only the latest release is undone.", "example": "d-17"}
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
-        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/handoff.md)."}
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
     ReloadSpec:
       type: "object"
       nullable: true
@@ -5303,7 +5307,7 @@ components:
         revision: {"type": "integer", "format": "int64", "minimum": 1, "description": "The revision to return to. Default: the previous one that ran well."}
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
-        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/handoff.md)."}
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
     Route:
       type: "object"
       description: "An item of GET /v1/routes."

@@ -215,7 +215,7 @@ static void receive_body(struct request *request, const char *bytes, size_t size
     g_string_append_len(request->body, bytes, (gssize)size);
 }
 
-static bool read_idempotency_key(struct request *request, struct fault *fault)
+bool request_read_idempotency_key(struct request *request, struct fault *fault)
 {
     const char *key =
         request->method == HTTP_POST ? request_header(request, "Idempotency-Key") : NULL;
@@ -240,7 +240,7 @@ static bool admit_write(struct request *request)
     /* The key comes first: a client that is still connected after `taken_revision` was read has not
      * repeated the request at any earlier revision. */
     struct fault fault = {.code = FAULT_NONE};
-    if (!read_idempotency_key(request, &fault)) return response_fault(request, &fault);
+    if (!request_read_idempotency_key(request, &fault)) return response_fault(request, &fault);
     if (!connections_is_disconnected(request->connection)) return true;
     /* This server or the network may have stalled for so long that the client gave up, repeated the
      * write elsewhere, and has undone it since. */

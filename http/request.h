@@ -180,6 +180,8 @@ struct operation *request_start_operation(struct request *request, operation_fin
 /* Reads If-Match and If-None-Match: sets `*condition`, which the request owns; NULL with neither.
  * The state machine evaluates it. False after responding with a problem. */
 bool request_condition(struct request *request, Brood__Condition **condition);
+/* Sets request->idempotency_key. Returns false with a fault if the header is invalid. */
+bool request_read_idempotency_key(struct request *request, struct fault *fault);
 /* Proposes the command, which stays the caller's, with the request's Idempotency-Key; with ?dry_run
  * only tries it. Then responds with a refusal, or calls `done`, which borrows the result. */
 void request_write(struct request *request, Brood__Command *command, write_done done);

@@ -28,7 +28,6 @@ struct state_writer {
     struct stored_state *committed; /* NULL: not loaded */
     struct batch sent, queued;
     uint64_t position, committed_position;
-    uint64_t receipt_total;
     bool is_in_flight;
     bool may_be_applied; /* a failed request had some of the pending changes */
     bool has_timed_out;  /* and no response has arrived since */
@@ -109,7 +108,6 @@ void state_writer_load(struct state_writer *writer, const Brood__StoredState *st
 {
     if (writer->committed != NULL || !stored_state_check(stored, NULL)) return;
     writer->committed = stored_state_apply(NULL, stored);
-    writer->receipt_total = MAX(writer->receipt_total, stored->receipt_total);
     if (state_writer_text(writer) == NULL) writer->is_delivered = true;
 }
 
@@ -271,6 +269,15 @@ static bool is_current_text(const struct state_writer *writer, struct json_text 
     return text != NULL && strlen(text) == state.size && memcmp(text, state.text, state.size) == 0;
 }
 
+/* The numbers of dropped receipts are used again, because stored_state_apply allows no gaps. */
+static uint64_t last_receipt_number(const struct state_writer *writer)
+{
+    uint64_t committed = stored_state_message(writer->committed).receipt_total;
+    uint64_t sent = stored_state_message(writer->sent.change).receipt_total;
+    uint64_t queued = stored_state_message(writer->queued.change).receipt_total;
+    return MAX(committed, MAX(sent, queued));
+}
+
 static void take_alarm(struct state_writer *writer, const struct channel_line *line,
                        const struct source *source, Brood__StoredState *change)
 {
@@ -294,8 +301,7 @@ static void queue_change(struct state_writer *writer, const struct channel_line 
     if (source->receipt_id != NULL) {
         receipt = g_strdup_printf("%s%.*s\n", source->receipt_id, (int)line->body.size,
                                   line->body.size > 0 ? line->body.text : "");
-        writer->receipt_total++;
-        MESSAGE_SET(&change, receipt_total, writer->receipt_total);
+        MESSAGE_SET(&change, receipt_total, last_receipt_number(writer) + 1);
     }
     take_alarm(writer, line, source, &change);
     if (text == NULL && receipt == NULL && !change.has_alarm_at) return;
@@ -353,7 +359,7 @@ enum write_outcome state_writer_take_line(struct state_writer *writer,
         return WRITE_DISCARDED;
     }
     /* Without its receipt, a repeat of the call would take effect again. */
-    if (is_idempotent && call.id == 0) {
+    if (is_idempotent && (call.id == 0 || writer->committed == NULL)) {
         require_restart(writer, "it replied with a state to a call that had been abandoned", false);
         return WRITE_DISCARDED;
     }

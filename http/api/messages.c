@@ -507,6 +507,10 @@ static void begin(struct request *request, bool call, bool to_group,
     if (!request_number(request, "timeout_ms", 1, LIMIT_CALL_MS, &timeout_ms) ||
         !request_flag(request, "stale", &request->stale))
         return;
+    if (!request_read_idempotency_key(request, &fault)) {
+        response_fault(request, &fault);
+        return;
+    }
     if ((to_group && !name_check(target->name, "", &fault)) || !json_check(body, size, &fault) ||
         !admit(delivery, &fault)) {
         response_fault(request, &fault);

@@ -1,9 +1,12 @@
 /* fuzz_channel.c — what a hostile child says over its channel, as any bytes, to the agent's real
  * end of it: while a call and a question are under way. Each ends exactly once; what it is answered
- * with is whole JSON within its bound; nothing is left open.
+ * with is whole JSON within its bound; nothing is left open. The servers accept every change that
+ * the agent would send, because one invalid change would block all of its reports.
  *
  * In an input the byte 1 stands for the id of the call, 2 for that of the question. */
+#include "agent/decide/state_writer.h"
 #include "agent/messages/channel.h"
+#include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "tests/fuzz/fuzz.h"
 #include <fcntl.h>
@@ -45,6 +48,17 @@ static void on_done(enum channel_outcome outcome, const struct channel_line *lin
     if (line == NULL) return;
     check_value(line->body);
     check_value(line->state);
+}
+
+static void on_line(const struct channel_origin *origin, const struct channel_line *line,
+                    enum line_role role, void *writer)
+{
+    (void)origin;
+    state_writer_take_line(writer, line, role, 0);
+    if (!state_writer_has_request(writer)) return;
+    message_autofree Brood__StateRequest *request = state_writer_begin_request(writer);
+    g_assert(stored_state_check(request->change, NULL));
+    state_writer_fail_request(writer, true);
 }
 
 static void turn(void)
@@ -101,15 +115,22 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     epoch += 1;
     g_assert(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) == 0);
     g_assert(fcntl(pair[0], F_SETFL, O_NONBLOCK) == 0);
+    struct state_writer *writer = state_writer_new();
+    state_writer_load(writer, &(Brood__StoredState)BROOD__STORED_STATE__INIT);
+    channels_set_observer(channels, &(struct channel_observer){.data = writer, .line = on_line});
     channels_attach(channels, "fuzz", epoch, 1, pair[0], false);
     struct channel_order order = {.name = "fuzz",
                                   .epoch = epoch,
                                   .type = "message",
                                   .timeout_ms = 600000,
+                                  .is_idempotent = true,
                                   .done = on_done,
                                   .data = &called};
     g_assert(channel_call(channels, &order, &refusal) != NULL);
     ids[0] = hear_id(pair[1]);
+    state_writer_begin_call(writer, ids[0], "0123456789abcdef0123456789abcdef", 0);
+    order.is_idempotent = false;
+    order.is_handoff = true;
     order.type = "begin_handoff";
     order.data = &asked;
     g_assert(channel_request(channels, &order, answers, &refusal) != NULL);
@@ -117,6 +138,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     say(pair[1], data, size, ids);
     close(pair[1]);
     channels_end(channels, "fuzz", epoch, 1);
+    state_writer_free(writer);
     g_assert(called.times == 1 && asked.times == 1);
     turn();
     /* Everything that was opened is closed: the next descriptor is where it always was. */
@@ -130,6 +152,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 void fuzz_seed(GPtrArray *corpus)
 {
     static const char *const seeds[] = {
+        "{\"type\":\"reply\",\"id\":\1,\"body\":12,\"state\":{\"n\": [1]},\"alarm_at\":1.5e12}\n",
+        "{\"type\":\"save\",\"id\":3,\"state\":\"\\n\",\"alarm_at\":null}\n",
         "{\"type\":\"reply\",\"id\":\1,\"body\":{\"a\":[1,2,{\"b\":\"c\"}]}}\n",
         "{\"type\":\"reply\",\"id\":\1,\"body\":[1, \"]\", {\"x\" : [ ] } , null]}\n",
         "\nrest of a line\"}\n{\"type\":\"resume\",\"id\":\2,\"state\":12345678901234567890}\n",

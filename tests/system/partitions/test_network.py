@@ -383,10 +383,10 @@ def test_with_overlap_a_child_that_is_cut_off_lives_on_and_hands_over_when_it_is
     types = [
         word
         for word in event_types(cluster, "twice")
-        if word in ("overlap", "conflict", "conflict_resolved", "handoff_delivered")
+        if word in ("overlap", "conflict", "conflict_resolved", "conflict_delivered")
     ]
     expect_equal(
-        types, ["overlap", "conflict", "conflict_resolved", "handoff_delivered"], "its timeline"
+        types, ["overlap", "conflict", "conflict_resolved", "conflict_delivered"], "its timeline"
     )
     expect_equal(
         {name for name, _, _ in cluster.census.overlaps},

@@ -32,6 +32,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/decide/test_environment.c \
 	tests/unit/agent/decide/test_exit_reason.c \
 	tests/unit/agent/decide/test_handoff.c \
+	tests/unit/agent/decide/test_state_writer.c \
 	tests/unit/agent/decide/test_http_response.c \
 	tests/unit/agent/decide/test_last_words.c \
 	tests/unit/agent/decide/test_lease.c \

@@ -81,7 +81,9 @@ def test_a_child_calls_only_the_names_that_its_spec_lists(cluster):
     cluster.api(
         "PUT",
         "/v1/services/room",
-        python("room", COUNTER, count="on_demand", supervisor="shop"),
+        python(
+            "room", COUNTER, count="on_demand", supervisor="shop", on_demand={"key_pattern": ".+"}
+        ),
         (200, 201, 202),
     )
     cluster.put(python("ledger", COUNTER, supervisor="bank"))

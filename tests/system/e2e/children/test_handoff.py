@@ -45,20 +45,15 @@ def test_a_moved_child_receives_its_handoff_state(cluster):
     wait_heir(cluster, "heir")
     expect_equal(
         timeline(cluster, "heir"),
-        ["handoff_begun", "handoff_exported", "handoff_delivered"],
+        ["handoff_begun", "handoff_exported"],
         "its timeline",
     )
     given = handoff_records(cluster, "heir", "given")
     expect_equal(len(given), 1, "how often it was given its state")
-    # A crash after that starts it anew, without the state of then.
     os.kill(moved["pid"], signal.SIGKILL)
     wait_until(
-        "it was started again",
-        lambda: cluster.child("heir")["fence"] > moved["fence"]
-        and cluster.child("heir")["state"] == "running",
-    )
-    expect_equal(
-        handoff_records(cluster, "heir", "given"), given, "what it was given after a crash"
+        "the process after a crash is given the same state",
+        lambda: values(cluster, "heir", "given") == [given[0][1]] * 2,
     )
     # As large as is allowed, and each byte of it two on the wire.
     cluster.put(handoff_spec(cluster, "large", "size=32000"))
@@ -170,23 +165,16 @@ def test_a_failed_handoff_cancels_a_move_and_is_reported_by_other_stops(
 
 @pytest.mark.cluster(servers=1, agents=2)
 @pytest.mark.timeout(120)
-def test_a_child_can_skip_a_handoff_exit_after_it_or_read_its_state_late(cluster):
+def test_a_child_can_skip_a_handoff_or_exit_after_it(cluster):
     for name, timeout_ms, events in (
         ("restart", 60000, ["handoff_begun", "handoff_restart"]),
         ("nothing", 0, []),
-        ("leave", 60000, ["handoff_begun", "handoff_exported", "handoff_delivered"]),
+        ("leave", 60000, ["handoff_begun", "handoff_exported"]),
     ):
         spec = handoff_spec(cluster, name, f"answer={name}", handoff_timeout_ms=timeout_ms)
         move(cluster, name, other(cluster.put(spec)["node"]))
         reach(cluster, name, "no state waits", lambda c: c["handoff"] is None)
         expect_equal(timeline(cluster, name), events, f"the timeline of {name}")
-    cluster.put(handoff_spec(cluster, "late"))
-    brood(cluster, "stop", "late")
-    cluster.api("PUT", "/v1/children/late", handoff_spec(cluster, "late", handoff_timeout_ms=100))
-    with held(cluster, "late", "read"):
-        brood(cluster, "start", "late")
-        reach(cluster, "late", "the delay is reported", lambda c: c["handoff_reason"])
-    expect_equal(wait_heir(cluster, "late")["handoff_reason"], None, "the reason in the end")
 
 
 @pytest.mark.cluster(servers=1, agents=2, restart=False, lease_ms=30000)
@@ -257,7 +245,7 @@ def test_a_rebalance_hands_off_state_and_skips_a_child_that_declines(cluster):
             )
             expect_equal(
                 timeline(cluster, name),
-                ["handoff_begun", "handoff_exported", "handoff_delivered"],
+                ["handoff_begun", "handoff_exported"],
                 f"the timeline of {name}",
             )
         elif name != "aloof":
@@ -332,7 +320,6 @@ def before_it_is_ready(cluster, name, child, to):
 def before_the_delivery(cluster, name, child, to):
     with held(cluster, name, "read"):
         moved = move(cluster, name, to)
-        expect_equal(moved["handoff"], "exported", "the state that it has not read")
         kill_with_node(cluster, moved)
 
 
@@ -383,12 +370,12 @@ def test_a_source_that_dies_after_the_answer_does_not_lose_the_state(cluster):
     to = other(child["node"])
     with held(cluster, "heir", "stop"):
         move(cluster, "heir", to, wait=False)
-        reach(cluster, "heir", "its state is in the log", lambda c: c["handoff"] == "exported")
+        wait_until("its state is stored", lambda: "handoff_exported" in timeline(cluster, "heir"))
         kill_with_node(cluster, child)
     expect_equal(wait_heir(cluster, "heir", 40)["node"], to, "where it runs")
     expect_equal(
         timeline(cluster, "heir"),
-        ["handoff_begun", "handoff_exported", "handoff_delivered"],
+        ["handoff_begun", "handoff_exported"],
         "its timeline",
     )
 
@@ -417,7 +404,7 @@ def test_a_handoff_survives_a_crash_of_either_agent(cluster):
 def test_a_leader_that_dies_at_any_step_does_not_lose_the_state(cluster):
     steps = {
         "answer": lambda c, to: c["handoff"] == "asked",
-        "stop": lambda c, to: c["handoff"] == "exported",
+        "stop": lambda c, to: "handoff_exported" in timeline(cluster, "stop"),
         "ready": lambda c, to: c["node"] == to,
         "read": lambda c, to: c["node"] == to and c["state"] == "running",
     }
@@ -476,16 +463,14 @@ def test_overlap_runs_two_instances_until_the_older_one_hands_off(cluster):
         [(newer["fence"], handed[0][1])],
         "who was given which state",
     )
-    after = wait_until(
-        "nothing waits",
-        lambda: (lambda c: c if c["handoff"] is None else None)(cluster.child("twice")),
-    )
+    wait_until("that is reported", lambda: "conflict_delivered" in event_types(cluster, "twice"))
+    after = cluster.child("twice")
     expect_equal((after["pid"], after["node"]), (newer["pid"], newer["node"]), "the newer one")
     expect(
         child["node"] not in after["reason"], f"it is said to live twice still: {after['reason']!r}"
     )
     types = event_types(cluster, "twice")
-    for word in ("overlap", "conflict", "conflict_resolved", "handoff_delivered"):
+    for word in ("overlap", "conflict", "conflict_resolved", "conflict_delivered"):
         expect(word in types, f"'{word}' is not in its timeline: {types}")
 
 

@@ -1,0 +1,224 @@
+"""Stored states: replies that carry a state, saves, idempotent calls and alarms."""
+
+import contextlib
+import os
+import pathlib
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.lib.harness import assert_stays, process_alive, wait_until
+from tests.system.e2e.security.test_authorization import holder
+
+# A counter that ignores begin_handoff. The body of a call says what else to do.
+PROGRAM = """
+import json, os, socket, sys, time
+channel = socket.socket(socket.AF_UNIX)
+channel.connect(os.environ["BROOD_CHANNEL_SOCKET"])
+total = 0
+def send(**line): channel.sendall(json.dumps(line).encode() + b"\\n")
+def path(name): return os.path.join(sys.argv[1], name)
+def touch(name): open(path(name), "w").close()
+for line in map(json.loads, filter(str.strip, channel.makefile())):
+    if line["type"] == "end_handoff":
+        assert os.environ["BROOD_HANDOFF"] == "1"
+        total = line["state"]
+    elif line["type"] == "saved":
+        touch("saved")
+    elif line["type"] == "result":
+        send(type="reply", id=line["id"], body=line.get("body"))
+    elif line["type"] == "alarm":
+        total += 100
+        if not os.path.exists(path("alarm")):
+            touch("alarm")
+            sys.exit(1)
+        send(type="reply", id=line["id"], state=total)
+        touch("alarm-done")
+    elif line["type"] == "message":
+        body = line["body"]
+        touch("received")
+        while "after" in body and not os.path.exists(path(body["after"])):
+            time.sleep(0.01)
+        total += body.get("add", 0) + body.get("save", 0)
+        if "save" in body:
+            send(type="save", id=1, state=total)
+        reply = {"state": total} if "add" in body else {}
+        if "state" in body:
+            reply["state"] = eval(body["state"])
+        if "forward" in body:
+            send(type="call", id=line["id"], **body["forward"])
+        else:
+            send(type="reply", id=line["id"], body=total, **reply, **body.get("fields", {}))
+        touch("replied")
+        if "exit" in body:
+            os._exit(0)
+"""
+
+
+def spec(cluster, **fields):
+    command = ["/usr/bin/python3", "-Sc", PROGRAM, cluster.directory]
+    return {"name": "counter", "command": command, "channel": True} | fields
+
+
+def flag(cluster, name):
+    return pathlib.Path(cluster.directory, name)
+
+
+def call(cluster, key=None, status=200, to="names/counter", server=1, ms=30000, by=None, **body):
+    headers = (by or {}) | ({"Idempotency-Key": key} if key else {})
+    path = f"/v1/{to}/call?timeout_ms={ms}"
+    return cluster.api("POST", path, body, status, server=server, headers=headers, timeout=60)
+
+
+def crash(cluster):
+    def live_pid():
+        pid = cluster.child("counter")["pid"]
+        return pid if pid and process_alive(pid) else None
+
+    pid = wait_until("its process is reported", live_pid)
+    os.kill(pid, signal.SIGKILL)
+    wait_until("it has exited", lambda: not process_alive(pid))
+
+
+def crash_agent(cluster):
+    pid = cluster.kill("agent-n1")
+    wait_until("the agent has exited", lambda: not process_alive(pid))
+
+
+@contextlib.contextmanager
+def without_quorum(cluster):
+    """Pauses the leader and a follower, and yields the remaining server."""
+    survivor = cluster.wait_leader() % 3 + 1
+    pids = [cluster.kill(f"server-{n}", signal.SIGSTOP) for n in (1, 2, 3) if n != survivor]
+    try:
+        yield survivor
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+
+
+@pytest.mark.cluster(closed=True, agents=2)
+@pytest.mark.timeout(120)
+def test_a_state_and_its_receipts_reach_every_new_process(cluster):
+    cluster.put(spec(cluster, handoff_timeout_ms=100))
+    follower = cluster.wait_leader() % 3 + 1
+    events = [
+        lambda: crash(cluster),
+        lambda: cluster.run("restart", "counter").check_returncode(),
+        lambda: cluster.api("POST", "/v1/children/counter/move?wait", timeout=60),
+        lambda: call(cluster, exit=True),
+    ]
+    for total, event in enumerate(events, 1):
+        assert call(cluster, f"key{total}", add=1, server=follower) == total
+        pid = cluster.child("counter")["pid"]
+        event()
+        wait_until("it is replaced", lambda old=pid: not old or not process_alive(old))
+        assert call(cluster, "key1", add=1) == 1
+        assert call(cluster, f"key{total}", add=1) == total
+        assert call(cluster) == total
+    assert call(cluster, "key1", 409, add=2)["delivered"] == "no"
+    assert call(cluster, "key1", add=1, by=holder(cluster, "app", "call prefix:counter")) == 5
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.timeout(120)
+def test_a_process_does_not_go_on_from_a_state_that_was_refused(cluster):
+    cluster.put(spec(cluster))
+    assert call(cluster, add=7) == 7
+    for size in (65535, 500000):
+        assert "not stored" in call(cluster, status=413, add=1, state=f"'x' * {size}")["detail"]
+        assert call(cluster) == 7
+    assert "alarm_at" in call(cluster, status=409, add=1, fields={"alarm_at": "soon"})["detail"]
+    assert call(cluster) == 7
+    call(cluster, status=504, add=1, state="float('nan')")
+    assert call(cluster) == 7
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_late_reply_is_stored_once(cluster):
+    cluster.put(spec(cluster))
+    assert call(cluster) == 0
+    call(cluster, "key", (503, 504), ms=300, add=1, after="go")
+    with ThreadPoolExecutor() as pool:
+        repeat = pool.submit(call, cluster, "key", add=1, after="go")
+        assert_stays("the repeat waits", lambda: not repeat.done(), 0.3)
+        flag(cluster, "go").touch()
+        assert repeat.result() == 1
+    assert call(cluster) == 1
+
+
+@pytest.mark.cluster(agents=1, lease_ms=60000)
+@pytest.mark.timeout(120)
+def test_nothing_reveals_a_save_before_its_commit(cluster):
+    pid = cluster.put(spec(cluster, may_call=["other"]))["pid"]
+    cluster.put(spec(cluster, name="other"))
+    for server in (1, 2, 3):
+        assert call(cluster, to="names/other", server=server) == 0
+    forward = {"to": "other", "body": {"add": 1}, "idempotency_key": "é"}
+    with without_quorum(cluster) as server:
+        assert call(cluster, server=server) == 0
+        call(cluster, status=504, server=server, save=5, forward=forward)
+        assert call(cluster, status=503, server=server, ms=2000)["delivered"] == "no"
+        assert not flag(cluster, "saved").exists()
+    wait_until("the save is confirmed", flag(cluster, "saved").exists)
+    assert process_alive(pid)
+    assert call(cluster, to="names/other") == 0
+    assert [call(cluster, forward=forward) for _ in range(2)] == [1, 1]
+    crash(cluster)
+    assert call(cluster) == 5
+
+
+@pytest.mark.cluster(agents=1, lease_ms=60000, restart=False)
+@pytest.mark.timeout(120)
+def test_without_a_quorum_a_write_fails_and_reads_continue(cluster):
+    cluster.put(spec(cluster))
+    assert call(cluster, add=7) == 7
+    for pid in [cluster.kill(f"server-{n}") for n in (2, 3)]:
+        wait_until("the server has exited", lambda pid=pid: not process_alive(pid))
+    wait_until("there is no leader", lambda: cluster.get("/readyz").status != 200)
+    assert "not stored" in call(cluster, status=503, add=1)["detail"]
+    assert call(cluster) == 7
+
+
+@pytest.mark.cluster(agents=1, lease_ms=60000)
+@pytest.mark.timeout(120)
+def test_a_crash_of_the_agent_restarts_only_a_process_with_an_uncommitted_state(cluster):
+    pid = cluster.put(spec(cluster))["pid"]
+    assert call(cluster, "first", add=1) == 1
+    crash_agent(cluster)
+    for server in (1, 2, 3):
+        assert call(cluster, "first", server=server, add=1) == 1
+    assert process_alive(pid)
+
+    with without_quorum(cluster) as server:
+        call(cluster, "second", (503, 504), server=server, add=1)
+        crash_agent(cluster)
+    assert call(cluster, "second", add=1) == 2
+    assert not process_alive(pid)
+
+    # The next agent gets the reply, but does not know its key.
+    pid = wait_until("it is reported", lambda: cluster.child("counter")["pid"])
+    flag(cluster, "received").unlink()
+    with ThreadPoolExecutor() as pool:
+        lost = pool.submit(call, cluster, "third", 504, add=1, after="go")
+        wait_until("it has the call", flag(cluster, "received").exists)
+        crash_agent(cluster)
+        lost.result()
+    flag(cluster, "go").touch()
+    wait_until("it is replaced", lambda: not process_alive(pid))
+    assert call(cluster, "third", add=1, after="go") == 3
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_an_alarm_wakes_its_worker_and_is_repeated_until_it_is_answered(cluster):
+    service = spec(cluster, count="on_demand", on_demand={"idle_ms": 200}, handoff_timeout_ms=100)
+    cluster.api("PUT", "/v1/services/counter", service)
+    worker = "services/counter/workers/a"
+    due = time.time() + 2
+    assert call(cluster, to=worker, add=1, fields={"alarm_at": due * 1000}, exit=True) == 1
+    wait_until("the alarm is answered", flag(cluster, "alarm-done").exists)
+    assert flag(cluster, "alarm").stat().st_mtime > due - 0.1
+    wait_until("it sleeps", lambda: cluster.api("GET", "/v1/services/counter")["sleeping"] == 1)
+    assert call(cluster, to=worker) == 101

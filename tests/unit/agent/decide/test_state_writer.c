@@ -1,0 +1,160 @@
+/* The writer of a stored state, against a leader that loses requests and responses. */
+#include "agent/decide/state_writer.h"
+#include "lib/base/message.h"
+#include "tests/unit/agent/suites.h"
+#include <stdlib.h>
+#include <string.h>
+
+static struct state_writer *writer;
+static struct stored_state *stored; /* at the leader */
+static uint64_t last_id;
+
+static void set_up(void)
+{
+    writer = state_writer_new();
+    last_id = 1;
+    state_writer_load(writer, &(Brood__StoredState)BROOD__STORED_STATE__INIT);
+    state_writer_begin_process(writer, MARK_NEW);
+}
+
+static void tear_down(void)
+{
+    state_writer_free(writer);
+    g_clear_pointer(&stored, stored_state_unref);
+}
+
+static enum write_outcome take(enum line_role role, const char *members)
+{
+    g_autofree char *text =
+        g_strdup_printf("{\"type\":\"any\",\"id\":%" G_GUINT64_FORMAT ",%s}", last_id, members);
+    struct channel_line line;
+    ck_assert(channel_line_parse(text, strlen(text), &line, NULL));
+    return state_writer_take_line(writer, &line, role, 0);
+}
+
+static void finish_request(Brood__StateRequest *request, bool is_applied, bool is_answered)
+{
+    ck_assert(stored_state_check(request->change, NULL));
+    if (is_applied) stored_state_update(&stored, request->change);
+    Brood__StateResponse response = BROOD__STATE_RESPONSE__INIT;
+    if (is_applied && is_answered) state_writer_end_request(writer, &response);
+    else state_writer_fail_request(writer, !is_answered);
+    message_free(request);
+}
+
+static void commit(void)
+{
+    finish_request(state_writer_begin_request(writer), true, true);
+}
+
+/* A counter's call with the key `number`. Its reply is padded to `reply_size` bytes. */
+static enum admission increment(int number, int *total, int reply_size)
+{
+    g_autofree char *key = g_strdup_printf("%d", number);
+    char id[RECEIPT_ID_SIZE + 1];
+    struct json_text reply;
+    receipt_id_make(id, "", key, (struct json_text){"1", 1});
+    enum admission admission = state_writer_admit(writer, id, 0, &reply);
+    if (admission == ADMISSION_REPLAY)
+        ck_assert_int_eq(stored_state_find_receipt(stored, id, &reply), RECEIPT_FOUND);
+    if (admission != ADMISSION_DELIVER) return admission;
+    last_id += 2;
+    *total += 1;
+    state_writer_begin_call(writer, last_id, id, 0);
+    g_autofree char *members =
+        g_strdup_printf("\"state\":%d,\"body\":\"%*s\"", *total, reply_size - 2, "");
+    ck_assert_int_eq(take(LINE_REPLY, members), WRITE_PENDING);
+    return admission;
+}
+
+static int number_in(const char *text)
+{
+    return text != NULL ? atoi(text) : 0;
+}
+
+START_TEST(each_key_counts_once_and_a_clean_process_has_the_stored_state)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    Brood__StateRequest *request = NULL;
+    int total = 0;
+    for (int step = 0; step < 2000; step++) {
+        int choice = g_rand_int_range(random, 0, 10);
+        if (choice < 4) {
+            increment(g_rand_int_range(random, 0, 300), &total, 2);
+        } else if (choice == 4) {
+            state_writer_begin_process(writer, MARK_NEW);
+            total = number_in(state_writer_text(writer));
+            state_writer_set_delivered(writer);
+        } else if (choice == 5 && state_writer_timeout_ms(writer) != UINT64_MAX) {
+            state_writer_time_out(writer);
+        } else if (request != NULL) {
+            finish_request(g_steal_pointer(&request), choice % 2 == 0, choice > 7);
+        } else if (state_writer_has_request(writer)) {
+            request = state_writer_begin_request(writer);
+        } else {
+            state_writer_resynchronize(writer);
+        }
+        int stored_total = number_in(stored_state_text(stored));
+        g_assert_cmpint(stored_total, ==, stored != NULL ? stored->receipt_count : 0);
+        if (state_writer_mark(writer) == MARK_CLEAN) g_assert_cmpint(total, ==, stored_total);
+    }
+    message_free(request);
+    ck_assert_int_gt(total, 50);
+    ck_assert_int_le(total, 300);
+}
+END_TEST
+
+START_TEST(receipts_are_kept_up_to_their_limits)
+{
+    int reply_size = _i == 0 ? 2 : 4096 - RECEIPT_ID_SIZE - 1, total = 0;
+    int kept = _i == 0 ? LIMIT_RECEIPTS : LIMIT_RECEIPTS_BYTES / 4096;
+    for (int key = 0; key <= kept; key++)
+        increment(key, &total, reply_size);
+    commit();
+    ck_assert_int_eq(increment(1, &total, reply_size), ADMISSION_REPLAY);
+    ck_assert_int_eq(increment(0, &total, reply_size), ADMISSION_DELIVER);
+}
+END_TEST
+
+START_TEST(the_reply_to_an_alarm_clears_only_that_alarm)
+{
+    last_id = 2;
+    take(LINE_SAVE, "\"alarm_at\":5");
+    ck_assert_uint_eq(state_writer_next_alarm_ms(writer), 0);
+    commit();
+    ck_assert_uint_eq(state_writer_next_alarm_ms(writer), 5);
+    state_writer_begin_alarm(writer, last_id);
+    take(LINE_SAVE, "\"alarm_at\":9");
+    take(LINE_REPLY, "\"body\":null");
+    commit();
+    ck_assert_uint_eq(stored->alarm_at_ms, 9);
+    state_writer_begin_alarm(writer, last_id);
+    take(LINE_REPLY, "\"body\":null");
+    commit();
+    ck_assert_uint_eq(stored->alarm_at_ms, 0);
+}
+END_TEST
+
+START_TEST(a_process_cannot_overwrite_a_state_that_it_has_not_been_sent)
+{
+    take(LINE_SAVE, "\"state\":7");
+    commit();
+    ck_assert_int_eq(take(LINE_SAVE, "\"state\":7"), WRITE_COMMITTED);
+    state_writer_begin_process(writer, MARK_NEW);
+    ck_assert_int_eq(take(LINE_SAVE, "\"state\":0"), WRITE_DISCARDED);
+    ck_assert(!state_writer_has_request(writer));
+}
+END_TEST
+
+Suite *suite_state_writer(void)
+{
+    Suite *suite = suite_create("state_writer");
+    TCase *tests = tcase_create("state_writer");
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_loop_test(tests, each_key_counts_once_and_a_clean_process_has_the_stored_state, 0, 5);
+    tcase_add_loop_test(tests, receipts_are_kept_up_to_their_limits, 0, 2);
+    tcase_add_test(tests, the_reply_to_an_alarm_clears_only_that_alarm);
+    tcase_add_test(tests, a_process_cannot_overwrite_a_state_that_it_has_not_been_sent);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
