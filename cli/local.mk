@@ -44,6 +44,8 @@ cli_libcli_a_SOURCES = \
 	cli/commands/supervisors.c \
 	cli/commands/tls.c \
 	cli/commands/top.c \
+	cli/commands/states.c \
+	cli/commands/workers.c cli/commands/workers.h \
 	cli/manifest/manifest_file.c cli/manifest/manifest_file.h \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
 	cli/manifest/plan_text.c cli/manifest/plan_text.h \

@@ -1130,6 +1130,85 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/state:
+    get:
+      operationId: getChildState
+      tags: ["children"]
+      summary: "Get the stored state of a child"
+      description: "Requires the right `operate`. The ETag is the index of the last write. 404 if no state is stored."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "counter"}
+        - {"$ref": "#/components/parameters/If-None-Match-on-read"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The state"
+          content: {"application/json": {"schema": {"description": "Any JSON"}}}
+        "304": {"$ref": "#/components/responses/NotModified"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+    put:
+      operationId: putChildState
+      tags: ["children"]
+      summary: "Replace the stored state of a child"
+      description: "Restarts a running process without a hand-off. If-Match refers to the ETag of the state. 409 without a channel."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "counter"}
+        - {"name": "timeout_ms", "in": "query", "description": "How long to wait for the old process to stop. After that, the status is 504, although the state was changed", "schema": {"type": "integer", "format": "int64", "default": 30000, "minimum": 0}}
+        - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/If-None-Match"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"description": "Any JSON, at most 64 KiB without white space"}
+            example: {"total": 7}
+      responses:
+        "200":
+          description: "The state is stored, and the old process has ended"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        "413": {"$ref": "#/components/responses/TooLarge"}
+        default: {"$ref": "#/components/responses/Other"}
+    delete:
+      operationId: deleteChildState
+      tags: ["children"]
+      summary: "Delete the stored state of a child"
+      description: "Also deletes the alarm, and restarts a running process without a hand-off."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "counter"}
+        - {"name": "timeout_ms", "in": "query", "description": "How long to wait for the old process to stop. After that, the status is 504, although the state was changed", "schema": {"type": "integer", "format": "int64", "default": 30000, "minimum": 0}}
+        - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The state is deleted, and the old process has ended"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/logs:
     get:
       operationId: getLogs
@@ -1583,7 +1662,61 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/workers:
+    get:
+      operationId: listWorkers
+      tags: ["services"]
+      summary: "List the keys of an on-demand service"
+      description: "Includes sleeping workers, and wakes none."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "Sorted by `name`, not by key"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkerList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/services/{name}/workers/{key}:
+    get:
+      operationId: getWorker
+      tags: ["services"]
+      summary: "Look up a key"
+      description: "Neither creates nor wakes the worker."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
+        - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The key"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Worker"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
     put:
       operationId: wakeWorker
       tags: ["services"]
@@ -1638,6 +1771,89 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/workers/{key}/state:
+    get:
+      operationId: getWorkerState
+      tags: ["services"]
+      summary: "Get the stored state of a key"
+      description: "Requires the right `operate`. The ETag is the index of the last write. 404 if no state is stored."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
+        - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
+        - {"$ref": "#/components/parameters/If-None-Match-on-read"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The state"
+          content: {"application/json": {"schema": {"description": "Any JSON"}}}
+        "304": {"$ref": "#/components/responses/NotModified"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+    put:
+      operationId: putWorkerState
+      tags: ["services"]
+      summary: "Replace the stored state of a key"
+      description: "Restarts a running process without a hand-off. If-Match refers to the ETag of the state. 409 without a channel. An unknown key is created asleep. 429 if a limit of `on_demand` is reached."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
+        - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
+        - {"name": "timeout_ms", "in": "query", "description": "How long to wait for the old process to stop. After that, the status is 504, although the state was changed", "schema": {"type": "integer", "format": "int64", "default": 30000, "minimum": 0}}
+        - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/If-None-Match"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"description": "Any JSON, at most 64 KiB without white space"}
+            example: {"total": 7}
+      responses:
+        "200":
+          description: "The state is stored, and the old process has ended"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        "413": {"$ref": "#/components/responses/TooLarge"}
+        default: {"$ref": "#/components/responses/Other"}
+    delete:
+      operationId: deleteWorkerState
+      tags: ["services"]
+      summary: "Delete the stored state of a key"
+      description: "Also deletes the alarm, and restarts a running process without a hand-off."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
+        - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
+        - {"name": "timeout_ms", "in": "query", "description": "How long to wait for the old process to stop. After that, the status is 504, although the state was changed", "schema": {"type": "integer", "format": "int64", "default": 30000, "minimum": 0}}
+        - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The state is deleted, and the old process has ended"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/services/{name}/workers/{key}/call:
     post:
@@ -6065,3 +6281,27 @@ components:
         address: {"type": "string", "description": "Its UDP socket, a numeric host:port."}
         key: {"type": "string", "description": "Its Ed25519 public key, in base64."}
         confirmed_dead: {"type": "boolean", "nullable": true, "description": "An operator confirmed the node dead while a recovered cluster was settling."}
+    Worker:
+      type: "object"
+      description: "A key of an on-demand service (docs/guides/on-demand.md). It does not include the stored state."
+      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "alarm_at", "slept_at", "create_index"]
+      properties:
+        key: {"type": "string"}
+        service: {"type": "string"}
+        name: {"type": "string", "description": "The name of its child, which exists while it is awake. Its output is always available under this name."}
+        asleep: {"type": "boolean"}
+        state: {"allOf": [{"$ref": "#/components/schemas/ChildState"}], "description": "The state of its child; `stopped` while it is asleep."}
+        reason: {"type": "string", "description": "Why it is not running."}
+        node: {"type": "string", "nullable": true, "description": "Where it runs, or where it last ran."}
+        address: {"type": "string", "nullable": true, "description": "null while it is asleep."}
+        ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number."}
+        state_bytes: {"type": "integer", "format": "int64", "description": "The size of its stored state."}
+        alarm_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When its alarm is due."}
+        slept_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When it fell asleep; null while it is awake."}
+        create_index: {"type": "integer", "format": "int64"}
+    WorkerList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Worker"}}
+        next_cursor: {"type": "string", "nullable": true}

@@ -147,12 +147,20 @@ static void forward_done(struct call_response *received, void *data)
     }
 }
 
+/* Whether the route waits for up to ?timeout_ms without being asked by ?wait. */
+static bool always_waits(const struct route *route)
+{
+    return g_strv_contains(route->parameters, "timeout_ms") &&
+           !g_strv_contains(route->parameters, "wait");
+}
+
 static uint64_t longest_ms(const struct request *request)
 {
     uint64_t wait_ms = 0, timeout_ms = 0;
     const char *until = request_parameter(request, "wait");
     if (request->route->receive != NULL) return FORWARD_MS + LIMIT_FETCH_MS;
-    if (request->route->where == ON_LEADER && until == NULL) return FORWARD_MS;
+    if (request->route->where == ON_LEADER && until == NULL && !always_waits(request->route))
+        return FORWARD_MS;
     if (until != NULL && request_parameter(request, "timeout_ms") == NULL)
         return FORWARD_MS + LIMIT_WAIT_MS; /* a stop takes as long as the child may */
     target_number(&request->target, "wait_ms", 0, UINT64_MAX / 4, &wait_ms, NULL);

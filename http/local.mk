@@ -32,6 +32,7 @@ http_libhttp_a_SOURCES = \
 	http/api/handlers.h \
 	http/api/health.c \
 	http/api/join.c \
+	http/api/keys.c http/api/keys.h \
 	http/api/log_places.c http/api/log_places.h \
 	http/api/log_source.c http/api/log_source.h \
 	http/api/logs.c \
@@ -48,6 +49,7 @@ http_libhttp_a_SOURCES = \
 	http/api/workers.c http/api/workers.h \
 	http/api/session.c \
 	http/api/snapshot.c \
+	http/api/states.c \
 	http/api/supervisors.c \
 	http/api/targets.c \
 	http/api/tokens.c \

@@ -33,7 +33,7 @@ static gboolean is_removed(void *name, void *entry, void *state)
 }
 
 void refusal_counts_add(struct refusal_counts *counts, const struct state *state, const char *name,
-                        uint64_t now_ms)
+                        bool is_write, uint64_t now_ms)
 {
     const struct service_record *service = state_service(state, name);
     if (service == NULL) return;
@@ -48,6 +48,7 @@ void refusal_counts_add(struct refusal_counts *counts, const struct state *state
     }
     entry->refusals.count++;
     entry->refusals.last_ms = now_ms;
+    entry->refusals.is_write = is_write;
     entry->refusals.revision = service->revision;
 }
 

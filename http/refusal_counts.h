@@ -9,9 +9,10 @@
 struct refusal_counts *refusal_counts_new(void);
 void refusal_counts_free(struct refusal_counts *counts);
 
-/* Counts one refusal at the steady time `now_ms`, unless there is no service of that name. */
+/* Counts one refusal at the steady time `now_ms`, unless there is no service of that name.
+ * `is_write`: a worker's own state was refused. */
 void refusal_counts_add(struct refusal_counts *counts, const struct state *state, const char *name,
-                        uint64_t now_ms);
+                        bool is_write, uint64_t now_ms);
 /* Returns the refusals of the service that was created at this index. Needs no lock. */
 struct worker_refusals refusal_counts_get(struct refusal_counts *counts, const char *name,
                                           uint64_t create_index);

@@ -267,6 +267,34 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     return json_encode_text(&message.base, NULL);
 }
 
+char *render_worker(const struct state *state, const struct child_record *child)
+{
+    Brood__Worker message = BROOD__WORKER__INIT;
+    g_autofree Brood__PortEntry *ports = g_new(Brood__PortEntry, child->port_count + 1);
+    g_autofree Brood__PortEntry **pointers = g_new(Brood__PortEntry *, child->port_count + 1);
+    const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
+
+    message.key = (char *)child_key(child);
+    message.service = child->spec->service;
+    message.name = child->name;
+    message.asleep = child_is_asleep(child);
+    message.state = child->state;
+    const char *reason = message.asleep ? child->rare->worker_failure : child->reason;
+    if (reason != NULL) message.reason = (char *)reason;
+    message.node = (char *)(child->node != NULL ? child->node : child->previous_node);
+    if (node != NULL) {
+        fill_ports(child, ports, pointers);
+        message.address = node->registration->address;
+        message.n_ports = child->port_count;
+        message.ports = pointers;
+    }
+    message.state_bytes = stored_state_size(child->stored);
+    if (child->stored != NULL) SET_NONZERO(&message, alarm_at, child->stored->alarm_at_ms);
+    if (message.asleep) MESSAGE_SET(&message, slept_at, state_date_of(state, child->since_ms));
+    message.create_index = child->create_index;
+    return json_encode_text(&message.base, NULL);
+}
+
 char *render_external_name(const struct name_record *record)
 {
     Brood__Name message = BROOD__NAME__INIT;

@@ -25,6 +25,8 @@ child_renderer render_child, render_name;
  */
 char *render_child_text(const struct child_record *child, const struct node_record *node);
 char *render_name_text(const struct child_record *child, const struct node_record *node);
+/* A child with a key as a Worker, for g_free. The caller holds the read lock. */
+char *render_worker(const struct state *state, const struct child_record *child);
 char *render_external_name(const struct name_record *record);
 
 /* With the read lock held. `stall` is the reason where the state has none, or NULL;

@@ -235,7 +235,7 @@ static void count_throttled(struct request *request)
 {
     if (request->dry_run || request->arguments[0] == NULL) return;
     const struct state *state = request_read_lock_again(request);
-    refusal_counts_add(request->thread->server->refusal_counts, state, request->arguments[0],
+    refusal_counts_add(request->thread->server->refusal_counts, state, request->arguments[0], false,
                        shared_state_steady_ms(request->thread->plane->state));
     request_read_unlock(request);
 }

@@ -128,7 +128,7 @@ export class Drawer {
     this.parts.tabs.addEventListener('keydown', (event) => {
       const step = {ArrowLeft: -1, ArrowRight: 1}[event.key];
       if (!step) return;
-      const links = [...this.parts.tabs.children];
+      const links = [...this.parts.tabs.children].filter((link) => !link.hidden);
       const next =
           links[(links.indexOf(document.activeElement) + step + links.length) % links.length];
       next.focus();

@@ -6,6 +6,7 @@ import {read, servicePath} from './api.js';
 import {Drawer, note} from './drawer.js';
 import {Editor} from './editor.js';
 import {childLink, commandText, element, formatNumber, reasonOf, redraw, stateElement, tableElement, timeElement} from './format.js';
+import {KeysView} from './keys.js';
 import {LogView} from './logs.js';
 import {diffList} from './plan.js';
 import {buttonsOf, factsOf, readyText, serviceAction} from './services.js';
@@ -13,6 +14,7 @@ import {totalUsage, usageGraphs, watchUsage} from './usage.js';
 
 const tabs = {
   overview: 'Overview',
+  keys: 'Keys',
   logs: 'Log',
   spec: 'Spec',
   revisions: 'Revisions'
@@ -51,6 +53,7 @@ export class WorkloadDrawer extends Drawer {
   refresh() {
     if (!this.isOpen) return;
     const service = this.#store.services.get(this.name);
+    this.parts.tabs.querySelector('#tab-keys').hidden = !service?.on_demand;
     if (!service) {
       const missing = this.#store.missingService === this.name;
       this.drawHead(
@@ -69,6 +72,7 @@ export class WorkloadDrawer extends Drawer {
   }
 
   #newContent(service) {
+    if (this.tab === 'keys') return new KeysView(service);
     if (this.tab === 'logs') return new LogView(this.name, {merged: !service.single});
     if (this.tab === 'spec') return new Editor(this.name, may('deploy', service));
     if (this.tab === 'revisions') return new Revisions();

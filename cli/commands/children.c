@@ -1,6 +1,7 @@
 /* start, stop, restart, move, rm, signal, reload: operations on services and children by name. */
 #include "cli/command.h"
 #include "cli/command_names.h"
+#include "cli/commands/workers.h"
 #include "cli/manifest/manifest_set.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
@@ -11,7 +12,7 @@
 #include <string.h>
 
 static struct {
-    char *node;
+    char *node, *key;
     bool rebind, purge, discard_state, force;
 } options;
 
@@ -330,8 +331,17 @@ const struct command move_command = {
     .run = run_move,
 };
 
+#define PURGE_HELP "Erase the specs, secrets and states; this cannot be undone"
+
+static const struct cli_option job_remove_options[] = {
+    {"purge", 0, OPTION_FLAG(&options.purge), PURGE_HELP},
+    {0},
+};
+
 static const struct cli_option remove_options[] = {
-    {"purge", 0, OPTION_FLAG(&options.purge), "Erase the specs and secrets; this cannot be undone"},
+    {"purge", 0, OPTION_FLAG(&options.purge), PURGE_HELP},
+    {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
+     "Delete only this key of an on-demand service; this cannot be undone"},
     {0},
 };
 
@@ -374,6 +384,11 @@ static int run_remove(const struct invocation *call)
 {
     static const struct action action = {"DELETE", "", "removal requested", GOAL_REMOVED};
     if (manifest_set_is_given() == (call->count > 0)) return command_fail_usage(call);
+    if (options.key != NULL) {
+        if (call->count != 1)
+            return command_fail(EXIT_USAGE, "--worker requires the name of one service");
+        return workers_remove(call->api, call->arguments[0], options.key);
+    }
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     int exit_code =
         call->count > 0 ? expand_names(call, NULL, names) : read_names(call->api, names);
@@ -415,7 +430,7 @@ const struct command job_remove_command = {
     .usage = "NAME... [OPTION...]",
     .description = "Like 'brood rm', but changes nothing unless every NAME is a job.",
     .arguments = {1, UNLIMITED},
-    .options = {remove_options, action_options},
+    .options = {job_remove_options, action_options},
     .run = run_job_remove,
 };
 

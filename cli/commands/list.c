@@ -1,6 +1,7 @@
 /* ps: the children, problems first; show: whatever a name means. */
 #include "cli/api.h"
 #include "cli/command.h"
+#include "cli/commands/workers.h"
 #include "cli/output/show.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
@@ -17,6 +18,7 @@ static struct {
     bool watch;
     char *service, *supervisor, *group, *node, *state, *prefix;
     char **meta;
+    char *key;
     const char *about; /* the argument; may be NULL */
 } options;
 
@@ -283,8 +285,15 @@ static int show_with_children(const struct invocation *call, const struct listin
     return run_ps(call);
 }
 
+static const struct cli_option show_options[] = {
+    {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
+     "Show this key of an on-demand service, without waking it"},
+    {0},
+};
+
 static int run_show(const struct invocation *call)
 {
+    if (options.key != NULL) return workers_show(call->api, call->arguments[0], options.key);
     g_autoptr(cJSON) meaning = NULL;
     int exit_code = resource_identify(call->api, call->arguments[0], false, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
@@ -317,9 +326,10 @@ static int run_show(const struct invocation *call)
 const struct command show_command = {
     .name = "show",
     .summary = "Show a service, child, rollout, supervisor or node",
-    .usage = "NAME",
+    .usage = "NAME [OPTION...]",
     .description = "Shows a child's status, resource usage, spec and recent events. For any other\n"
                    "name, shows its status and its children." ANY_NAME_HELP,
     .arguments = {1, 1},
+    .options = {show_options},
     .run = run_show,
 };

@@ -1,5 +1,6 @@
 /* call, send: messages to a child's channel by its name, or to all members of a group. */
 #include "cli/command.h"
+#include "cli/commands/workers.h"
 #include "cli/output/show.h"
 #include "lib/model/limits.h"
 #include <stdio.h>
@@ -9,7 +10,7 @@
 
 static struct {
     bool group;
-    char *key;
+    char *key, *idempotency_key;
     int64_t timeout_ms;
 } options = {.timeout_ms = TIMEOUT_DEFAULT_MS};
 
@@ -22,6 +23,8 @@ static const struct cli_option message_options[] = {
 static const struct cli_option call_options[] = {
     {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
      "Call this worker of the on-demand service NAME, and start it if necessary"},
+    {"idempotency-key", 0, OPTION_TEXT(&options.idempotency_key, "TEXT"),
+     "If a call with this key has already stored a state, print its reply instead"},
     {0},
 };
 
@@ -79,6 +82,14 @@ static void print_response(const struct api_response *response, const char *name
     else printf("%s: sent\n", name);
 }
 
+/* An empty header would not be sent, and a newline would begin another one. */
+static bool is_header_value(const char *text)
+{
+    for (const char *at = text; *at != '\0'; at++)
+        if (!g_ascii_isgraph(*at)) return false;
+    return *text != '\0';
+}
+
 static int run_delivery(const struct invocation *call)
 {
     bool is_call = call->command == &call_command;
@@ -86,17 +97,29 @@ static int run_delivery(const struct invocation *call)
         return command_fail(EXIT_USAGE, "--to-group and --worker cannot be used together");
     g_autofree char *message = read_message(call->arguments[1]);
     if (message == NULL) return EXIT_FAILED;
-    g_autofree char *name = url_encode(call->arguments[0]);
-    g_autofree char *key = options.key != NULL ? url_encode(options.key) : NULL;
-    g_autofree char *target = key != NULL
-                                  ? g_strdup_printf("services/%s/workers/%s", name, key)
-                                  : g_strconcat(options.group ? "groups/" : "names/", name, NULL);
-    g_autofree char *path = g_strdup_printf("/v1/%s/%s?timeout_ms=%" G_GINT64_FORMAT, target,
-                                            is_call ? "call" : "messages", options.timeout_ms);
+    g_autofree char *suffix = g_strdup_printf("/%s?timeout_ms=%" G_GINT64_FORMAT,
+                                              is_call ? "call" : "messages", options.timeout_ms);
+    g_autofree char *path = NULL;
+    if (options.key != NULL) {
+        int exit_code = workers_path(call->api, call->arguments[0], options.key, suffix, &path);
+        if (exit_code != EXIT_DONE) return exit_code;
+    } else {
+        path = api_path(options.group ? "/v1/groups/" : "/v1/names/", call->arguments[0], suffix);
+    }
+    g_autofree char *header = NULL;
+    if (options.idempotency_key != NULL) {
+        if (!is_header_value(options.idempotency_key))
+            return command_fail(
+                EXIT_USAGE,
+                "--idempotency-key must be printable ASCII without spaces, and not empty");
+        header = g_strconcat("Idempotency-Key: ", options.idempotency_key, NULL);
+    }
+    const char *const headers[] = {header, NULL};
     g_auto(api_response) response = {0};
     struct api_request request = {.method = "POST",
                                   .path = path,
                                   .body = message,
+                                  .headers = headers,
                                   .once = true,
                                   .wait_ms = (uint64_t)options.timeout_ms};
     if (!api_send(call->api, &request, &response)) return api_fail(&response);

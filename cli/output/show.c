@@ -431,6 +431,22 @@ void show_service_line(const cJSON *service)
     putchar('\n');
 }
 
+void show_worker(const cJSON *worker)
+{
+    bool is_asleep = json_true(worker, "asleep");
+    field("key", "%s", json_string_or_empty(worker, "key"));
+    field("service", "%s", json_string_or_empty(worker, "service"));
+    field("name", "%s", json_string_or_empty(worker, "name"));
+    field("state", "%s", is_asleep ? "asleep" : json_string_or_empty(worker, "state"));
+    field("since", "%s", json_string_or_empty(worker, "slept_at"));
+    field("reason", "%s", json_string_or_empty(worker, "reason"));
+    field(is_asleep ? "last node" : "node", "%s", json_string_or_empty(worker, "node"));
+    field("address", "%s", json_string_or_empty(worker, "address"));
+    pairs_field("ports", json_member(worker, "ports"));
+    field("stored", "%.0f bytes", json_number(worker, "state_bytes"));
+    field("alarm", "%s", json_string_or_empty(worker, "alarm_at"));
+}
+
 void show_service(const cJSON *service)
 {
     field("name", "%s", json_string_or(service, "name", ""));

@@ -49,6 +49,8 @@ extern const struct column place_columns[];
 void show_place(const cJSON *place);
 /* Prints all details of a child, with the "usage" that usage_add_to_children may have added. */
 void show_child(const cJSON *child);
+/* Prints the response to GET /v1/services/{name}/workers/{key}. */
+void show_worker(const cJSON *worker);
 /* "web: revision 3, 2 of 2 replicas are ready", with advice if it is stopped. */
 void show_service_line(const cJSON *service);
 /* Prints all details of a service except its replicas. */

@@ -13,11 +13,13 @@ struct worker_refusals {
     uint64_t count;
     uint64_t last_ms;  /* the steady time of the last one */
     uint64_t revision; /* of the service at that time */
+    bool is_write;     /* the last one concerned a worker's own state */
 };
 
 /* Adds a warning if a limit of the on-demand service is at least 80 % used, or an error if its
- * present revision has also refused a request recently. `now_ms` is the steady time. The caller
- * checks that the list's token and selection include the service. */
+ * present revision has also refused a request recently. A refused write is an error at any level of
+ * use. `now_ms` is the steady time. The caller checks that the list's token and selection include
+ * the service. */
 void worker_problems_find(struct problem_list *list, const struct state *state,
                           const struct service_record *service, struct worker_refusals refusals,
                           uint64_t now_ms);

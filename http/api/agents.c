@@ -257,8 +257,22 @@ void agents_assignments(struct request *request)
 
 /* ------------------------------------------------------------------ reports */
 
+static void count_refused_states(struct request *request, const GPtrArray *responses)
+{
+    EACH_POINTER (const Brood__StateResponse, response, responses) {
+        if (response->refusal != BROOD__STATE_RESPONSE__REFUSAL__LIMIT) continue;
+        g_autofree char *service = worker_name_service(response->name);
+        if (service == NULL) continue;
+        const struct state *state = request_read_lock_again(request);
+        refusal_counts_add(request->thread->server->refusal_counts, state, service, true,
+                           shared_state_steady_ms(request->thread->plane->state));
+        request_read_unlock(request);
+    }
+}
+
 static void report_done(struct request *request, struct apply_result *result)
 {
+    if (result->states != NULL) count_refused_states(request, result->states);
     Brood__ReportResponse response = BROOD__REPORT_RESPONSE__INIT;
     response.index = result->revision;
     if (result->states != NULL) MESSAGE_BORROW_ARRAY(&response, states, result->states);

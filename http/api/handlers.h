@@ -25,6 +25,10 @@ route_handler services_list, services_get, services_patch, services_delete, serv
 route_interest services_interest, service_interest;
 /* workers.c */
 route_handler workers_put, workers_delete, workers_call;
+/* keys.c */
+route_handler keys_list, keys_get;
+/* states.c */
+route_handler states_get, states_put, states_delete;
 /* names.c */
 route_handler names_get, names_check, names_put, names_delete;
 /* Responds with 404 for the name in the path, and says so if it is a service's. */

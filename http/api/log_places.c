@@ -1,7 +1,9 @@
 #include "http/api/log_places.h"
+#include "raft_fsm/store/keys.h"
 
 #include <string.h>
 
+/* For a sleeper too, the string belongs to the state: key_as_child only shares it. */
 static const char *node_of_child(const struct child_record *child)
 {
     return child == NULL ? NULL : child->node != NULL ? child->node : child->previous_node;
@@ -19,7 +21,7 @@ static bool is_about(const struct event *event, const char *name)
 
 const char *log_place_of(const struct state *state, const char *name, uint64_t epoch)
 {
-    const struct child_record *child = state_child(state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     if (child != NULL && (epoch == 0 || epoch == child->epoch)) return node_of_child(child);
     for (size_t i = 0; child != NULL && i < child->rare->n_runs; i++)
         if (child->rare->runs[i]->epoch == epoch) return child->rare->runs[i]->node;
@@ -33,7 +35,7 @@ const char *log_place_of(const struct state *state, const char *name, uint64_t e
 
 struct log_process log_previous_process(const struct state *state, const char *name)
 {
-    const struct child_record *child = state_child(state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     if (child != NULL && child->incarnation > 0) {
         if (child->node == NULL || child->state == BROOD__CHILD_STATE__BACKOFF)
             return (struct log_process){child->epoch, child->incarnation};
@@ -53,7 +55,7 @@ struct log_process log_previous_process(const struct state *state, const char *n
 enum log_next log_place_next(const struct state *state, const char *name, uint64_t created,
                              uint64_t epoch, struct log_place *next)
 {
-    const struct child_record *child = state_child(state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     const struct events *ring = state_events(state);
     bool same = child != NULL && child->create_index == created;
 

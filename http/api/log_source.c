@@ -1,6 +1,7 @@
 #include "http/api/log_source.h"
 #include "http/api/log_places.h"
 #include "http/http_thread.h"
+#include "raft_fsm/store/keys.h"
 
 #define BUFFER_BYTES ((size_t)128 * 1024) /* held here before the agent is made to wait */
 #define RESPONSE_MS 10000                 /* for the first agent to begin its response */
@@ -172,7 +173,7 @@ static void read_node(struct log_source *source, const struct state *state, cons
 bool log_source_seek(struct log_source *source, const struct state *state, struct log_position from)
 {
     const struct log_query *query = source->query;
-    const struct child_record *child = state_child(state, source->name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, source->name);
     struct log_process process = {.epoch = query->epoch};
     if (query->previous) process = log_previous_process(state, source->name);
     if (query->previous && process.epoch == 0) return false;
@@ -245,7 +246,9 @@ uint64_t log_source_advance(struct log_source *source, const struct state *state
         if (now_ms(source) >= source->retry_ms) request_output(source, state);
         return source->retry_ms;
     }
-    Brood__ChildState current = state_child(state, source->name)->state;
+    const struct child_record *child = state_child(state, source->name);
+    if (child == NULL) return UINT64_MAX; /* a sleeping worker */
+    Brood__ChildState current = child->state;
     source->idle =
         current == BROOD__CHILD_STATE__COMPLETED || current == BROOD__CHILD_STATE__FAILED;
     return UINT64_MAX;

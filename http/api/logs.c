@@ -10,6 +10,7 @@
 #include "http/response.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/workload.h"
 
 #include <string.h>
@@ -408,7 +409,7 @@ void logs_get(struct request *request)
     }
     struct log_position from = resume_position(log, name);
     const struct state *state = request_read_lock(request);
-    const struct child_record *child = state_child(state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     uint64_t created = child != NULL ? child->create_index : 0;
     /* ?from may point into the output of an earlier child of the same name. */
     bool known = child != NULL ? from.epoch == 0 || from.epoch > created

@@ -24,6 +24,11 @@ const char *stored_state_text(const struct stored_state *stored)
     return stored != NULL && stored->text_size > 0 ? stored->data : NULL;
 }
 
+uint64_t stored_state_text_index(const struct stored_state *stored)
+{
+    return stored_state_text(stored) != NULL ? stored->index : 0;
+}
+
 size_t stored_state_size(const struct stored_state *stored)
 {
     return stored != NULL ? (size_t)stored->text_size + stored->receipts_size : 0;

@@ -31,6 +31,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(stored_state_scope, stored_state_unref)
 
 /* The child's state as one line of JSON, borrowed; NULL if it has none. */
 const char *stored_state_text(const struct stored_state *stored);
+/* The index that conditional requests refer to: that of the last write, or 0 without a text. */
+uint64_t stored_state_text_index(const struct stored_state *stored);
 /* The bytes that count towards on_demand.max_state_bytes: the text and the receipts. */
 size_t stored_state_size(const struct stored_state *stored);
 

@@ -117,6 +117,7 @@ static bool check_reload(const struct state *state, const struct child_record *c
 static bool starts_process(const struct child_record *child, Brood__ChildRequest__Kind kind)
 {
     return kind == BROOD__CHILD_REQUEST__KIND__RESTART ||
+           (child->node != NULL && kind == BROOD__CHILD_REQUEST__KIND__REPLACE_STATE) ||
            (child->node == NULL && (kind == BROOD__CHILD_REQUEST__KIND__START ||
                                     kind == BROOD__CHILD_REQUEST__KIND__TRIGGER));
 }
@@ -125,6 +126,7 @@ static bool starts_process(const struct child_record *child, Brood__ChildRequest
 static bool applies_to_sleeper(const Brood__ChildRequest *command)
 {
     switch (command->kind) {
+    case BROOD__CHILD_REQUEST__KIND__REPLACE_STATE:
     case BROOD__CHILD_REQUEST__KIND__STOP: return true;
     case BROOD__CHILD_REQUEST__KIND__MOVE: return command->rebind;
     case BROOD__CHILD_REQUEST__KIND__RESTART: return command->discard_state;
@@ -265,6 +267,10 @@ bool child_request_apply(struct state *state, const struct child_record *old,
     case BROOD__CHILD_REQUEST__KIND__RELOAD:
         next->assigned->reload_index = next->wanted_index = state->revision;
         event = "reload";
+        break;
+    case BROOD__CHILD_REQUEST__KIND__REPLACE_STATE:
+        child_replace_state(state, next, command->state);
+        event = "state";
         break;
     case BROOD__CHILD_REQUEST__KIND__TRIGGER: event = schedule_trigger(state, next); break;
     case BROOD__CHILD_REQUEST__KIND__PAUSE: event = schedule_pause(next); break;

@@ -32,15 +32,33 @@ static bool holds_assignment(const struct child_record *child, const char *node,
 }
 
 /* A write that does not grow is always allowed, so that workers can make room. */
-static bool exceeds_limit(const struct state *state, const struct child_record *child,
-                          const struct stored_state *stored)
+static bool exceeds_limit(const struct state *state, const struct spec *spec,
+                          const struct stored_state *old, const struct stored_state *stored)
 {
-    const struct service_record *service = child->is_worker ? state_service_of(state, child) : NULL;
-    if (service == NULL || stored_state_size(stored) <= stored_state_size(child->stored))
-        return false;
-    uint64_t growth = stored_state_size(stored) - stored_state_size(child->stored);
+    if (spec->service == NULL || stored_state_size(stored) <= stored_state_size(old)) return false;
+    const struct service_record *service = state_service(state, spec->service);
+    if (service == NULL || service->count != COUNT_ON_DEMAND) return false;
+    uint64_t growth = stored_state_size(stored) - stored_state_size(old);
     return state_key_totals(state, service->name).state_bytes + growth >
            worker_limits(service).max_state_bytes;
+}
+
+bool state_replacement_check(const struct state *state, const struct spec *spec,
+                             const struct stored_state *old, const char *text, struct fault *fault)
+{
+    if (text == NULL && old != NULL) return true; /* it may be left from a spec with a channel */
+    if (!spec->channel)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "a stored state requires 'channel: true' in the spec");
+    Brood__StoredState change = BROOD__STORED_STATE__INIT;
+    change.text = (char *)text;
+    if (!stored_state_check(&change, fault)) return false;
+    g_autoptr(stored_state_scope) stored = stored_state_with_text(old, text, state->revision);
+    if (!exceeds_limit(state, spec, old, stored)) return true;
+    return fault_set(fault, FAULT_THROTTLED, "",
+                     "the service '%s' would exceed its on_demand.max_state_bytes; delete workers, "
+                     "or raise the limit",
+                     spec->service);
 }
 
 static Brood__StateResponse__Refusal find_refusal(const struct state *state,
@@ -51,7 +69,7 @@ static Brood__StateResponse__Refusal find_refusal(const struct state *state,
     /* Its state is deleted with it, so no caller may rely on that. */
     if (child->rare->surge && stored->from_reply) return REFUSAL(NOT_ASSIGNED);
     if (disk_is_low) return REFUSAL(NO_SPACE);
-    if (exceeds_limit(state, child, stored)) return REFUSAL(LIMIT);
+    if (exceeds_limit(state, child->spec, child->stored, stored)) return REFUSAL(LIMIT);
     return REFUSAL(NONE);
 }
 

@@ -15,4 +15,9 @@ Brood__StateResponse *state_request_apply(struct state *state, const Brood__Repo
 /* The stored state of an assigned child, for its agent. For message_free. */
 Brood__StateResponse *state_response_new(const struct child_record *child);
 
+/* Checks an operator's replacement of `old` (NULL: nothing) by `text` (NULL: a deletion), for a
+ * child with this spec. Returns false with a fault if it is invalid or exceeds a limit. */
+bool state_replacement_check(const struct state *state, const struct spec *spec,
+                             const struct stored_state *old, const char *text, struct fault *fault);
+
 #endif

@@ -10,6 +10,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/spec_change.h"
+#include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -194,12 +195,24 @@ static bool check_restart(const struct state *state, const struct child_record *
                      child->name, child->node, why);
 }
 
+/* A refusal omits the child, whose ETag a client would mistake for that of the state. */
+static bool check_replace_state(const struct state *state, const struct child_record *child,
+                                const Brood__ChildRequest *command, struct fault *fault)
+{
+    return check_condition(command->condition, stored_state_text_index(child->stored), fault) &&
+           child_request_check(state, child, command, fault) &&
+           state_replacement_check(state, child->spec, child->stored, command->state, fault) &&
+           budget_check_member(state, child, fault) && check_restart(state, child, fault);
+}
+
 bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result)
 {
     g_autoptr(child_scope) child = state_child_or_sleeper(state, command->name);
     if (child == NULL || state_supervisor(state, child->spec->supervisor) == NULL)
         return state_no_child(state, command->name, "", &result->fault);
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REPLACE_STATE)
+        return check_replace_state(state, child, command, &result->fault);
     result->child = child_ref(child);
     bool stops = command->kind == BROOD__CHILD_REQUEST__KIND__STOP ||
                  command->kind == BROOD__CHILD_REQUEST__KIND__RESTART;

@@ -3,6 +3,7 @@
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/difference.h"
@@ -39,21 +40,6 @@ static bool check_remove(const struct state *state, const Brood__WorkerRequest *
     return true;
 }
 
-/* A state that does not grow is always accepted, so that a full service can be repaired. */
-static bool check_new_state(const struct state *state, const struct service_record *service,
-                            const struct stored_state *old, char *text, struct fault *fault)
-{
-    Brood__StoredState change = BROOD__STORED_STATE__INIT;
-    change.text = text;
-    if (!stored_state_check(&change, fault)) return false;
-    if (!service->spec->channel)
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "the service '%s' has no channel, so its workers have no state",
-                         service->name);
-    if (old != NULL && strlen(text) <= old->text_size) return true;
-    return worker_check_state_room(state, service, fault);
-}
-
 static bool check_replace_state(const struct state *state, const Brood__WorkerRequest *command,
                                 const char *name, struct apply_result *result)
 {
@@ -64,10 +50,8 @@ static bool check_replace_state(const struct state *state, const Brood__WorkerRe
     if (!worker_check_record(state, service, command->key, fault)) return false;
     g_autoptr(child_scope) worker = exists ? state_child_or_sleeper(state, name) : NULL;
     const struct stored_state *old = worker != NULL ? worker->stored : NULL;
-    uint64_t index = old != NULL && old->text_size > 0 ? old->index : 0;
-    if (!check_condition(command->condition, index, fault)) return false;
-    if (command->state != NULL && !check_new_state(state, service, old, command->state, fault))
-        return false;
+    if (!check_condition(command->condition, stored_state_text_index(old), fault)) return false;
+    if (!state_replacement_check(state, service->spec, old, command->state, fault)) return false;
     result->created = !exists;
     result->changed = true;
     return true;

@@ -216,6 +216,33 @@ def test_an_on_demand_service_is_one_line_that_leads_to_its_workers(trial):
     trial.api.ask("DELETE", f"{path}?purge&wait")
 
 
+def test_keys_are_listed_in_pages_looked_up_and_deleted(trial):
+    path, browser = "/v1/services/dash-keys", trial.browser
+    command = ["/bin/sh", "-c", 'echo "hello $BROOD_KEY"']
+    trial.api.ask("PUT", path, {"count": "on_demand", "command": command, "channel": True})
+    for number in range(27):
+        trial.api.ask("PUT", f"{path}/workers/user{number}@example.com/state", {"total": number})
+    trial.api.ask("PUT", f"{path}/workers/user7@example.com?async")
+    trial.go("#/workload/dash-keys/keys")
+    trial.wait_text(".drawer-reason", "27 asleep")
+    trial.wait_text(".keys-view", "27 keys, page 1")
+    trial.shot("keys")
+    first = browser.texts(".key-link")
+    trial.click("[data-action=next]")
+    trial.wait_text(".keys-view", "page 2")
+    assert len(first) == 25 and len(set(first + browser.texts(".key-link"))) == 27
+    browser.type(".keys-line input", "user7@example.com")
+    trial.click(".keys-line [type=submit]")
+    trial.wait_text(".keys-view .fields", "asleep")
+    trial.wait_text(".keys-view .log", "hello user7@example.com")
+    trial.shot("key")
+    trial.click("[data-action=remove-key]")
+    trial.confirm()
+    trial.wait_text(".keys-view", "26 keys")
+    trial.go("#/children")
+    trial.api.ask("DELETE", f"{path}?purge&wait")
+
+
 def test_a_new_child_appears_without_a_reload(trial):
     trial.api.put("dash-ticker", ["/bin/sh", "-c", TICKER], description=MARKUP, groups=["dash"])
     trial.api.put("dash-sleeper", ["/bin/sleep", "100000"])

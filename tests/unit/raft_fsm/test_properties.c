@@ -196,8 +196,11 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
         Brood__ChildRequest__Kind kind = (Brood__ChildRequest__Kind)g_rand_int_range(random, 0, 6);
         if (kind == BROOD__CHILD_REQUEST__KIND__SIGNAL && g_rand_boolean(random))
             kind = BROOD__CHILD_REQUEST__KIND__DISMISS;
+        else if (g_rand_int_range(random, 0, 8) == 0)
+            kind = BROOD__CHILD_REQUEST__KIND__REPLACE_STATE;
         Brood__Command *command = child_request(name, kind, g_rand_boolean(random) ? node : NULL);
         MESSAGE_SET(command->child_request, rebind, g_rand_boolean(random));
+        if (g_rand_boolean(random)) command->child_request->state = g_strdup("[7]");
         return command;
     }
     case 3:

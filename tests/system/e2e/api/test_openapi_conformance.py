@@ -84,6 +84,10 @@ def furnish(api, cluster):
     api("applyManifest", 200, service_manifest("1"), **RUNNING)
     room = {"command": SPEAKER, "channel": True, "handoff_timeout_ms": 0, "count": "on_demand"}
     api("putService", 200, room, name="room")
+    api("putWorkerState", 200)
+    api("putWorkerState", 200, key="hall")
+    api("putChild", 201, NOWHERE | {"channel": True}, name="counter")
+    api("putChildState", 200)
     api("beginRun", 201, NOWHERE | {"restart": "temporary"})
     api("putChild", 201, SLEEP | {"schedule": {"cron": "17 4 29 2 *"}}, name="nightly")
     api("joinGroup", 201)
@@ -313,6 +317,12 @@ def releases(api):
 
 
 def services(api):
+    for owner, unsuitable in (("Worker", "api"), ("Child", "api-0")):
+        for name in (f"put{owner}State", f"delete{owner}State"):
+            exercise(api, name, 200)
+            api(name, 409, name=unsuitable)
+    api("deleteChild", 202, name="counter")
+    api("getWorkerState", 409, name="api")
     exercise(api, "wakeWorker", 200)
     api("wakeWorker", 202, **{"async": True})
     exercise(api, "callWorker", 200)

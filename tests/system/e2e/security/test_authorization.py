@@ -39,7 +39,7 @@ ALLOWED = {
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
         GET deployments/{id}, GET names/{name}/members, GET services/{name}/logs,
         GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
-        GET logs, GET resolve,
+        GET logs, GET resolve, GET services/{name}/workers, GET services/{name}/workers/{key},
         GET groups/{group}, GET names/{name}/outcome, GET deployments/{id}/outcome""",
     "read operate admin": "GET blobs, GET nodes/{name}/outcome, GET rebalance/outcome, "
     "GET cluster/servers/{name}/outcome, GET nodes/{name}/data",
@@ -52,6 +52,9 @@ ALLOWED = {
         DELETE services/{name}/workers/{key}, POST children/{name}/start,
         POST children/{name}/stop, POST children/{name}/restart, POST children/{name}/move,
         POST children/{name}/signal,
+        GET children/{name}/state, PUT children/{name}/state, DELETE children/{name}/state,
+        GET services/{name}/workers/{key}/state, PUT services/{name}/workers/{key}/state,
+        DELETE services/{name}/workers/{key}/state,
         POST children/{name}/trigger, POST children/{name}/pause, POST children/{name}/resume,
         POST children/{name}/reload, POST services/{name}/start, POST services/{name}/stop,
         POST services/{name}/restart, POST services/{name}/signal, POST services/{name}/reload,

@@ -1,0 +1,86 @@
+/* keys.c — lists and looks up the keys of an on-demand service, without waking their workers. */
+#include "http/api/keys.h"
+#include "http/api/handlers.h"
+#include "http/reading.h"
+#include "http/response.h"
+#include "raft_fsm/store/access.h"
+#include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/workload.h"
+
+/* The scope is checked again, because the service may have been created since the gate's check. */
+static bool check_service(const struct request *request, const struct state *state,
+                          struct fault *fault)
+{
+    const char *name = request->arguments[0];
+    struct workload workload;
+    if (!state_workload(state, name, &workload)) return state_no_workload(state, name, fault);
+    if (workload.count != COUNT_ON_DEMAND)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "'%s' has no workers: its count is not 'on_demand'", name);
+    return access_service(request->caller.rules, (Brood__Rule__Right)request->route->right,
+                          workload.service, fault);
+}
+
+struct child_record *keys_find(const struct request *request, const struct state *state,
+                               struct fault *fault)
+{
+    const char *service = request->arguments[0], *key = request->arguments[1];
+    if (!worker_key_check(key, fault) || !check_service(request, state, fault)) return NULL;
+    g_autofree char *name = worker_name(service, key);
+    g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);
+    if (worker != NULL && !worker->removing && g_strcmp0(child_key(worker), key) == 0)
+        return g_steal_pointer(&worker);
+    fault_set(fault, FAULT_NOT_FOUND, "", "the service '%s' has no worker with the key '%s'",
+              service, key);
+    return NULL;
+}
+
+void keys_get(struct request *request)
+{
+    struct fault fault;
+    char *text = NULL;
+    const struct state *state = request_read_lock(request);
+    g_autoptr(child_scope) worker = keys_find(request, state, &fault);
+    if (worker != NULL) text = render_worker(state, worker);
+    request_read_unlock(request);
+    if (text == NULL) response_fault(request, &fault);
+    else response_json(request, MHD_HTTP_OK, text);
+}
+
+/* Keys per hold of the read lock. */
+#define BATCH_KEYS 200
+
+/* Adds the keys that follow `list->after`, and advances it. Returns whether to continue. */
+static bool add_batch(struct list *list, const struct state *state, const char *service)
+{
+    g_autoptr(GPtrArray) workers = state_service_page(state, service, list->after, BATCH_KEYS);
+    EACH_POINTER (const struct child_record, worker, workers) {
+        g_free(list->after);
+        list->after = g_strdup(worker->name);
+        if (worker->removing || child_key(worker) == NULL) continue;
+        if (!list_has_room(list)) return false;
+        list_add(list, worker->name, render_worker(state, worker));
+    }
+    return workers->len == BATCH_KEYS;
+}
+
+void keys_list(struct request *request)
+{
+    struct list list;
+    struct fault fault;
+    if (!list_open(&list, request)) return;
+    request->shown_index = request_revision(request);
+    bool is_valid = true;
+    for (bool more = true; more && is_valid;) {
+        const struct state *state = request_read_lock_again(request);
+        is_valid = check_service(request, state, &fault);
+        if (is_valid) more = add_batch(&list, state, request->arguments[0]);
+        request_read_unlock(request);
+    }
+    if (is_valid) {
+        list_respond(&list);
+    } else {
+        list_clear(&list);
+        response_fault(request, &fault);
+    }
+}
