@@ -116,6 +116,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     kept.stopped_by_supervisor = rare->stopped_by_supervisor;
     kept.move_to = rare->move_to;
     kept.recovery = rare->recovery;
+    kept.conflict_state = rare->conflict_state;
     kept.joined = rare->joined;
     kept.n_joined = rare->n_joined;
     if (rare->killed_index > worker->epoch) {
@@ -129,8 +130,8 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
         kept.handoff_error = rare->handoff_error;
     }
     bool is_needed = kept.worker_failure != NULL || kept.stopped_by_supervisor ||
-                     kept.move_to != NULL || kept.recovery != NULL || kept.n_joined > 0 ||
-                     kept.killed_index != 0 || kept.incident != NULL;
+                     kept.move_to != NULL || kept.recovery != NULL || kept.conflict_state != NULL ||
+                     kept.n_joined > 0 || kept.killed_index != 0 || kept.incident != NULL;
     return is_needed ? message_copy(&kept.base) : NULL;
 }
 
@@ -219,6 +220,8 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     next->restarts = key->restarts;
     next->has_run = key->has_run && key->revision == service->revision;
     next->stored = stored_state_ref(key_table_stored(table, key));
+    if (key->modify_index < table->head->discarded_index)
+        g_clear_pointer(&next->rare->conflict_state, message_free);
     next->previous_node = shared_string_ref(key->node);
     if (key->has_files) string_set(&next->rare->files_on, key->node);
     if (key->data != NULL) next->rare->data = message_copy(&key->data->base);

@@ -95,6 +95,13 @@ def peak_mib(pid):
         return int(re.search(r"VmHWM:\s*(\d+)", file.read()).group(1)) / 1024
 
 
+def measure_restart(cluster):
+    cluster.server(cluster.wait_leader() % 3 + 1).end()
+    began = time.monotonic()
+    cluster.start(120)
+    report("keys_follower_restart", time.monotonic() - began, "s")
+
+
 def measure_operations(cluster, count):
     def undo():
         run(cluster, "rollback", "room")
@@ -132,6 +139,7 @@ def key_figures(bench):
     try:
         fill(few, FEW)
         fill(many, count)
+        measure_restart(many)
         time.sleep(21)  # until the metric of the longest turn no longer covers the loading
         report_memory(few, "server_rss_200_keys")
         report_memory(many, "server_rss_many_keys")

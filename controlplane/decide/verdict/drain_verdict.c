@@ -7,6 +7,7 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
@@ -130,8 +131,8 @@ static void review_stop(struct judgement *judgement, const struct event *event)
     bool has_failed =
         g_str_equal(event->type, "handoff_failed") || g_str_equal(event->type, "killed");
     if (!has_failed || g_strcmp0(event->node, node) != 0) return;
-    const struct child_record *child = state_child(state, event->name);
-    if (child != NULL && (g_strcmp0(child->previous_node, node) != 0 ||
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, event->name);
+    if (child != NULL && (child_is_asleep(child) || g_strcmp0(child->previous_node, node) != 0 ||
                           !child_is_unconverged(child, state_steady_ms(state))))
         judge_last_stop(judgement, child);
 }

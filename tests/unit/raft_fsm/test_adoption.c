@@ -292,6 +292,20 @@ START_TEST(a_bound_service_without_replicas_starts_none_until_an_apply)
 }
 END_TEST
 
+START_TEST(a_worker_that_sleeps_in_the_copy_adopts_its_later_process)
+{
+    g_autofree char *name = worker_name("web", "0");
+    comes_back("n1", NULL, 0, NOTHING);
+    DO(bound_service(1, "'on_demand'"));
+    DO(worker_request("0", false));
+    DO(child_request(name, BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    begin_era();
+    ck_assert_ptr_null(state_child(state, name));
+    finds("n1", name, bound_service(1, "'on_demand'"), LIVES);
+    ck_assert(keeps_running(name));
+}
+END_TEST
+
 START_TEST(neither_a_secret_nor_a_rollback_confirms_a_recovered_template)
 {
     DO(bound_service(1, "0"));
@@ -416,6 +430,7 @@ Suite *suite_adoption(void)
     tcase_add_loop_test(tests, a_job_that_had_completed_in_the_copy_runs_again_on_request, 0, 3);
     tcase_add_loop_test(
         tests, a_node_that_joins_after_the_confirmation_takes_no_child_and_no_binding, 0, 2);
+    tcase_add_test(tests, a_worker_that_sleeps_in_the_copy_adopts_its_later_process);
     suite_add_tcase(suite, tests);
     return suite;
 }

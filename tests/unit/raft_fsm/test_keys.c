@@ -355,6 +355,44 @@ START_TEST(a_purge_and_the_end_of_the_undo_period_delete_the_state)
 }
 END_TEST
 
+static Brood__Command *random_command(GRand *random)
+{
+    const char key[] = {(char)g_rand_int_range(random, 'a', 'd'), '\0'}, *name = name_of(key);
+    int dice = g_rand_int_range(random, 0, 5);
+    switch (g_rand_int_range(random, 0, 16)) {
+    case 0:
+    case 1: return worker_request(key, dice == 0);
+    case 2: return replace_state(key, dice == 0 ? NULL : "12");
+    case 3:
+        return web_with(dice, dice < 2 ? WITH_DATA : ON_DEMAND ",'on_demand':{'expire_ms':900}");
+    case 4: return dice == 0 ? web_with(1, "'channel':true,'count':1") : WEB("'rollback'");
+    case 5: return dice == 0 ? WEB("'remove','purge':true") : dice < 3 ? WEB("'remove'") : prune();
+    case 6: return deployment_request(current, (Brood__DeploymentRequest__Kind)dice);
+    case 7: return dice == 0 ? WEB("'restart','discard_state':true") : CHILD(name, STOP);
+    case 8: return advance_keys("web");
+    case 9: return deployment_timeout(current, state_revision(state), 0);
+    case 10: return report(state, name, BROOD__CHILD_STATE__COMPLETED, true);
+    case 11: return report(state, dice < 2 ? "api" : name, BROOD__CHILD_STATE__RUNNING, false);
+    case 12:
+    case 13: return assign(state, dice == 0 ? "api" : name, "n1");
+    default: break;
+    }
+    Brood__Command *write = report_state(state, name, "7");
+    MESSAGE_SET(write->report->report->states[0]->change, alarm_at, (uint64_t)dice * 5000);
+    return write;
+}
+
+/* The rig checks the totals and other invariants, and compares a restored state, at each step. */
+START_TEST(random_removals_rollbacks_and_timers_keep_the_keys_consistent)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    deploy(web_with(1, ON_DEMAND));
+    for (uint64_t step = 0; step < 150; step++)
+        ask(at(START_MS + 100 * step, random_command(random)));
+    run_timers(MUCH_LATER_MS);
+}
+END_TEST
+
 Suite *suite_keys(void)
 {
     Suite *suite = suite_create("keys");
@@ -380,6 +418,8 @@ Suite *suite_keys(void)
                         2 * SHAPES);
     tcase_add_loop_test(tests, a_purge_and_the_end_of_the_undo_period_delete_the_state, 0,
                         2 * SHAPES);
+    tcase_add_loop_test(tests, random_removals_rollbacks_and_timers_keep_the_keys_consistent, 0,
+                        10);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -97,6 +97,21 @@ def test_each_limit_of_an_on_demand_service_is_named_in_its_refusal(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
+def test_a_key_survives_a_removal_that_is_undone_and_ends_when_it_expires(cluster):
+    deploy(cluster, update={"stable_ms": 0})
+    call(cluster, "a")
+    [worker] = cluster.children("service=room")
+    assert cluster.run("stop", worker["name"]).returncode == 0
+    assert [each["state"] for each in cluster.children("service=room")] == ["stopped"]
+    assert cluster.run("rm", "room").returncode == 0
+    assert cluster.run("rollback", "room").returncode == 0
+    assert call(cluster, "a") == ["a", "1", 2]
+    deploy(cluster, on_demand={"idle_ms": 100, "expire_ms": 100}, update={"stable_ms": 0})
+    wait_until("the key has expired", lambda: not cluster.children("service=room"))
+    assert call(cluster, "a") == ["a", "1", 1]
+
+
+@pytest.mark.cluster(servers=1, agents=1)
 def test_a_worker_without_a_channel_sleeps_when_it_exits_successfully(cluster):
     deploy(
         cluster,

@@ -124,6 +124,8 @@ static const struct refusal refusals[] = {
      "is read-only"},
     {"{'children':[{'name':'a','command':['a'],'count':'per_node','restart':'transient'}]}",
      "/children/0/restart", "must be permanent"},
+    {"{'children':[{'name':'a','command':['a'],'count':'on_demand','retain_ms':1}]}",
+     "/children/0/retain_ms", "on_demand.expire_ms"},
     {"{'update':{'canary':1,'on_failure':'continue'},'children':[]}", "/update/canary",
      "'on_failure: continue' cannot be used together"},
     {"{'children':[7]}", "/children/0", "must be an object"},
