@@ -52,22 +52,13 @@ static void *keep(struct snapshot *snapshot, Brood__SnapshotRecord__KindCase kin
     return record;
 }
 
-static int compare_proposers(const void *a, const void *b)
-{
-    const struct proposer *left = a, *right = b;
-    return left->session < right->session ? -1 : left->session > right->session;
-}
-
 static void keep_proposers(struct snapshot *snapshot, const struct state *state)
 {
-    struct proposer sorted[PROPOSERS_MAX];
-    memcpy(sorted, state->proposers, sizeof sorted);
-    qsort(sorted, state->proposer_count, sizeof *sorted, compare_proposers);
-    for (size_t i = 0; i < state->proposer_count; i++) {
+    EACH_IN (const struct proposer, proposer, state->proposers, state->proposer_count) {
         Brood__SnapshotProposer *copy = message_new(&brood__snapshot_proposer__descriptor);
-        MESSAGE_SET(copy, session, sorted[i].session);
-        MESSAGE_SET(copy, sequence, sorted[i].sequence);
-        MESSAGE_SET(copy, revision, sorted[i].revision);
+        MESSAGE_SET(copy, session, proposer->session);
+        MESSAGE_SET(copy, sequence, proposer->sequence);
+        MESSAGE_SET(copy, revision, proposer->revision);
         keep(snapshot, KIND(PROPOSER), copy, message_free);
     }
 }

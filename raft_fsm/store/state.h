@@ -85,6 +85,11 @@ struct prefetch {
     uint64_t revision;     /* of `outgoing` */
 };
 
+struct child_port {
+    char *label;
+    uint32_t number;
+};
+
 /* Its const strings are shared (lib/base/shared_string.h). The order of the fields avoids padding.
  */
 struct child_record {
@@ -127,10 +132,7 @@ struct child_record {
     uint32_t restarts; /* of earlier epochs; the current one adds incarnation - 1 */
     int32_t pid;       /* 0: none */
     uint32_t port_count;
-    struct {
-        char *label;
-        uint32_t number;
-    } *ports;
+    struct child_port *ports;
     uint64_t started_at_ms;     /* as dated by the node, like exit_at_ms */
     uint64_t started_steady_ms; /* when that start was reported */
     const char *reported_reason;

@@ -541,12 +541,15 @@ Brood__Command *report_delivered(const struct state *state, const char *name)
     return command;
 }
 
+void (*after_apply)(const struct state *state);
+
 struct apply_result apply(struct state *state, Brood__Command *command)
 {
     struct apply_result result;
     state_apply(state, command, &result);
     brood__command__free_unpacked(command, NULL);
     ck_assert_msg(state_check_invariants(state) == NULL, "%s", state_check_invariants(state));
+    if (after_apply != NULL) after_apply(state);
     return result;
 }
 

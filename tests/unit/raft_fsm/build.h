@@ -42,6 +42,9 @@ Suite *suite_era(void);
 Suite *suite_adoption(void);
 Suite *suite_lease_settings(void);
 Suite *suite_wording(void);
+Suite *suite_snapshot_fields(void); /* must run last */
+/* Fails unless a snapshot restores every member of the state. Counts towards that suite. */
+void ck_snapshot_is_complete(const struct state *state);
 
 /* Commands are allocated, and freed by `apply`. */
 Brood__Command *put_child(const char *name, const char *program);
@@ -114,6 +117,8 @@ Brood__Command *report_delivered(const struct state *state, const char *name);
 /* A report without statuses, in which the child's current epoch stores `text`. */
 Brood__Command *report_state(const struct state *state, const char *name, const char *text);
 
+/* An additional check of each state that `apply` produces, or NULL. */
+extern void (*after_apply)(const struct state *state);
 /* Applies and frees; checks the invariants. The result must be cleared. */
 struct apply_result apply(struct state *state, Brood__Command *command);
 /* The same for those who only want to know whether it was done. */

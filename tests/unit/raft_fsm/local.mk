@@ -37,6 +37,8 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_services.c \
 	tests/unit/raft_fsm/test_sibling_restart.c \
 	tests/unit/raft_fsm/test_snapshot.c \
+	tests/unit/raft_fsm/state_values.c tests/unit/raft_fsm/state_values.h \
+	tests/unit/raft_fsm/test_snapshot_fields.c \
 	tests/unit/raft_fsm/test_snapshot_file.c \
 	tests/unit/raft_fsm/test_spec_change.c \
 	tests/unit/raft_fsm/test_start_elsewhere.c \
@@ -48,4 +50,11 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_wording.c
 tests_unit_raft_fsm_test_raft_fsm_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS) -lpthread
 tests_unit_raft_fsm_test_raft_fsm_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=deployment_advance
+
+tests/unit/raft_fsm/state_values.$(OBJEXT): tests/unit/raft_fsm/state_fields.inc
+tests/unit/raft_fsm/state_fields.inc: tests/unit/raft_fsm/state_fields.py \
+		$(wildcard $(srcdir)/raft_fsm/store/*.[ch] $(srcdir)/lib/model/stored_state.[ch])
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(PYTHON) -B $< $(srcdir) >$@.new && mv $@.new $@
 endif
+EXTRA_DIST += tests/unit/raft_fsm/state_fields.py
+CLEANFILES += tests/unit/raft_fsm/state_fields.inc

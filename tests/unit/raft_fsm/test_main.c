@@ -38,6 +38,7 @@ int main(void)
     srunner_add_suite(runner, suite_supervisors());
     srunner_add_suite(runner, suite_wording());
     srunner_add_suite(runner, suite_defects());
+    srunner_add_suite(runner, suite_snapshot_fields());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

@@ -422,6 +422,7 @@ START_TEST(random_commands_preserve_invariants_and_determinism)
             epochs[i] = child->epoch;
         }
         if (step % 97 == 0) {
+            ck_snapshot_is_complete(first);
             g_autoptr(GByteArray) bytes = bytes_of(second);
             g_autoptr(GError) error = NULL;
             struct state *restored = snapshot_restore(bytes->data, bytes->len, &error);
