@@ -5,7 +5,9 @@
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
+#include "lib/base/files/tenancy.h"
 #include "lib/base/message.h"
+#include "lib/model/manifest/key_files.h"
 #include "lib/model/spec/spec.h"
 #include <fcntl.h>
 #include <stdio.h>
@@ -51,6 +53,46 @@ static bool has_expired(const struct job *job, const char *directory)
            status.st_mtime < job->expired_ms / 1000;
 }
 
+/* Measures `path` unless `until_ms` has passed. The list owns the result. */
+static Brood__DataItem *add_item(struct job *job, const char *name, const char *kind,
+                                 const char *path, uint64_t until_ms)
+{
+    Brood__DataItem *item = message_new(&brood__data_item__descriptor);
+    item->name = g_strdup(name);
+    item->kind = g_strdup(kind);
+    if (clock_boot_ms() < until_ms) item->size_bytes = tree_bytes(path, until_ms);
+    item->has_size_bytes = clock_boot_ms() < until_ms;
+    MESSAGE_APPEND(job->list, items, item);
+    return item;
+}
+
+/* Lists the inventory. A sweep instead drops the entries whose directories have been deleted. */
+static void scan_key_directories(struct job *job, uint64_t until_ms)
+{
+    g_autofree char *inventory = g_build_filename(job->top, KEY_DIRECTORIES, NULL);
+    g_autoptr(GDir) entries = g_dir_open(inventory, 0, NULL);
+    if (entries == NULL) return;
+    for (const char *entry; (entry = g_dir_read_name(entries)) != NULL; job->scanned++) {
+        uint64_t key_index;
+        g_autofree char *name = g_strndup(entry, strcspn(entry, "+"));
+        g_autofree char *worker = key_files_parse(name, &key_index);
+        g_autofree char *link = g_build_filename(inventory, entry, NULL);
+        g_autofree char *declared = g_file_read_link(link, NULL);
+        if (worker == NULL || declared == NULL) continue;
+        g_autofree char *path = tenancy_find(declared, key_index);
+        if (path != NULL && job->done != NULL) {
+            Brood__DataItem *item = add_item(job, name, "directory", path, until_ms);
+            MESSAGE_APPEND(item, state_directories, g_strdup(path));
+        } else if (path == NULL && job->done == NULL) {
+            /* A worker's data directory exists throughout its start, which must keep its stamp. */
+            g_autofree char *data = g_build_filename(job->top, "data", worker, NULL);
+            if (access(data, F_OK) == 0) continue;
+            tenancy_forget(declared);
+            unlink(link);
+        }
+    }
+}
+
 /* A sweep lists only what it could remove, and completes interrupted deletions. */
 static void scan(void *data)
 {
@@ -68,15 +110,11 @@ static void scan(void *data)
             if (job->done == NULL && g_str_has_prefix(name, DELETED)) folder_remove(path, NULL);
             bool is_listed = job->done != NULL || (is_logs ? has_expired(job, path)
                                                            : !directory_has_files(AT_FDCWD, path));
-            if (!is_listed || !name_is_valid(name)) continue;
-            Brood__DataItem *entry = message_new(&brood__data_item__descriptor);
-            entry->name = g_strdup(name);
-            entry->kind = g_path_get_basename(parent);
-            if (clock_boot_ms() < until_ms) entry->size_bytes = tree_bytes(path, until_ms);
-            entry->has_size_bytes = clock_boot_ms() < until_ms;
-            MESSAGE_APPEND(job->list, items, entry);
+            if (is_listed && files_name_is_valid(name))
+                add_item(job, name, is_logs ? "logs" : "data", path, until_ms);
         }
     }
+    scan_key_directories(job, until_ms);
 }
 
 /* A sweep uses only rmdir on the data directory, so it cannot delete data. A deletion renames it
@@ -96,10 +134,12 @@ static void remove_directories(void *argument)
         int cause = rename(data, deleted) == 0 ? 0 : errno;
         if (cause != 0 && cause != ENOENT) fail_errno(&error, "remove", data);
         else if (cause != 0 && access(logs, F_OK) != 0)
-            fault_set(&job->fault, FAULT_NOT_FOUND, "", "no files of '%s' were found", job->name);
+            fault_set(&job->fault, FAULT_NOT_FOUND, "",
+                      "no data directory or output of '%s' was found", job->name);
         if (error == NULL) rmdir(mark);
         if (error == NULL && folder_remove(deleted, &error)) folder_remove(logs, &error);
     }
+    tenancy_forget(data);
     if (error != NULL) fault_set(&job->fault, FAULT_INTERNAL, "", "%s", error->message);
 }
 
@@ -173,7 +213,7 @@ static int64_t advance_expiry(struct child_files *files)
 bool child_files_begin(struct child_files *files, const char *name, child_files_done *done,
                        void *data)
 {
-    if (name != NULL && (!name_is_valid(name) || may_be_on_node(files->agent, name) ||
+    if (name != NULL && (!files_name_is_valid(name) || may_be_on_node(files->agent, name) ||
                          child_files_are_busy(files, name)))
         return false;
     const struct agent_options *options = files->agent->options;

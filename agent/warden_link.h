@@ -51,6 +51,7 @@ struct launch_order {
     char *directory;     /* NULL: "/" */
     uint32_t cleanup_ms; /* not 0: it starts a runner; see WARDEN_START_RUNNER */
     bool is_job;         /* see WARDEN_START_JOB */
+    uint64_t key_index;  /* for the runner of a worker: see Assignment; otherwise 0 */
     uint64_t tag;        /* for a check command: the child's process tag, or 0 */
 };
 /* While the socket is full, these messages are queued in order. A lease skips the queue, so that a

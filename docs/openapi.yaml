@@ -4281,6 +4281,7 @@ components:
           description: "How to recognise its state directories on this node."
         due_at: {"type": "string", "format": "date-time", "nullable": true}
         key: {"type": "string", "nullable": true}
+        key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With `key`: the index at which the key was created. The worker gets no files of an earlier key of the same name."}
         spec_digest: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies the spec. The agent returns it when it registers."}
         keeps_spec: {"type": "boolean", "nullable": true, "description": "A recovery has lost the spec of this epoch. `spec` has only the name, and the agent keeps the spec that it has."}
         adopted: {"type": "boolean", "nullable": true, "description": "The servers have learned of this epoch from the agent, and need its status."}
@@ -5062,6 +5063,7 @@ components:
         stopping: {"type": "boolean", "nullable": true, "description": "It has been told to stop."}
         ends: {"type": "integer", "format": "int64", "nullable": true, "description": "How many processes of this epoch have failed."}
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Its memory limit."}
+        key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker: the index at which its key was created."}
     LogLimits:
       type: "object"
       additionalProperties: false
@@ -5226,11 +5228,11 @@ components:
             description: "Something that a child keeps on a node, or has left there."
             required: ["name", "kind", "size_bytes", "state_directories", "in_use"]
             properties:
-              name: {"type": "string", "description": "The child's name."}
-              kind: {"type": "string", "enum": ["binding", "data", "logs"], "description": "`data` is its BROOD_DATA_DIR, and `logs` its output. `binding` is the servers' record that a removed child was bound to the node."}
+              name: {"type": "string", "description": "The child's name, or NAME@INDEX for the files of the worker whose key was created at that index."}
+              kind: {"type": "string", "enum": ["binding", "data", "directory", "logs"], "description": "`data` is its BROOD_DATA_DIR, and `logs` its output. `binding` is the servers' record that a removed child was bound to the node. `directory` is a declared directory that belongs to one key."}
               size_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "The disk usage. Null for a binding, and if measuring has taken too long."}
-              state_directories: {"type": "array", "items": {"type": "string"}, "description": "The state directories of a binding."}
-              in_use: {"type": "boolean", "description": "The child exists, and this node has its latest assignment, one of its kept runs or its bound data."}
+              state_directories: {"type": "array", "items": {"type": "string"}, "description": "The state directories of a binding, or the absolute path of a `directory`."}
+              in_use: {"type": "boolean", "description": "The child exists, and this node has its latest assignment, one of its kept runs or its bound data. For NAME@INDEX: that key exists."}
           description: "Sorted by name."
     NodeList:
       type: "object"

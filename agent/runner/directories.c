@@ -9,9 +9,12 @@
  * read lock on that of its child's user, so that the directory does not change its owner while in
  * use. */
 #include "agent/runner/exec_context.h"
+#include "lib/base/each.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/ownership.h"
+#include "lib/base/files/tenancy.h"
 #include "lib/base/hash.h"
+#include "lib/model/manifest/key_files.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -91,6 +94,66 @@ static int open_below(const struct exec_context *context, Brood__Directory__Type
 int directory_open(const struct exec_context *context, const Brood__Directory *directory)
 {
     return open_below(context, directory->type, directory->path, false);
+}
+
+/* Returns the path up to the first segment that is specific to this worker, for g_free. Returns
+ * NULL if all keys share the directory, or if it cannot hold files of an earlier key. */
+static char *path_of_key(const struct exec_context *context, const Brood__Directory *directory)
+{
+    if (context->order->key_index == 0) return NULL;
+    if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION) return NULL;
+    if (geteuid() != 0 && directory->type != BROOD__DIRECTORY__TYPE__STATE)
+        return NULL; /* it is inside BROOD_DATA_DIR */
+    if (directory->type == BROOD__DIRECTORY__TYPE__RUNTIME && !directory->preserve) return NULL;
+    /* This is the hash of the key, which BROOD_NAME contains too. */
+    const char *hash = g_hash_table_lookup(context->variables, "BROOD_REPLICA");
+    const char *found = hash != NULL ? strstr(directory->path, hash) : NULL;
+    if (found == NULL) return NULL;
+    return g_strndup(directory->path, (gsize)(strchrnul(found, '/') - directory->path));
+}
+
+/* Creates nothing if the parent is missing, since its disk may not be mounted. False with errno. */
+static bool claim_for_key(const struct exec_context *context, Brood__Directory__Type type,
+                          const char *path)
+{
+    g_autofree char *above = g_path_get_dirname(path);
+    g_autofree char *name = g_path_get_basename(path);
+    int parent = open_below(context, type, above, false);
+    if (parent < 0) return errno == ENOENT;
+    bool claimed = tenancy_claim(parent, name, context->order->key_index);
+    close(parent);
+    return claimed;
+}
+
+/* Lets the agent list the directory after the servers have forgotten the key. False with errno. */
+static bool add_to_inventory(const struct exec_context *context, const char *path)
+{
+    const char *data_dir = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
+    g_autofree char *inventory = g_canonicalize_filename("../../" KEY_DIRECTORIES, data_dir);
+    g_autofree char *entry = g_strdup_printf(
+        "%s/%s@%" G_GUINT64_FORMAT "+%" G_GINT64_MODIFIER "x", inventory, context->spec->name,
+        context->order->key_index, hash_string(HASH_INIT, path));
+    if (g_mkdir_with_parents(inventory, 0700) != 0) return false;
+    if (symlink(path, entry) == 0) return true;
+    return errno == EEXIST;
+}
+
+bool directories_claim_for_key(const struct exec_context *context, struct start_failure *failure)
+{
+    EACH_REPEATED (const Brood__Directory, directory, context->spec, directories) {
+        g_autofree char *relative = path_of_key(context, directory);
+        if (relative == NULL) continue;
+        Brood__Directory own = *directory;
+        own.path = relative;
+        g_autofree char *path = directory_path(context, &own);
+        bool claimed = claim_for_key(context, directory->type, relative);
+        if (claimed) claimed = add_to_inventory(context, path);
+        if (claimed) continue;
+        exec_context_fail(failure, "cannot reserve directory '%.200s' for this key", path);
+        failure->class = BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY;
+        return false;
+    }
+    return true;
 }
 
 /* `command` is F_OFD_SETLK or F_OFD_SETLKW. */
@@ -220,7 +283,7 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
         failure->class = BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY;
         return false;
     }
-    return true;
+    return directories_claim_for_key(context, failure); /* stamps those that are new */
 }
 
 void directories_remove(const struct exec_context *context)

@@ -47,6 +47,9 @@ char *directory_path(const struct exec_context *context, const Brood__Directory 
 int directory_open(const struct exec_context *context, const Brood__Directory *directory);
 /* Sets RUNTIME_DIRECTORY and the related variables, unless the spec does. */
 void directories_export(struct exec_context *context);
+/* For a worker: sets aside the directories that a deleted key of the same name has left, and brings
+ * back its own. Call it before the directories are examined or made. */
+bool directories_claim_for_key(const struct exec_context *context, struct start_failure *failure);
 bool directories_make(struct exec_context *context, struct start_failure *failure);
 /* Removes the runtime directories that are not preserved and that no other child uses. */
 void directories_remove(const struct exec_context *context);

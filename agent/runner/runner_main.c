@@ -246,6 +246,8 @@ static bool prepare(struct runner *runner)
     struct start_failure failure;
     set_cpu_weight(runner->context.order);
     if (!open_cleanup_file(runner, &failure)) return fail(runner, failure.class, failure.reason);
+    if (!directories_claim_for_key(&runner->context, &failure))
+        return fail(runner, failure.class, failure.reason);
     if (!await_data(runner)) return false;
     if (!make_context(runner, &failure) ||
         !state_marks_take(&runner->context, &runner->report, &failure))

@@ -6,6 +6,7 @@
 #include "agent/start/account.h"
 #include "agent/start/notify_path.h"
 #include "agent/start/port_owner.h"
+#include "lib/base/files/tenancy.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/manifest/worker_key.h"
@@ -263,6 +264,18 @@ static bool make_with_parents(const char *path)
     return g_mkdir_with_parents(parent, 0711) == 0 && mkdir(path, 0700) == 0;
 }
 
+/* Sets aside the files of a deleted key. `key_index` is 0 unless the child is a worker. */
+static bool data_directory_claim_for_key(const char *path, uint64_t key_index,
+                                         struct start_failure *failure)
+{
+    if (key_index == 0) return true;
+    g_autofree char *parent = g_path_get_dirname(path);
+    if (access(parent, F_OK) != 0)
+        g_mkdir_with_parents(parent, 0711); /* the claim reports errors */
+    if (!tenancy_claim(AT_FDCWD, path, key_index)) return fail_directory(path, failure);
+    return true;
+}
+
 /* Makes the directory if it is missing, and gives it to the user of `start`. */
 static bool data_directory_make(const char *path, const struct warden_start *start,
                                 struct start_failure *failure)
@@ -449,7 +462,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         .notify_socket = notify_socket,
         .watchdog_usec = check_watchdog_usec(spec),
     };
-    *order = (struct launch_order){.directory = NULL};
+    *order = (struct launch_order){.key_index = assignment->key_index};
     struct warden_start *start = &order->message;
     g_strlcpy(start->identity.name, spec->name, sizeof start->identity.name);
     start->identity.epoch = assignment->epoch;
@@ -458,6 +471,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     launch_copy_spec(start, spec);
     order->is_job = spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
     if (is_another(spec->user, account)) copy_account(start, account);
+    if (!data_directory_claim_for_key(data_dir, assignment->key_index, failure)) return false;
     bool made = (!launch->keeps_users_apart || data_directory_claim(data_dir, start, failure)) &&
                 data_directory_make(data_dir, start, failure);
     if (made) {

@@ -3,7 +3,7 @@
 #include "cli/output/show.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
-#include "lib/model/spec/spec.h"
+#include "lib/model/manifest/key_files.h"
 #include <stdio.h>
 
 #define LIST_MS 15000
@@ -35,7 +35,7 @@ static int list_node(struct api *api, const char *node, cJSON *items)
     const char *last = "";
     JSON_EACH (item, pages_items(&response)) {
         const char *name = json_string_or_empty(item, "name"); /* a node may be compromised */
-        if (!name_is_valid(name) || (only_unused && json_true(item, "in_use"))) continue;
+        if (!files_name_is_valid(name) || (only_unused && json_true(item, "in_use"))) continue;
         if (global_options.output == OUTPUT_NAME && strcmp(name, last) != 0) puts(last = name);
         cJSON_AddStringToObject(item, "node", node);
         cJSON_AddItemToArray(items, cJSON_Duplicate(item, true));
@@ -63,8 +63,9 @@ const struct command data_command = {
     .name = "node data ls",
     .summary = "List the data and output that children keep on the nodes",
     .usage = "[NODE] [OPTION...]",
-    .description = "Lists each child's BROOD_DATA_DIR (data) and output (logs), and the bindings\n"
-                   "of removed children. If a node is down, it lists the others and then fails.",
+    .description = "Lists each child's BROOD_DATA_DIR (data) and output (logs), the bindings of\n"
+                   "removed children, and the declared directories of workers (directory). If a\n"
+                   "node is down, it lists the others and then fails.",
     .arguments = {0, 1},
     .options = {data_options},
     .run = run_data,

@@ -90,6 +90,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child, bool n
     assignment->spec = child_unpack_spec(child, child_assigned_spec(child), NULL);
     spec_fill_defaults(assignment->spec);
     assignment->key = g_strdup(child_key(child));
+    if (child->is_worker) MESSAGE_SET(assignment, key_index, child->create_index);
     /* The policy is fixed for the epoch, even if the child is bound or unbound meanwhile. */
     if (child->held && assignment->spec->partition == BROOD__PARTITION_POLICY__AUTO)
         MESSAGE_SET(assignment->spec, partition, BROOD__PARTITION_POLICY__HOLD);

@@ -7,6 +7,7 @@
 #include "lib/client/call.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
+#include "lib/model/manifest/key_files.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
@@ -107,8 +108,9 @@ static void delete_if_unused(struct request *request, struct operation *barrier)
     bool skips_agent = node == NULL || node_is_gone(node) ? is_forced : request->dry_run;
     if (tried->fault.code == FAULT_NONE) state_try(state, command, tried);
     request_read_unlock(request);
-    if (tried->fault.code != FAULT_NONE || !name_check(forget->name, "/child", &tried->fault))
-        response_fault(request, &tried->fault);
+    if (tried->fault.code == FAULT_NONE && !files_name_is_valid(forget->name))
+        name_check(forget->name, "/child", &tried->fault);
+    if (tried->fault.code != FAULT_NONE) response_fault(request, &tried->fault);
     else if (skips_agent) request_write(request, command, response_deleted);
     else ask_agent(request, forget->name, on_deleted);
 }

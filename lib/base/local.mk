@@ -27,6 +27,7 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/utc.h \
 	lib/base/files/descriptor_table.h \
 	lib/base/files/disk_room.h \
+	lib/base/files/tenancy.c lib/base/files/tenancy.h \
 	lib/base/files/folder.c lib/base/files/folder.h \
 	lib/base/files/directory_files.c lib/base/files/directory_files.h \
 	lib/base/files/ownership.c lib/base/files/ownership.h \

@@ -33,6 +33,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/json/yaml_write.c \
 	lib/model/manifest/documents.c lib/model/manifest/documents.h \
 	lib/model/manifest/foreign_terms.c lib/model/manifest/foreign_terms.h \
+	lib/model/manifest/key_files.c lib/model/manifest/key_files.h \
 	lib/model/manifest/manifest.c lib/model/manifest/manifest.h \
 	lib/model/manifest/manifest_rollout.c lib/model/manifest/manifest_rollout.h \
 	lib/model/manifest/manifest_vars.c lib/model/manifest/manifest_vars.h \

@@ -93,6 +93,9 @@ static struct child_record *reassign(struct state *state, const char *node,
         run_begin(state, next, 0);
     child_begin_assignment(state, next, node, live->epoch);
     next->memory_bytes = live->memory_bytes;
+    /* The key was created after the copy was made. Its files are stamped with that index. */
+    if (next->is_worker && state_index_is_lost(state, live->key_index))
+        next->create_index = live->key_index;
     if (stops) {
         shared_string_set(&next->reason, REASON_STOPPED);
         child_want_down(state, next, -1);

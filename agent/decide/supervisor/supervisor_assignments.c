@@ -125,6 +125,7 @@ static void keep_own_spec(const struct supervisor *supervisor, Brood__Assignment
     }
     assignment->spec = own->spec;
     assignment->key = own->key;
+    if (own->has_key_index) MESSAGE_SET(assignment, key_index, own->key_index);
     MESSAGE_SET(assignment, spec_digest, own->spec_digest);
     MESSAGE_SET(assignment, revision, own->revision);
 }

@@ -2,7 +2,7 @@
 
 Usage: state_fields.py SOURCE_DIRECTORY
 
-It reads the struct definitions, and follows their members from `struct state`. A new number, string,
+It reads the struct definitions, and follows the members from `struct state`. A new number, string,
 message or struct is therefore included automatically. Any other new member, such as a container,
 makes the test fail until it has an entry in RULES or in NOT_STORED.
 """
