@@ -1,6 +1,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/key_files.h"
 #include "lib/model/spec/data_marks.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/keys.h"
@@ -62,6 +63,10 @@ bool data_is_in_use(const struct state *state, const char *name, const char *nod
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     /* After a recovery, the state may not know the child, or where it ran last. */
     if (!state_knows_all_nodes(state) || state_stray(state, name) != NULL) return true;
+    uint64_t key_index;
+    g_autofree char *worker = key_files_parse(name, &key_index);
+    if (worker != NULL)
+        return state_key_exists(state, worker, key_index) || state_stray(state, worker) != NULL;
     if (state_key_uses_node(state, name, node)) return true;
     if (child == NULL || child_is_in_doubt(child)) return child != NULL;
     for (size_t i = 0; i < child->rare->n_runs; i++)

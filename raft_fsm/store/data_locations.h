@@ -28,7 +28,8 @@ char *binding_wait_reason(const struct child_record *child, const struct node_re
                           const char *refusal);
 
 /* Whether the files of the child `name` on `node` must be kept: the child exists, and the node has
- * its latest assignment, a kept run or its data, or is the target of its move. */
+ * its latest assignment, a kept run or its data, or is the target of its move. Files that are
+ * named NAME@INDEX must be kept while that key exists. */
 bool data_is_in_use(const struct state *state, const char *name, const char *node);
 /* Sets `in_use` in the list of an agent, and adds the bindings of removed children to its node. */
 void data_complete_list(const struct state *state, const char *node, Brood__NodeData *list);

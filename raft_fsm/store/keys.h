@@ -72,5 +72,8 @@ uint32_t state_sleepers_on(const struct state *state, const char *service, const
 /* Whether the worker `name` has its data or its last run on the node, and is either asleep or
  * belongs to a removal that can be undone. */
 bool state_key_uses_node(const struct state *state, const char *name, const char *node);
+/* Whether the key that was created at this index for the worker `name` is awake, is asleep, or
+ * belongs to a removal that can be undone. */
+bool state_key_exists(const struct state *state, const char *name, uint64_t create_index);
 
 #endif

@@ -75,22 +75,44 @@ void removed_states_drop(struct state *state, const char *workload, uint64_t dep
 
 static bool uses_node(const struct key_record *key, const char *node)
 {
-    if (key == NULL) return false;
     return g_strcmp0(key->node, node) == 0 ||
            (key->data != NULL && strcmp(key->data->node, node) == 0) ||
            (key->rare != NULL && g_strcmp0(key->rare->move_to, node) == 0);
 }
 
-bool state_key_uses_node(const struct state *state, const char *name, const char *node)
+/* The key records with this worker name, borrowed: the sleeper, and those of removals that can be
+ * undone. The caller unrefs the array. */
+static GPtrArray *keys_named(const struct state *state, const char *name)
 {
+    GPtrArray *keys = g_ptr_array_new();
     g_autofree char *service = worker_name_service(name);
-    if (service == NULL) return false;
+    if (service == NULL) return keys;
+    const struct key_record *sleeper = state_sleeper(state, name);
+    if (sleeper != NULL) g_ptr_array_add(keys, (void *)sleeper);
     GTreeNode *at =
         g_tree_lower_bound(state->keys->removed, &(Brood__KeyTable){.workload = service});
     for (; at != NULL; at = g_tree_node_next(at)) {
         const struct key_table *table = g_tree_node_value(at);
         if (strcmp(table->head->workload, service) != 0) break;
-        if (uses_node(key_table_get(table, name), node)) return true;
+        const struct key_record *key = key_table_get(table, name);
+        if (key != NULL) g_ptr_array_add(keys, (void *)key);
     }
-    return uses_node(state_sleeper(state, name), node);
+    return keys;
+}
+
+bool state_key_uses_node(const struct state *state, const char *name, const char *node)
+{
+    g_autoptr(GPtrArray) keys = keys_named(state, name);
+    EACH_POINTER (const struct key_record, key, keys)
+        if (uses_node(key, node)) return true;
+    return false;
+}
+
+bool state_key_exists(const struct state *state, const char *name, uint64_t create_index)
+{
+    g_autoptr(GPtrArray) keys = keys_named(state, name);
+    EACH_POINTER (const struct key_record, key, keys)
+        if (key->create_index == create_index) return true;
+    const struct child_record *child = state_child(state, name);
+    return child != NULL && child->create_index == create_index;
 }

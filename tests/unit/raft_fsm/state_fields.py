@@ -21,13 +21,14 @@ NOT_STORED = {
     "used only while a command is applied": """
         state.caller state.made state.touched_followers state.touched_places state.restarting
         services.touched_nodes waiting_moves.touched deployments.touched deployments.acting
-        deployment.touched_first deployment.touched_end deployment.changed step.touched""",
+        deployment.touched_first deployment.touched_end deployment.changed step.touched
+        keys.asleep key_totals.asleep""",
     "points to values that are listed elsewhere": """
         step.change change.deployment deployment.names deployment.policies idempotency.link
         retained_locations.claims""",
     "local to one server": """
         state.kills tokens.index events.size_max events.first events.end
-        event.assignment event.frees_place node_slot.progress_ms""",
+        event.assignment event.frees_place node_slot.progress_ms keys.dropped""",
 }
 
 # Structs that are computed from these members by the same code before and after a restore.
@@ -86,6 +87,17 @@ RULES = {
     "groups.by_name": TREE_INDEX,
     "history.blobs": "NUMBER($ != NULL ? $->len : 0);",
     "history.packed": "BYTES($, it->size);",
+    "key_record.name": "VISIT(text, $); VISIT(text, key_text(it));",
+    "key_table.by_node": HASH_INDEX,
+    "key_table.claims": TREE_INDEX,
+    "key_table.indexes": "for (int i = 0; i < KEY_INDEXES; i++) NUMBER(name_set_count($[i]));",
+    "key_table.keys": each(
+        "struct name_cursor at = name_set_after($, NULL); "
+        "for (const void *item; (item = key_of_name(name_cursor_next(&at))) != NULL;)",
+        "key_record",
+    ),
+    "keys.removed": tree("key_table"),
+    "keys.tables": tree("key_table"),
     "node_slot.assigned": TREE_INDEX,
     "node_slot.penalties": pointers("message"),
     "retained_locations.by_name": HASH_INDEX,
@@ -114,6 +126,7 @@ RULES = {
     "state.servers": pointers("message"),
     "state.strays": tree("message"),
     "state.supervisors": tree("supervisor_slot"),
+    "stored_state.data": "BYTES($, it->text_size + 1 + it->receipts_size);",
     "supervisor_slot.by_node": HASH_INDEX,
     "supervisor_slot.children": "NUMBER(name_set_count($));",
     "tokens.by_hash": HASH_INDEX,
@@ -127,7 +140,7 @@ NUMBER = r"(bool|g?u?int|unsigned|size_t|u?int\d+_t|enum \w+|Brood__\w+)"
 TYPES = {
     NUMBER: "NUMBER($);",
     NUMBER + r"\[.+\]": "BYTES($, sizeof $);",
-    r"char(\*|\[.*\])": "VISIT(text, $);",
+    r"char(\*|\[.+\])": "VISIT(text, $);",
     r"Brood__\w+\*": "VISIT(message, $);",
     r"struct (\w+)\*": r"VISIT(\1, $);",
     r"struct (\w+)": r"VISIT(\1, &$);",
