@@ -40,6 +40,8 @@ void removed_states_keep_keys(struct state *state, const char *service, uint64_t
     if (table == NULL) return;
     g_tree_steal(state->keys->tables, service);
     table->head->removed_by = deployment;
+    table->expire_ms = 0;
+    table->max_running = 0;
     if (deployment == 0) g_ptr_array_add(state->keys->dropped, table);
     else g_tree_replace(state->keys->removed, table->head, table);
 }

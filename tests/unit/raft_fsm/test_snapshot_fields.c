@@ -201,6 +201,25 @@ static void apply_entry(struct state *state, Brood__Command *command, uint64_t p
     ck_snapshot_is_complete(state);
 }
 
+/* A worker that has been restarted, and has files. */
+static void add_sleeper(struct state *state)
+{
+    g_autofree char *name = worker_name("web", "a");
+    apply_entry(
+        state, apply_manifest("{'children':[{'name':'web','count':'on_demand','command':['/w']}]}"),
+        8);
+    for (int run = 0; run < 2; run++) {
+        apply_entry(state, worker_request("a", false), 8);
+        apply_entry(state, assign(state, name, "n1"), 8);
+        Brood__Command *command = report(state, name, BROOD__CHILD_STATE__COMPLETED, true);
+        Brood__ChildStatus *status = command->report->report->children[0];
+        MESSAGE_SET(status, incarnation, 2);
+        MESSAGE_SET(status, started_at, 900);
+        MESSAGE_SET(status, keeps_files, true);
+        apply_entry(state, command, 8);
+    }
+}
+
 /* Extend this test if one of the next two names a field that no other test has a reason to set. */
 START_TEST(values_that_no_other_suite_sets_are_restored)
 {
@@ -216,8 +235,9 @@ START_TEST(values_that_no_other_suite_sets_are_restored)
     command->put_name->spec->notifier_error = g_strdup("refused");
     apply_entry(state, command, 8);
 
-    run_child(state, "web", "n1");
-    command = report(state, "web", BROOD__CHILD_STATE__RUNNING, false);
+    run_child(state, "api", "n1");
+    add_sleeper(state);
+    command = report(state, "api", BROOD__CHILD_STATE__RUNNING, false);
     Brood__ChildStatus *status = command->report->report->children[0];
     MESSAGE_SET(status, ready, true);
     status->last_exit =

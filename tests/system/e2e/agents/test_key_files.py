@@ -130,6 +130,7 @@ def test_a_new_key_starts_without_the_files_of_a_deleted_one(cluster):
 @pytest.mark.cluster(servers=1, agents=1)
 def test_files_return_with_an_undone_removal_but_not_after_a_purge_or_an_expiry(cluster):
     begin(cluster)
+    name = cluster.api("PUT", KEY)["name"]
     brood(cluster, "rm", "room")
     assert unused(cluster) == []
     brood(cluster, "rollback", "room")
@@ -138,7 +139,7 @@ def test_files_return_with_an_undone_removal_but_not_after_a_purge_or_an_expiry(
     brood(cluster, "rm", "--purge", "room")
     deploy(cluster, idle_ms=1000, expire_ms=1000)
     assert append(cluster, "c") == "c"
-    wait_until("the key expires", lambda: cluster.get(KEY).status == 404)
+    wait_until("the key expires", lambda: cluster.get(f"/v1/children/{name}").status == 404)
     assert append(cluster, "d") == "d"
 
 
