@@ -5789,6 +5789,7 @@ components:
         change: {"$ref": "#/components/schemas/StoredState"}
         handoff: {"type": "boolean", "description": "The change includes the child's response to a hand-off."}
         load: {"type": "boolean", "description": "The response must include the stored state."}
+        resend: {"type": "boolean", "description": "The change includes a committed state, which a restore from a backup may have lost."}
     StateResponse:
       type: "object"
       required: ["name", "epoch"]

@@ -13,7 +13,7 @@ struct batch {
     struct stored_state *change; /* NULL: there are none */
     uint64_t position;           /* of the last one; 0: the process has made none of them */
     uint64_t since_ms;           /* when it made the first one */
-    bool has_handoff;
+    bool has_handoff, has_resend;
     bool has_save;  /* outside a hand-off, so the process has gone on from it */
     bool has_reply; /* to a call */
 };
@@ -31,7 +31,7 @@ struct state_writer {
     bool is_in_flight;
     bool may_be_applied; /* a failed request had some of the pending changes */
     bool has_timed_out;  /* and no response has arrived since */
-    bool is_unassigned;  /* the servers have refused this epoch, so loading is pointless */
+    bool is_unassigned;  /* the servers have refused this epoch; it may yet be adopted */
 
     /* The current process. */
     bool is_delivered;
@@ -76,6 +76,7 @@ static void batch_prepend(struct batch *batch, struct batch *earlier)
     batch->position = MAX(batch->position, earlier->position);
     if (earlier->position != 0) batch->since_ms = earlier->since_ms;
     batch->has_handoff |= earlier->has_handoff;
+    batch->has_resend |= earlier->has_resend;
     batch->has_save |= earlier->has_save;
     batch->has_reply |= earlier->has_reply;
     batch_clear(earlier);
@@ -167,11 +168,12 @@ enum channel_mark state_writer_mark(const struct state_writer *writer)
     return writer->sent.has_save || writer->queued.has_save ? MARK_DIRTY : MARK_CLEAN;
 }
 
-/* The restart waits for the load, because the next process could not be given its state. */
+/* The restart waits for the load, because the next process could not be given its state. The
+ * servers decide what becomes of an epoch that they have refused. */
 const char *state_writer_restart_reason(const struct state_writer *writer, bool *is_failure)
 {
     *is_failure = writer->restart_is_failure;
-    return writer->committed != NULL ? writer->restart_reason : NULL;
+    return writer->committed != NULL && !writer->is_unassigned ? writer->restart_reason : NULL;
 }
 
 /* ------------------------------------------------------------------ calls */
@@ -396,6 +398,7 @@ Brood__StateRequest *state_writer_begin_request(struct state_writer *writer)
     Brood__StoredState change = stored_state_message(writer->sent.change);
     if (writer->sent.change != NULL) request->change = message_copy(&change.base);
     if (writer->sent.has_handoff) MESSAGE_SET(request, handoff, true);
+    if (writer->sent.has_resend) MESSAGE_SET(request, resend, true);
     if (writer->committed == NULL) MESSAGE_SET(request, load, true);
     return request;
 }
@@ -434,15 +437,22 @@ enum write_outcome state_writer_end_request(struct state_writer *writer,
 {
     g_assert(writer->is_in_flight);
     enum write_outcome outcome = outcome_of(response->refusal);
-    if (outcome == WRITE_COMMITTED) {
-        commit_sent(writer);
-    } else {
-        drop_changes(writer, outcome);
-        g_clear_pointer(&writer->committed, stored_state_unref);
-        if (writer->may_be_applied) outcome = WRITE_UNKNOWN;
+    /* Like an outage, a full disk is not the fault of a process that just saves. */
+    if (outcome == WRITE_NO_SPACE && writer->sent.has_save && !writer->sent.has_reply) {
+        state_writer_fail_request(writer, false);
+        writer->has_timed_out = true;
+        return WRITE_UNKNOWN;
     }
-    if (response->stored != NULL) state_writer_load(writer, response->stored);
-    writer->is_unassigned = writer->committed == NULL;
+    bool is_refused = outcome != WRITE_COMMITTED;
+    if (is_refused) drop_changes(writer, outcome);
+    else commit_sent(writer);
+    if (is_refused && writer->may_be_applied) outcome = WRITE_UNKNOWN;
+    if (response->stored != NULL) {
+        g_clear_pointer(&writer->committed, stored_state_unref);
+        state_writer_load(writer, response->stored);
+    }
+    /* The known state is kept, because after a restore it may be the only copy. */
+    writer->is_unassigned = writer->committed == NULL || (is_refused && response->stored == NULL);
     writer->is_in_flight = false;
     writer->may_be_applied = false;
     return outcome;
@@ -468,7 +478,7 @@ uint64_t state_writer_timeout_ms(const struct state_writer *writer)
 enum write_outcome state_writer_time_out(struct state_writer *writer)
 {
     if (writer->is_in_flight) return WRITE_PENDING;
-    if (writer->may_be_applied || !writer->queued.has_reply) {
+    if (writer->may_be_applied || !writer->queued.has_reply || writer->queued.has_resend) {
         writer->has_timed_out = true;
         return WRITE_UNKNOWN;
     }
@@ -482,6 +492,6 @@ void state_writer_resynchronize(struct state_writer *writer)
     writer->is_unassigned = false;
     if (writer->committed == NULL) return;
     if (stored_state_size(writer->committed) == 0 && !writer->committed->has_alarm_at) return;
-    struct batch whole = {.change = stored_state_ref(writer->committed)};
+    struct batch whole = {.change = stored_state_ref(writer->committed), .has_resend = true};
     batch_prepend(&writer->queued, &whole);
 }

@@ -98,7 +98,7 @@ bool state_writer_has_request(const struct state_writer *writer);
 /* Begins that request, and returns it without name and epoch, for message_free. */
 Brood__StateRequest *state_writer_begin_request(struct state_writer *writer);
 /* Ends the request. Any result but WRITE_COMMITTED applies to all pending changes, which are
- * dropped. */
+ * dropped, or kept for a later request. */
 enum write_outcome state_writer_end_request(struct state_writer *writer,
                                             const Brood__StateResponse *response);
 /* The request has no response, and will be repeated. */

@@ -7,7 +7,8 @@
 
 #define ALARM_RETRY_MS 100    /* while the process takes no calls */
 #define ALARM_REVIEW_MS 10000 /* because the time of day may be stepped */
-#define WAITS_MAX 4096        /* of one child, beyond which its saves are not acknowledged */
+#define REFUSED_RETRY_MS 1000
+#define WAITS_MAX 4096 /* of one child, beyond which its saves are not acknowledged */
 
 struct states {
     uv_loop_t *loop;
@@ -30,7 +31,8 @@ struct entry {
     struct state_writer *writer;
     GList unsent; /* its link in states->unsent, if `data` is set */
     bool is_in_flight;
-    GQueue waits; /* struct commit_wait, by position */
+    uint64_t retry_ms; /* when a refused request is repeated; UINT64_MAX: none waits */
+    GQueue waits;      /* struct commit_wait, by position */
     struct deadline timer;
 
     /* Its latest process. */
@@ -218,11 +220,11 @@ static void update(struct entry *entry)
     if (mark == MARK_NEW && entry->incarnation != 0 && !entry->state_is_queued &&
         state_writer_is_loaded(entry->writer))
         deliver_state(entry);
-    set_unsent(entry, state_writer_has_request(entry->writer));
+    set_unsent(entry, state_writer_has_request(entry->writer) && entry->retry_ms == UINT64_MAX);
     uint64_t alarm_ms = follow_alarm(entry);
     bool is_failure;
     bool must_restart = find_restart(entry, &is_failure) != NULL;
-    deadline_set(&entry->timer, must_restart ? 0 : MIN(timeout_ms, alarm_ms));
+    deadline_set(&entry->timer, must_restart ? 0 : MIN(entry->retry_ms, MIN(timeout_ms, alarm_ms)));
 }
 
 /* The same outside a report, at whose end the session would look for requests by itself. */
@@ -240,7 +242,8 @@ static void on_timer(void *data)
     bool is_failure = false;
     const char *reason = find_restart(entry, &is_failure);
     if (reason != NULL) entry->restart_is_requested = true;
-    update(entry);
+    if (clock_boot_ms() >= entry->retry_ms) entry->retry_ms = UINT64_MAX;
+    update_and_report(entry);
     if (reason == NULL) return;
     Brood__ChildStatus__Failure class = is_failure ? BROOD__CHILD_STATUS__FAILURE__CRASH
                                                    : BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
@@ -283,6 +286,7 @@ static struct entry *find_or_add_entry(struct states *states, const char *name, 
     *entry = (struct entry){.states = states,
                             .epoch = epoch,
                             .writer = state_writer_new(),
+                            .retry_ms = UINT64_MAX,
                             /* The process of an earlier epoch may still reply. */
                             .line_outcome = WRITE_DISCARDED};
     g_strlcpy(entry->name, name, sizeof entry->name);
@@ -330,17 +334,16 @@ bool states_owes_state(const struct states *states, const char *name)
     return entry != NULL && state_writer_mark(entry->writer) == MARK_NEW;
 }
 
-static gboolean has_pending_changes(void *name, void *value, void *data)
+static bool has_pending_changes(const struct entry *entry)
 {
-    const struct entry *entry = value;
-    (void)name, (void)data;
     return state_writer_committed(entry->writer) < state_writer_position(entry->writer);
 }
 
 bool states_are_busy(const struct states *states)
 {
-    return states->finished.length > 0 ||
-           g_hash_table_find(states->entries, has_pending_changes, NULL) != NULL;
+    EACH_HASH_VALUE (const struct entry, entry, states->entries)
+        if (has_pending_changes(entry)) return true;
+    return states->finished.length > 0;
 }
 
 /* ------------------------------------------------------------------ calls, and the channel */
@@ -384,7 +387,7 @@ static void on_line(const struct channel_origin *origin, const struct channel_li
     if (entry->line_outcome == WRITE_COMMITTED) return; /* nothing has changed */
     update_and_report(entry);
     /* The timeout may just have dropped the change, before anything could wait for it. */
-    if (entry->line_outcome == WRITE_PENDING && !has_pending_changes(NULL, entry, NULL))
+    if (entry->line_outcome == WRITE_PENDING && !has_pending_changes(entry))
         entry->line_outcome = WRITE_NO_QUORUM;
 }
 
@@ -453,6 +456,8 @@ void states_end_report(struct states *states, const Brood__ReportResponse *respo
         struct entry *entry = end_flight(states, states->requests->pdata[i]);
         if (entry == NULL) continue;
         enum write_outcome outcome = state_writer_end_request(entry->writer, response->states[i]);
+        if (outcome != WRITE_COMMITTED && state_writer_has_request(entry->writer))
+            entry->retry_ms = clock_boot_ms() + REFUSED_RETRY_MS;
         finish_waits(entry, state_writer_committed(entry->writer), outcome);
         update(entry);
     }

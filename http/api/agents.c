@@ -279,6 +279,17 @@ static void report_done(struct request *request, struct apply_result *result)
     response_message(request, MHD_HTTP_OK, &response.base);
 }
 
+/* The changes that will certainly be refused are emptied, so that they take no space in the log. */
+static void refuse_states(Brood__Report *report)
+{
+    MESSAGE_SET(report, disk_is_low, true);
+    EACH_REPEATED (Brood__StateRequest, write, report->report, states) {
+        if (write->change == NULL || write->handoff || write->resend) continue;
+        message_free(write->change);
+        write->change = message_new(&brood__stored_state__descriptor);
+    }
+}
+
 void agents_report(struct request *request)
 {
     Brood__Report report = BROOD__REPORT__INIT;
@@ -296,8 +307,7 @@ void agents_report(struct request *request)
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     } else {
         report.node = (char *)request->arguments[0];
-        if (http_thread_status(request->thread)->disk.level != DISK_ENOUGH)
-            MESSAGE_SET(&report, disk_is_low, true);
+        if (http_thread_status(request->thread)->disk.level != DISK_ENOUGH) refuse_states(&report);
         request_write(request, COMMAND(REPORT, .report = &report), report_done);
     }
     message_free(report.report);

@@ -290,9 +290,12 @@ static void set_absent(struct recipient *recipient, const struct state *state, c
 }
 
 /* A surge replica starts without the child's state, and its own is dropped with it. */
-static bool lacks_state(const struct child_record *child)
+static bool lacks_state(const struct state *state, const struct child_record *child)
 {
-    return child->rare->surge && child->spec->hands_off;
+    if (!child->rare->surge) return false;
+    g_autofree char *name = g_strndup(child->name, strlen(child->name) - strlen(SURGE_SUFFIX));
+    const struct child_record *original = state_child(state, name);
+    return child->spec->hands_off || (original != NULL && original->stored != NULL);
 }
 
 /* Sends the message if the child has a node. Otherwise records why not, and returns whether waiting
@@ -312,7 +315,7 @@ static bool send_to_child(struct recipient *recipient, const struct state *state
                    g_strdup("the child has no channel: its spec does not set \"channel\": true"));
         return false;
     }
-    if (lacks_state(child)) {
+    if (lacks_state(state, child)) {
         set_result(recipient, "error", FAULT_CONFLICT,
                    g_strdup("it is a surge replica, which does not have the child's state"));
         return false;
@@ -411,7 +414,7 @@ static bool find_members(struct delivery *delivery)
     request_stop_waiting(request);
     const struct state *state = request_read_lock(request);
     EACH_CHILD (child, walk_members_and_replicas(state, delivery->target.name, NULL))
-        if (!lacks_state(child)) g_ptr_array_add(names, child->name);
+        if (!lacks_state(state, child)) g_ptr_array_add(names, child->name);
     if (names->len <= LIMIT_CALL_MEMBERS)
         set_recipients(delivery, (const char *const *)names->pdata, names->len);
     request_read_unlock(request);

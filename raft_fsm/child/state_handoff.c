@@ -180,6 +180,7 @@ void handoff_apply_end(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status)
 {
     if (status != NULL) handoff_apply_status(state, next, status);
+    if (is_state_unwanted(state, next)) child_set_stored(next, NULL);
     if (next->rare->handoff_index == 0) return;
     if (stores_with_replies(next)) {
         end_request(state, next);

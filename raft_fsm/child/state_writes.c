@@ -67,7 +67,8 @@ static Brood__StateResponse__Refusal find_refusal(const struct state *state,
                                                   bool disk_is_low)
 {
     /* Its state is deleted with it, so no caller may rely on that. */
-    if (child->rare->surge && stored->from_reply) return REFUSAL(NOT_ASSIGNED);
+    if (child->rare->surge && (stored->from_reply || stored->receipt_count > 0))
+        return REFUSAL(NOT_ASSIGNED);
     if (disk_is_low) return REFUSAL(NO_SPACE);
     if (exceeds_limit(state, child->spec, child->stored, stored)) return REFUSAL(LIMIT);
     return REFUSAL(NONE);
@@ -112,7 +113,7 @@ static Brood__StateResponse__Refusal apply_change(struct state *state,
     if (request->handoff && !change.from_reply) MESSAGE_SET(&change, from_reply, false);
     g_autoptr(stored_state_scope) stored = stored_state_apply(child->stored, &change);
 
-    bool is_last_chance = request->handoff && child->want_down;
+    bool is_last_chance = request->resend || (request->handoff && child->want_down);
     Brood__StateResponse__Refusal refusal =
         is_last_chance ? REFUSAL(NONE) : find_refusal(state, child, stored, disk_is_low);
     if (refusal == REFUSAL(NONE)) store(state, child, stored, request->handoff);

@@ -146,6 +146,29 @@ START_TEST(a_process_cannot_overwrite_a_state_that_it_has_not_been_sent)
 }
 END_TEST
 
+static void refuse(Brood__StateResponse__Refusal refusal)
+{
+    Brood__StateResponse response = BROOD__STATE_RESPONSE__INIT;
+    response.refusal = refusal;
+    message_free(state_writer_begin_request(writer));
+    ck_assert_int_ne(state_writer_end_request(writer, &response), WRITE_COMMITTED);
+}
+
+START_TEST(a_save_outlasts_a_full_disk_and_a_restore_that_has_lost_the_child)
+{
+    take(LINE_SAVE, "\"state\":7");
+    refuse(BROOD__STATE_RESPONSE__REFUSAL__NO_SPACE);
+    commit();
+    g_clear_pointer(&stored, stored_state_unref);
+    state_writer_resynchronize(writer);
+    refuse(BROOD__STATE_RESPONSE__REFUSAL__NOT_ASSIGNED);
+    state_writer_resynchronize(writer);
+    commit();
+    ck_assert_str_eq(stored_state_text(stored), "7");
+    ck_assert_int_eq(state_writer_mark(writer), MARK_CLEAN);
+}
+END_TEST
+
 Suite *suite_state_writer(void)
 {
     Suite *suite = suite_create("state_writer");
@@ -155,6 +178,7 @@ Suite *suite_state_writer(void)
     tcase_add_loop_test(tests, receipts_are_kept_up_to_their_limits, 0, 2);
     tcase_add_test(tests, the_reply_to_an_alarm_clears_only_that_alarm);
     tcase_add_test(tests, a_process_cannot_overwrite_a_state_that_it_has_not_been_sent);
+    tcase_add_test(tests, a_save_outlasts_a_full_disk_and_a_restore_that_has_lost_the_child);
     suite_add_tcase(suite, tests);
     return suite;
 }
