@@ -14,6 +14,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
@@ -32,8 +33,9 @@ struct wait {
     struct blob_probe probe; /* of the server that joins */
     Brood__Verdict *verdict; /* the latest */
     uint64_t timeout_ms, deadline_ms, limit_ms;
-    uint64_t after_epoch; /* also respond once the run has a later epoch */
-    bool is_query;        /* the response is the verdict itself, even if it is pending */
+    uint64_t after_epoch;        /* also respond once the run has a later epoch */
+    bool is_query;               /* the response is the verdict itself, even if it is pending */
+    struct wait_renewal renewal; /* all NULL unless it waits for a worker */
     unsigned status;
     char *body; /* the JSON of a successful response; NULL: the object that was waited for */
 };
@@ -43,6 +45,7 @@ static void wait_free(void *data)
     struct wait *wait = data;
     message_free(wait->verdict);
     blob_probe_clear(&wait->probe);
+    if (wait->renewal.free_data != NULL) wait->renewal.free_data(wait->renewal.data);
     g_free(wait->body);
     g_free(wait);
 }
@@ -155,6 +158,8 @@ static enum fault_code fault_code_of(const struct request *request, Brood__Verdi
 {
     enum goal goal = request->route->goal;
     if (outcome == OUTCOME(NOT_FOUND)) return FAULT_NOT_FOUND;
+    if (outcome == OUTCOME(FAILED) && request->route->handle == workers_put)
+        return FAULT_UNAVAILABLE; /* the next request tries again */
     bool may_repeat = !goal_is_of_deployment(goal) && goal != GOAL_COMPLETED;
     return outcome == OUTCOME(TIMED_OUT) && may_repeat ? FAULT_TIMEOUT : FAULT_CONFLICT;
 }
@@ -314,6 +319,10 @@ static void check(struct request *request, enum wake_reason reason)
     waiter->after = request->shown_index;
     waiter->deadline_ms = MIN(wait->deadline_ms, wait->seen.due_ms);
     if (!is_one_child) waiter->deadline_ms = MIN(waiter->deadline_ms, now_ms + RECHECK_MS);
+    if (wait->renewal.renew != NULL) {
+        waiter->deadline_ms = MIN(waiter->deadline_ms, now_ms + WORKER_RENEWAL_MS);
+        wait->renewal.renew(request, wait->renewal.data);
+    }
     request_wait(request, check);
 }
 
@@ -383,6 +392,18 @@ void wait_for_name(struct request *request)
     struct wait wait;
     if (!parse(request, &wait)) return;
     wait.expected.since = request_revision(request);
+    start(request, &wait);
+}
+
+void wait_for_worker(struct request *request, const struct wait_renewal *renewal)
+{
+    struct wait wait;
+    if (!parse(request, &wait)) {
+        renewal->free_data(renewal->data);
+        return;
+    }
+    wait.expected.since = request_revision(request);
+    wait.renewal = *renewal;
     start(request, &wait);
 }
 

@@ -22,4 +22,15 @@ void wait_for_removal(struct request *request, struct apply_result *result);
 /* For a look-up with ?wait: responds with the Name once the child runs, or with a problem. */
 void wait_for_name(struct request *request);
 
+/* How a wait keeps its worker awake. */
+struct wait_renewal {
+    /* Called without the read lock, at least every WORKER_RENEWAL_MS. It must not respond. */
+    void (*renew)(struct request *request, void *data);
+    void *data;
+    void (*free_data)(void *data);
+};
+/* The same as wait_for_name for a worker that has been requested, except that its failure is a 503.
+ * Takes ownership of `renewal->data`. */
+void wait_for_worker(struct request *request, const struct wait_renewal *renewal);
+
 #endif

@@ -24,6 +24,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/state_writes.c raft_fsm/child/state_writes.h \
 	raft_fsm/child/supervision.c raft_fsm/child/supervision.h \
 	raft_fsm/child/transitions.c raft_fsm/child/transitions.h \
+	raft_fsm/child/worker_demand.c raft_fsm/child/worker_demand.h \
 	raft_fsm/child/workers.c raft_fsm/child/workers.h \
 	raft_fsm/commands/assignments.c \
 	raft_fsm/commands/blobs.c \
@@ -68,6 +69,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/steps.c \
 	raft_fsm/rollout/trial.c raft_fsm/rollout/trial.h \
 	raft_fsm/rollout/wake.c raft_fsm/rollout/wake.h \
+	raft_fsm/rollout/worker_trial.c raft_fsm/rollout/worker_trial.h \
 	raft_fsm/snapshot/deployment_snapshot.c raft_fsm/snapshot/deployment_snapshot.h \
 	raft_fsm/snapshot/key_snapshot.c raft_fsm/snapshot/key_snapshot.h \
 	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
@@ -115,5 +117,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/tokens.c raft_fsm/store/tokens.h \
 	raft_fsm/store/waiting_moves.c raft_fsm/store/waiting_moves.h \
 	raft_fsm/store/walk.h \
+	raft_fsm/store/worker_health.c raft_fsm/store/worker_health.h \
 	raft_fsm/store/workload.c raft_fsm/store/workload.h
 RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(RAFT_LIBS) $(GNUTLS_LIBS)

@@ -26,6 +26,8 @@ ROW(NODES_UNCONFIRMED, ERROR, CLUSTER, "The recovered list of nodes is not confi
 /* Workloads. */
 ROW(SUPERVISOR_FAILED, ERROR, SUPERVISOR, "A supervisor has stopped its children",
     "fix the cause, then start the supervisor's children")
+ROW(WORKERS_DOWN, ERROR, SERVICE, "Every key of an on-demand service has failed",
+    "fix the cause; the next request for a key tries again")
 ROW(CHILD_DOWN, ERROR, CHILD, "A child is down", "brood show {}")
 ROW(SERVICE_INCOMPLETE, ERROR, SERVICE, "A service lacks replicas", "brood show {}; brood nodes")
 ROW(WORKERS_REFUSED, ERROR, SERVICE, "An on-demand service refuses requests at a limit",
@@ -62,6 +64,8 @@ ROW(WORKER_LIMIT_NEAR, WARNING, SERVICE, "A limit of an on-demand service is at 
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
 ROW(CHILD_INCIDENT, WARNING, CHILD, "A child has recently lost its state or a message",
     "brood logs {}")
+ROW(WORKERS_FAILED, WARNING, SERVICE, "Workers were recently put to sleep after failing",
+    "fix the cause; the next request for a key tries again")
 ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",
     "to spread it, move a replica with 'brood child move'")
 ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood job dismiss {}")

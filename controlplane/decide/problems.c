@@ -14,6 +14,7 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/selection.h"
+#include "raft_fsm/store/worker_health.h"
 
 #define SLEEPERS_MAX 100
 #define CHILD(state) BROOD__CHILD_STATE__##state
@@ -148,9 +149,31 @@ static void judge_sleepers(const struct service_record *service, struct problem_
     }
 }
 
+/* A failing worker is a problem of its own only while it is awake. */
+static void judge_failed_keys(const struct service_record *service, struct problem_search *search)
+{
+    if (service->count != COUNT_ON_DEMAND || service->stopped ||
+        !selection_has_service(search->selection, service) ||
+        !access_service(search->token, READ, service, NULL))
+        return;
+    const struct key_record *key =
+        service_total_failure(search->state, service->name, search->now_ms);
+    if (key != NULL) {
+        problem_raise(search->list, PROBLEM_WORKERS_DOWN, service->name,
+                      "every key has failed; the last worker was %s: %s", key->name,
+                      key_failure(key));
+        return;
+    }
+    key = service_recent_failure(search->state, service->name, search->now_ms);
+    if (key != NULL)
+        problem_raise(search->list, PROBLEM_WORKERS_FAILED, service->name,
+                      "%s is asleep after a failure: %s", key->name, key_failure(key));
+}
+
 static bool judge_service(const struct service_record *record, struct problem_search *search)
 {
     judge_sleepers(record, search);
+    judge_failed_keys(record, search);
     /* Without a cached result, the replicas are examined. */
     size_t cost = g_atomic_int_get(&record->converged) ? 1 : PROBLEMS_STEP_RECORDS;
     enum service_difference difference = convergence_of_service(search->state, record);

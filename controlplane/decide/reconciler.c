@@ -4,6 +4,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/runs.h"
@@ -109,8 +110,11 @@ static void forget_due(struct reconciler *reconciler, const char *name)
     g_tree_remove(reconciler->due, due);
 }
 
+/* Keeps an earlier time that the child already has. */
 static void set_due(struct reconciler *reconciler, const char *name, uint64_t at_ms)
 {
+    const struct due *earlier = g_hash_table_lookup(reconciler->due_of, name);
+    if (earlier != NULL && earlier->at_ms <= at_ms) return;
     forget_due(reconciler, name);
     struct due *due = g_new(struct due, 1);
     due->at_ms = at_ms;
@@ -124,9 +128,10 @@ static bool wants_placement(const struct child_record *child)
     return child->node == NULL && child_wants_to_run(child) && child->rare->turn != TURN(WAITS);
 }
 
-/* When an ended child's record expires; 0: never. */
+/* When an ended child's record expires, or a worker is put to sleep; 0: never. */
 static uint64_t forget_at_ms(const struct child_record *child)
 {
+    if (child->is_worker) return worker_unwanted_at_ms(child);
     bool for_good = child->state == BROOD__CHILD_STATE__COMPLETED ||
                     (child->state == BROOD__CHILD_STATE__FAILED && spec_is_job(child->spec));
     if (child->spec->retain_ms < 0 || child->rare->ended_at_ms == 0 || child->node != NULL ||
@@ -169,8 +174,9 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
 {
     if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
         /* A child with a node is handled by its agent. One without may need placement, or may have
-         * ended. */
-        if (event->node == NULL || g_hash_table_contains(reconciler->due_of, event->name))
+         * ended. A worker may have to be put to sleep in either case. */
+        if (event->node == NULL || event->of_worker ||
+            g_hash_table_contains(reconciler->due_of, event->name))
             list_child(reconciler, event->name);
         EACH_CHILD (child, walk_followers(reconciler->followers, event->name))
             list_child(reconciler, child->name);
@@ -268,6 +274,9 @@ static void decide_placement(struct round *round, const struct child_record *chi
 
 static void decide_forget(struct round *round, const struct child_record *child, uint64_t at_ms)
 {
+    /* The end of a step causes no event for its child. */
+    if (child->is_worker && worker_is_kept_by_rollout(round->state, child))
+        at_ms = MAX(at_ms, round->at_ms + RETRY_MS);
     if (at_ms > round->at_ms) {
         set_due(round->reconciler, child->name, at_ms);
         return;
@@ -295,7 +304,7 @@ static void decide(struct round *round, const char *name)
     forget_due(round->reconciler, name);
     if (child == NULL) return;
     if (wants_placement(child)) decide_placement(round, child);
-    else if (forget_at_ms(child) != 0) decide_forget(round, child, forget_at_ms(child));
+    if (forget_at_ms(child) != 0) decide_forget(round, child, forget_at_ms(child));
 }
 
 /* Moves the items, if there are any, into a command. */

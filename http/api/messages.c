@@ -358,19 +358,21 @@ static bool try_recipient(struct recipient *recipient)
     else if (child == NULL) set_absent(recipient, state, name);
     else continues = send_to_child(recipient, state, child);
     bool is_sent = recipient->message.link != NULL;
-    bool wakes = !is_sent && target->wake != NULL && recipient->code == FAULT_UNAVAILABLE;
+    bool wakes = target->wake != NULL && recipient->code == FAULT_UNAVAILABLE;
     struct child_record *sleeper = wakes && child != NULL ? child_ref(child) : NULL;
     request_read_unlock(request);
 
-    if (wakes) {
+    if (wakes && is_sent) { /* the child was not ready last time; its agent has the last word */
+        target->wake(request, sleeper, target->data, &(struct fault){0});
+    } else if (wakes) {
         struct fault fault;
         continues = target->wake(request, sleeper, target->data, &fault);
         if (!continues) set_result(recipient, "error", fault.code, g_strdup(fault.detail));
         else if (http_thread_status(request->thread)->leader_id == 0)
             set_result(recipient, "not_running", FAULT_UNAVAILABLE,
                        g_strdup("the worker is not running, and cannot start without a leader"));
-        child_unref(sleeper);
     }
+    child_unref(sleeper);
     if (continues && !is_sent) retry_later(recipient);
     return continues;
 }

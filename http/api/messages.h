@@ -7,7 +7,7 @@
 struct message_target {
     const char *name; /* must be valid until the request ends */
     /* Called, without the read lock, at each attempt that finds the child absent (NULL) or not
-     * running. Returns true to keep waiting, or false with `fault` to give up. It must not respond.
+     * ready. Returns true to keep waiting, or false with `fault` to give up. It must not respond.
      * If `wake` is NULL, a message to an absent or stopped child fails. */
     bool (*wake)(struct request *request, const struct child_record *child, void *data,
                  struct fault *fault);

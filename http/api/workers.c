@@ -7,6 +7,7 @@
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
 
 /* A wake-up is idempotent, so it is repeated if the leader does not respond within this time. */
@@ -15,6 +16,85 @@
 #define PAUSE_MIN_MS 20u
 #define PAUSE_MAX_MS 1000u
 #define WAKES_MAX 4 /* for one call; any further wake-up raises a problem */
+
+/* ------------------------------------------------------------------ waiting for a worker */
+
+struct waking {
+    struct request *request;
+    char *name, *path;
+    struct client_call *call;   /* the PUT in progress, or NULL */
+    struct fault refusal;       /* by the leader */
+    unsigned wakes;             /* PUTs that have woken the worker */
+    bool was_asleep;            /* when the last PUT was sent */
+    uint64_t first_index;       /* of the worker's record when the call arrived; 0: it had none */
+    uint64_t sent_ms, pause_ms; /* the time of the last PUT, and from then until the next */
+};
+
+static struct waking *waking_new(struct request *request, const char *service, const char *key)
+{
+    g_autofree char *escaped = g_uri_escape_string(key, NULL, false);
+    struct waking *waking = g_new0(struct waking, 1);
+    waking->request = request;
+    waking->name = worker_name(service, key);
+    waking->path = g_strconcat("/v1/services/", service, "/workers/", escaped, "?async", NULL);
+    return waking;
+}
+
+static void waking_free(void *data)
+{
+    struct waking *waking = data;
+    if (waking->call != NULL) client_cancel(g_steal_pointer(&waking->call));
+    g_free(waking->name);
+    g_free(waking->path);
+    g_free(waking);
+}
+
+/* After a success the worker's record changes, and after a server error the delivery tries again by
+ * itself. */
+static void wake_done(struct call_response *response, void *data)
+{
+    struct waking *waking = data;
+    if (g_steal_pointer(&waking->call) == NULL) return;
+    waking->wakes += waking->was_asleep && response->status / 100 == 2;
+    if (response->status / 100 != 4) return;
+    for (enum fault_code code = FAULT_INVALID; code < FAULT_CODES; code++)
+        if (call_failed_with(response, code))
+            fault_set(&waking->refusal, code, "", "%s", response->error);
+    if (waking->refusal.code != FAULT_NONE) messages_retry(waking->request);
+}
+
+/* Asks the leader to wake the worker or to keep it awake, unless that was asked a moment ago. */
+static void send_wake(struct waking *waking, bool is_asleep)
+{
+    uint64_t now_ms = http_thread_now_ms(waking->request->thread);
+    if (waking->call != NULL || now_ms < waking->sent_ms + waking->pause_ms) return;
+    bool undelivered = is_asleep && waking->wakes >= WAKES_MAX;
+    g_autofree char *path = g_strconcat(waking->path, undelivered ? "&undelivered" : "", NULL);
+    struct call_request put = {
+        .method = "PUT", .path = path, .timeout_ms = WAKE_MS, .data = waking, .done = wake_done};
+    waking->call = forward_side_request(waking->request, put);
+    if (waking->call == NULL) return; /* there is no leader */
+    waking->was_asleep = is_asleep;
+    waking->sent_ms = now_ms;
+    waking->pause_ms = CLAMP(2 * waking->pause_ms, PAUSE_MIN_MS, PAUSE_MAX_MS);
+}
+
+/* Whether `worker`, which may be NULL, is awake and has to be requested again. */
+static bool needs_renewal(const struct request *request, const struct child_record *worker)
+{
+    return worker != NULL && worker->is_worker &&
+           worker->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           worker_needs_request(worker, shared_state_steady_ms(request->thread->plane->state));
+}
+
+static void renew(struct request *request, void *data)
+{
+    struct waking *waking = data;
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    bool is_due = needs_renewal(request, state_child(state, waking->name));
+    shared_state_done(request->thread->plane->state);
+    if (is_due) send_wake(waking, false);
+}
 
 /* ------------------------------------------------------------------ on the leader */
 
@@ -28,9 +108,14 @@ static void name_worker(struct request *request)
 static void put_done(struct request *request, struct apply_result *result)
 {
     bool is_async = request->number != 0;
+    if (request->dry_run || is_async) {
+        name_worker(request);
+        response_put_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, result);
+        return;
+    }
+    struct waking *waking = waking_new(request, request->arguments[0], request->arguments[1]);
     name_worker(request);
-    if (!request->dry_run && !is_async) wait_for_name(request);
-    else response_put_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, result);
+    wait_for_worker(request, &(struct wait_renewal){renew, waking, waking_free});
 }
 
 static void delete_done(struct request *request, struct apply_result *result)
@@ -52,9 +137,14 @@ static void submit(struct request *request, bool removes, write_done done)
     Brood__Command *command = COMMAND(WORKER_REQUEST, .worker_request = &worker);
     /* Requests for a running worker, and those beyond a limit, are too frequent for the log. */
     struct apply_result tried;
-    state_try(request_read_lock(request), command, &tried);
+    const struct state *state = request_read_lock(request);
+    state_try(state, command, &tried);
+    /* The dry run knows only the time of the last command. */
+    g_autofree char *name = worker_name(worker.service, worker.key);
+    bool renews =
+        tried.fault.code == FAULT_NONE && needs_renewal(request, state_child(state, name));
     request_read_unlock(request);
-    if (tried.changed || removes) request_write(request, command, done);
+    if (tried.changed || renews || removes) request_write(request, command, done);
     else if (tried.fault.code != FAULT_NONE) response_refusal(request, &tried);
     else done(request, &tried);
     apply_result_clear(&tried);
@@ -75,61 +165,23 @@ void workers_delete(struct request *request)
 
 /* ------------------------------------------------------------------ calls, on any server */
 
-struct waking {
-    struct request *request;
-    char *name, *path;
-    struct client_call *call;   /* the PUT in progress, or NULL */
-    struct fault refusal;       /* by the leader */
-    unsigned wakes;             /* PUTs that have succeeded */
-    uint64_t sent_ms, pause_ms; /* the time of the last PUT, and from then until the next */
-};
-
-static void waking_free(void *data)
-{
-    struct waking *waking = data;
-    if (waking->call != NULL) client_cancel(g_steal_pointer(&waking->call));
-    g_free(waking->name);
-    g_free(waking->path);
-    g_free(waking);
-}
-
-/* After a success the worker's record changes, and after a server error the delivery tries again by
- * itself. */
-static void wake_done(struct call_response *response, void *data)
-{
-    struct waking *waking = data;
-    if (g_steal_pointer(&waking->call) == NULL) return;
-    waking->wakes += response->status / 100 == 2;
-    if (response->status / 100 != 4) return;
-    for (enum fault_code code = FAULT_INVALID; code < FAULT_CODES; code++)
-        if (call_failed_with(response, code))
-            fault_set(&waking->refusal, code, "", "%s", response->error);
-    if (waking->refusal.code != FAULT_NONE) messages_retry(waking->request);
-}
-
 static bool wake(struct request *request, const struct child_record *child, void *data,
                  struct fault *fault)
 {
     struct waking *waking = data;
-    if (child != NULL && child->state == BROOD__CHILD_STATE__FAILED)
-        return fault_set(fault, FAULT_CONFLICT, "", "the worker has failed: %s", child->reason);
-    if (child != NULL) return true;
+    if (child != NULL && child->state == BROOD__CHILD_STATE__FAILED) {
+        if (child->rare->stopped_by_supervisor)
+            return fault_set(fault, FAULT_CONFLICT, "", "the worker has failed: %s", child->reason);
+        if (child->modify_index != waking->first_index) /* each call gets one attempt */
+            return fault_set(fault, FAULT_UNAVAILABLE, "", "the worker has failed: %s",
+                             child->reason);
+    }
+    if (child != NULL && !needs_renewal(request, child)) return true;
     if (waking->refusal.code != FAULT_NONE) {
         *fault = waking->refusal;
         return false;
     }
-    uint64_t now_ms = http_thread_now_ms(request->thread);
-    if (waking->call != NULL || now_ms < waking->sent_ms + waking->pause_ms) return true;
-    g_autofree char *path =
-        g_strconcat(waking->path, waking->wakes >= WAKES_MAX ? "&undelivered" : "", NULL);
-    waking->call = forward_side_request(request, (struct call_request){.method = "PUT",
-                                                                       .path = path,
-                                                                       .timeout_ms = WAKE_MS,
-                                                                       .data = waking,
-                                                                       .done = wake_done});
-    if (waking->call == NULL) return true; /* there is no leader */
-    waking->sent_ms = now_ms;
-    waking->pause_ms = CLAMP(2 * waking->pause_ms, PAUSE_MIN_MS, PAUSE_MAX_MS);
+    send_wake(waking, child == NULL);
     return true;
 }
 
@@ -139,21 +191,20 @@ void workers_deliver(struct request *request, bool call, const char *service, co
     g_autofree char *name = worker_name(service, key);
     const struct state *state = request_read_lock(request);
     const struct service_record *record = state_service(state, service);
+    const struct child_record *worker = state_child(state, name);
+    uint64_t first_index = worker != NULL ? worker->modify_index : 0;
     bool is_valid =
         name_check(service, "/name", &fault) && worker_key_check(key, &fault) &&
         worker_check_name(state, name, key, &fault) &&
-        (record == NULL || record->spec->channel || state_child(state, name) != NULL ||
+        (record == NULL || record->spec->channel || worker != NULL ||
          fault_set(&fault, FAULT_CONFLICT, "", "the service '%s' has no channel", service));
     request_read_unlock(request);
     if (!is_valid) {
         response_fault(request, &fault);
         return;
     }
-    g_autofree char *escaped = g_uri_escape_string(key, NULL, false);
-    struct waking *waking = g_new0(struct waking, 1);
-    waking->request = request;
-    waking->name = g_steal_pointer(&name);
-    waking->path = g_strconcat("/v1/services/", service, "/workers/", escaped, "?async", NULL);
+    struct waking *waking = waking_new(request, service, key);
+    waking->first_index = first_index;
     messages_deliver(
         request, call,
         &(struct message_target){

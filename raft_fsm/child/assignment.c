@@ -9,6 +9,7 @@
 #include "raft_fsm/child/sibling_restart.h"
 #include "raft_fsm/child/start_elsewhere.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
@@ -173,6 +174,8 @@ static void release_to_place(const struct state *state, const struct child_recor
     if (!waits) {
         next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
         shared_string_set(&next->reason, "");
+        if (old->assigned_generation == old->generation)
+            worker_delay_retry(state, next, state->steady_ms);
         return;
     }
     next->failure = old->failure;
@@ -347,9 +350,11 @@ void child_release(struct state *state, const struct child_record *child, enum r
     } else if (next->rare->given_up != NULL) {
         g_autofree char *reason = g_strdup(next->rare->given_up);
         child_give_up(state, next, reason);
-    } else if (next->rare->falls_asleep || (next->is_worker && was_wanted && status != NULL &&
-                                            status->state == BROOD__CHILD_STATE__COMPLETED)) {
-        worker_fall_asleep(state, next);
+    } else if (next->rare->falls_asleep) {
+        worker_fall_asleep(next);
+    } else if (next->is_worker && was_wanted && status != NULL &&
+               status->state == BROOD__CHILD_STATE__COMPLETED) {
+        worker_apply_exit(state, child, next, status);
     } else if (next->rare->turn == TURN(WAITS)) {
         release_with_siblings(state, next, status, was_wanted);
     } else if (run_is_interrupted(next)) {

@@ -98,6 +98,8 @@ static struct child_record *successor_of(struct state *state, const struct child
         g_clear_pointer(&next->rare->data, message_free);
         string_set(&next->rare->files_on, NULL);
         string_set(&next->rare->worker_failure, NULL);
+        next->rare->worked_revision = next->rare->worker_retries = 0;
+        next->rare->exits_at_once = next->rare->woken_for_trial = false;
     }
     if (next->rare->data != NULL) next->rare->data->rebind = false;
     child_reset_restarts(state, next);

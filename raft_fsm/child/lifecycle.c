@@ -160,7 +160,8 @@ void child_give_up(const struct state *state, struct child_record *next, const c
     child_transition(next, ON_GIVEN_UP);
     next->no_node_fits = false;
     next->rare->ended_at_ms = state->steady_ms;
-    bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
+    bool request_retries = next->is_worker && !next->rare->stopped_by_supervisor;
+    bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY && !request_retries;
     g_autofree char *text =
         stays ? g_strdup_printf("%s; run 'brood restart %s' to try again", reason, next->name)
               : g_strdup(reason);

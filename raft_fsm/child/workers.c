@@ -3,11 +3,11 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/workload.h"
 
 Brood__OnDemand worker_limits(const struct service_record *service)
 {
@@ -64,16 +64,9 @@ static void set_asleep(struct child_record *next, enum child_event event)
     shared_string_set(&next->reason, REASON_ASLEEP);
 }
 
-void worker_fall_asleep(struct state *state, struct child_record *next)
+void worker_fall_asleep(struct child_record *next)
 {
-    /* A release that found every worker asleep has no other way to become known as good. */
-    if (next->assigned_generation == next->generation && next->rare->ends == 0 &&
-        next->failure == BROOD__CHILD_STATUS__FAILURE__NONE &&
-        next->rare->state_lost_index < next->epoch &&
-        state_change(state, next->spec->service) == NULL)
-        workload_record_good_run(state, next->spec->service, next->spec);
     set_asleep(next, ON_STOP_ENDED);
-    string_set(&next->rare->worker_failure, NULL);
 }
 
 void worker_put_to_sleep(struct state *state, const struct child_record *worker,
@@ -82,8 +75,7 @@ void worker_put_to_sleep(struct state *state, const struct child_record *worker,
     g_assert(worker->is_worker && worker->node == NULL);
     struct child_record *next = child_copy(worker);
     set_asleep(next, ON_PUT_TO_SLEEP);
-    if (failure == NULL) failure = present_failure(worker);
-    if (failure != NULL) string_set(&next->rare->worker_failure, failure);
+    string_set(&next->rare->worker_failure, failure);
     child_store(state, next, "stop");
 }
 
@@ -105,17 +97,23 @@ void worker_start(struct state *state, const char *name, const struct spec *spec
     struct child_record *next = child_copy(worker);
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     next->rare->falls_asleep = false;
-    if (next->node == NULL) {
+    if (child_is_asleep(worker)) {
         set_spec(state, next, spec, revision);
         child_make_pending(state, next);
+        worker_delay_retry(state, next, worker->since_ms);
     }
-    child_store(state, next, "start");
+    worker_note_request(state, next);
+    bool only_renews = next->state == worker->state && next->desired == worker->desired &&
+                       !worker->rare->falls_asleep &&
+                       next->rare->not_before_ms == worker->rare->not_before_ms;
+    child_store(state, next, only_renews ? NULL : "start");
 }
 
 void worker_update_record(struct state *state, struct child_record *next)
 {
     if (child_is_asleep(next)) next->since_ms = state->steady_ms; /* becomes the key's used_ms */
     const struct child_record *old = state_child(state, next->name);
+    worker_track(state, old, next);
     bool is_stopped = old != NULL && old->desired == BROOD__DESIRED__DESIRED_RUNNING &&
                       next->desired == BROOD__DESIRED__DESIRED_STOPPED;
     /* An assignment that ends here has ended well, whatever was reported before. */

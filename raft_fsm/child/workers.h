@@ -15,14 +15,15 @@ bool worker_check_name(const struct state *state, const char *name, const char *
 /* Begins the planned stop of a stored worker that its agent reports as idle, unless it is already
  * stopping. Returns whether the record has changed. */
 bool worker_stop_idle(struct state *state, const char *node, const Brood__ChildStatus *status);
-/* For a worker whose assignment has ended with an idle stop or a successful exit. */
-void worker_fall_asleep(struct state *state, struct child_record *next);
-/* Puts a stored worker without a node to sleep. Its key remembers `failure`; if that is NULL, the
- * worker's own failure, if any. */
+/* For a worker whose assignment has ended with a stop that puts it to sleep, or with a successful
+ * exit. */
+void worker_fall_asleep(struct child_record *next);
+/* Puts a stored worker without a node to sleep. Its key remembers `failure`, which is copied. */
 void worker_put_to_sleep(struct state *state, const struct child_record *worker,
                          const char *failure);
 /* Wakes an existing worker, for which worker_check_record must pass, in that revision of its
- * service. One that is still stopping keeps its spec, and starts again afterwards. Borrows `spec`.
+ * service. One that is still stopping keeps its spec, and starts again afterwards. For one that is
+ * awake, this only records the request. Borrows `spec`.
  */
 void worker_start(struct state *state, const char *name, const struct spec *spec,
                   uint64_t revision);

@@ -11,6 +11,7 @@
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/child/state_writes.h"
+#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -249,11 +250,16 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
     if (command->unused) retention_sweep(state);
     for (size_t i = 0; i < command->n_items; i++) {
         const struct child_record *child = state_child(state, command->items[i]->name);
-        if (child == NULL || child->rare->ended_at_ms == 0 || child->node != NULL ||
-            child->modify_index != command->items[i]->modify_index) {
+        if (child == NULL || child->modify_index != command->items[i]->modify_index)
             continue; /* decided on stale state */
+        if (child->is_worker) {
+            if (worker_unwanted_at_ms(child) == 0 || worker_is_kept_by_rollout(state, child))
+                continue;
+            worker_retire(state, child);
+        } else {
+            if (child->rare->ended_at_ms == 0 || child->node != NULL) continue;
+            state_remove_child(state, command->items[i]->name);
         }
-        state_remove_child(state, command->items[i]->name);
         result->changed = true;
     }
 }

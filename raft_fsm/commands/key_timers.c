@@ -1,5 +1,6 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/deployments.h"
@@ -14,7 +15,7 @@ static const struct key_record *due_alarm(const struct state *state, const struc
     if (key == NULL || key->wake_at_ms > date_ms) return NULL;
     const struct service_record *service = state_service(state, table->head->workload);
     bool must_wait =
-        table->children.awake >= table->max_running || service->stopped || !service->spec->channel;
+        service->stopped || !service->spec->channel || !service_has_room_to_wake(state, service);
     return must_wait ? NULL : key;
 }
 

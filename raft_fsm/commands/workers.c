@@ -4,6 +4,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/state_writes.h"
+#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/difference.h"
@@ -26,7 +27,8 @@ static bool check_wake(const struct state *state, const Brood__WorkerRequest *co
     const struct child_record *child = state_child(state, name);
     result->created = !worker_exists(state, name);
     result->changed = child == NULL || child->rare->falls_asleep ||
-                      child->desired == BROOD__DESIRED__DESIRED_STOPPED;
+                      child->desired == BROOD__DESIRED__DESIRED_STOPPED ||
+                      worker_needs_request(child, state->steady_ms);
     return true;
 }
 
@@ -79,7 +81,7 @@ bool check_worker_request(const struct state *state, const Brood__WorkerRequest 
 static void apply_wake(struct state *state, const Brood__WorkerRequest *command, const char *name)
 {
     worker_wake(state, command->service, command->key);
-    if (!command->undelivered) return;
+    if (!command->undelivered || state_child(state, name)->rare->worker_failure != NULL) return;
     struct child_record *next = child_copy(state_child(state, name));
     child_note_incident(state, next, "it keeps exiting before it reads its message");
     child_store(state, next, NULL);

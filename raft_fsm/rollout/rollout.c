@@ -19,6 +19,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
@@ -70,6 +71,11 @@ static void step_skip(struct state *state, struct step *step)
 static void step_fail(struct state *state, struct step *step, const struct child_record *child,
                       const char *reason)
 {
+    bool blames_worker = step_is_of_worker(step) && child != NULL;
+    if (blames_worker && (!step->counts || step->compares)) {
+        worker_step_excuse(state, step);
+        return;
+    }
     Brood__Deployment *head = step->change->deployment->head;
     Brood__FailingChild *failing = message_new(&brood__failing_child__descriptor);
     failing->name = step_subject(step);
@@ -87,11 +93,17 @@ static void step_fail(struct state *state, struct step *step, const struct child
     step->was_stranded = false;
     step->change->deployment->progress_index = state->revision;
     step_enter(state, step, STEP(FAILED));
+    if (blames_worker) worker_step_compare(state, step);
 }
 
 static void step_pass(struct state *state, struct step *step)
 {
     step->change->deployment->progress_index = state->revision;
+    if (step->compares) { /* the previous revision works, so the recorded failure stands */
+        step->compares = false;
+        step_enter(state, step, STEP(FAILED));
+        return;
+    }
     if (step->surge == SURGE_STARTING) {
         step->surge = SURGE_SERVING;
         step_enter(state, step, STEP(WAITING));
@@ -159,6 +171,10 @@ static void judge(struct state *state, struct step *step)
     if (step->state != STEP(STARTING) && step->state != STEP(WATCHING) && step->state != STEP(DONE))
         return;
     const struct child_record *child = subject_of(state, step);
+    if (step_is_of_worker(step) && worker_step_is_futile(state, step, child)) {
+        worker_step_excuse(state, step);
+        return;
+    }
     if (child == NULL || step_target(step) == NULL) {
         if (child == NULL && step->state != STEP(DONE)) step_pass(state, step);
         return;
@@ -308,6 +324,7 @@ static void step_begin(struct state *state, struct step *step)
     const struct child_record *child = state_child(state, step->name);
     struct spec *target = step_target(step);
     step->failures = 0;
+    step->counts = step_is_of_worker(step) && worker_step_counts(state, step);
     step->was_stranded = child != NULL && is_stranded_already(step, child);
     step_enter(state, step, STEP(STARTING));
     trial_note_begin(step);
@@ -315,8 +332,10 @@ static void step_begin(struct state *state, struct step *step)
         if (child != NULL) remove_subject(state, step, child);
         return;
     }
-    /* A worker that has been deleted in the meantime is not created again. */
-    if (step->change->count == COUNT_ON_DEMAND && (child == NULL || child->removing)) return;
+    if (step_is_of_worker(step)) {
+        bool needs_update = worker_step_begin(state, step);
+        if (!needs_update) return;
+    }
     if (step_needs_surge(step, child)) step->surge = SURGE_STARTING;
     g_autofree char *name = step_subject(step);
     struct fault fault;
@@ -415,12 +434,12 @@ static bool has_run_well(const struct state *state, const struct change *change)
         const struct step *step = change_step(change, i);
         const struct child_record *child = state_child(state, step->name);
         if (step->action == STEP_ACTION(DELETE) || (step->state == STEP(SKIPPED) && returns) ||
-            (step->state == STEP(FAILED) && step->was_stranded))
+            (step->state == STEP(FAILED) && step->was_stranded) || step->excused)
             continue;
         if (step->state != STEP(DONE)) return false;
         has_run = has_run || (child != NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING);
     }
-    return has_run;
+    return change->count == COUNT_ON_DEMAND ? worker_trial_has_proven(state, change) : has_run;
 }
 
 /* What an aborted deployment has finished is not recorded: a later rollback would return to a mix
@@ -602,10 +621,20 @@ static bool have_canaries_passed(const struct deployment *deployment)
 {
     EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
         if (trial_needs_promotion(change) && change->trial.has_begun && !change->trial.has_passed &&
-            change->count != 0)
+            change->count != 0 && change->count != COUNT_ON_DEMAND)
             return false;
     }
     return true;
+}
+
+static const char *promotion_reason(const struct deployment *deployment)
+{
+    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
+        if (trial_needs_promotion(change) && change->count == COUNT_ON_DEMAND &&
+            !change->trial.has_passed)
+            return "no worker was able to try the new revision; promote it, or roll it back";
+    }
+    return "its canaries have passed; promote it, or roll it back";
 }
 
 /* Whether no step can begin and the deployment cannot end yet. The pacer looks up every child, so
@@ -622,6 +651,8 @@ static bool has_nothing_to_pace(const struct deployment *deployment)
 static void pace(struct state *state, struct deployment *deployment)
 {
     const size_t *counts = deployment->by_state;
+    for (size_t i = 0; i < deployment->change_count; i++)
+        worker_trial_review(state, &deployment->changes[i]);
     if (counts[STEP(WAITING)] > 0 && !keeps_token(state, deployment, NULL)) return;
     if (!trial_review(state, deployment) || has_nothing_to_pace(deployment)) return;
     struct pacer pacer;
@@ -629,8 +660,7 @@ static void pace(struct state *state, struct deployment *deployment)
     begin_steps(state, deployment, &pacer);
     if (!pacer.moving && pacer.needs_promotion && pacer.reason == NULL &&
         have_canaries_passed(deployment)) {
-        deployment_enter(state, deployment, DEPLOYMENT(PAUSED),
-                         "its canaries have passed; promote it, or roll it back");
+        deployment_enter(state, deployment, DEPLOYMENT(PAUSED), promotion_reason(deployment));
         MESSAGE_SET(deployment->head, awaits_promotion, true);
     } else if (!pacer.moving && !pacer.failed &&
                counts[STEP(WAITING)] + counts[STEP(STARTING)] == 0) {

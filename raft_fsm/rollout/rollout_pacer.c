@@ -7,6 +7,7 @@
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
@@ -29,6 +30,7 @@ struct tally {
     bool cannot_move;           /* a search of all nodes has found no room for the target */
     bool has_had_turn;          /* one of its steps took a turn in an earlier pass */
     bool shares_turn;           /* its first turn has gone to a replica that is down */
+    bool tries_sleeper;         /* a step that wakes a sleeper has not ended */
     bool is_ordered;            /* `order` has been worked out */
     struct order_decision order;
 };
@@ -115,7 +117,8 @@ static void check_predecessor(const struct pacer *pacer, const Brood__EntryRule_
     for (size_t i = 0; its != NULL && its->deployment == pacer->deployment && i < its->step_count;
          i++) {
         const struct step *step = change_step(its, i);
-        if (step->action == STEP_ACTION(DELETE) || g_hash_table_contains(pacer->stranded, step))
+        if (step->action == STEP_ACTION(DELETE) || step->excused ||
+            g_hash_table_contains(pacer->stranded, step))
             continue;
         if (step->state == STEP(FAILED) || step->state == STEP(SKIPPED)) {
             order->decision = PACER_NEVER;
@@ -266,10 +269,12 @@ static enum pacer_decision check_room(struct pacer *pacer, const struct step *st
 
 /* ---------------------------------------------------------------- all of it */
 
-/* The entries of a release share their turns, except those that are replaced all at once. */
+/* The entries of a release share their turns, except those that are replaced all at once. A worker
+ * that may never become ready must not hold up the others. */
 static bool takes_turn(const struct step *step)
 {
-    return step->disrupts && step->change->update->max_parallel > 0;
+    bool is_doubtful = step_is_of_worker(step) && step->state != STEP(WAITING) && !step->counts;
+    return step->disrupts && step->change->update->max_parallel > 0 && !is_doubtful;
 }
 
 /* Does a waiting step count for max_parallel, because it has a surge replica? */
@@ -291,6 +296,7 @@ static void count_step(struct pacer *pacer, const struct step *step)
     pacer->open += step->action != STEP_ACTION(DELETE) && (waits || begun);
     pacer->failed = pacer->failed || step->state == STEP(FAILED);
     tally->has_had_turn = tally->has_had_turn || (takes_turn(step) && !waits);
+    tally->tries_sleeper = tally->tries_sleeper || (step->wakes && (waits || begun));
     tally->replacing += replaces && (waits || begun);
     tally->has_failed =
         tally->has_failed || (step->action != STEP_ACTION(DELETE) && step->state == STEP(FAILED));
@@ -409,6 +415,7 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
     bool is_down = is_down_already(pacer, step, child), joins = is_down && tally->shares_turn;
     bool repairs = joins || (deployment_is_rollback(pacer->deployment) && !child_is_up(child));
     if (needs_turn && full && !repairs) return PACER_WAIT;
+    if (tally->tries_sleeper && !step->wakes) return PACER_WAIT;
     const struct order_decision *order = order_of(pacer, step->change);
     if (order->awaited[0] != '\0') return block(pacer, step, order->awaited, order->until);
     if (order->decision != PACER_GO) return order->decision;

@@ -4,6 +4,7 @@
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
 
@@ -128,6 +129,10 @@ static void append_new(struct derivation *derivation, struct step *step, const s
     step->state = STEP(WAITING);
     step->since_index = derivation->state->revision;
     if (former != NULL) step->failures = former->failures;
+    /* A worker that an unfinished release has broken still counts for the next one. */
+    const struct step *older = former != NULL ? former : state_step(derivation->state, step->name);
+    step->counts =
+        older != NULL && older->counts && !deployment_is_rollback(derivation->change->deployment);
     if (former != NULL && former->surge == SURGE_SERVING && step->action != STEP_ACTION(DELETE)) {
         g_autofree char *name = step_surge_name(former);
         if (child_is_up(state_child(derivation->state, name))) step->surge = SURGE_SERVING;
@@ -202,6 +207,15 @@ static bool is_wanted(const struct change *change, GHashTable *per_node,
     return index >= 0 && index < change->count;
 }
 
+static void derive_trial(struct derivation *derivation)
+{
+    const struct key_record *key = worker_trial_choose(derivation->state, derivation->change);
+    if (key == NULL) return;
+    struct step step = {
+        .name = (char *)key->name, .action = STEP_ACTION(UPDATE), .disrupts = true, .wakes = true};
+    append_new(derivation, &step, NULL);
+}
+
 static void derive(struct derivation *derivation)
 {
     const struct state *state = derivation->state;
@@ -221,6 +235,7 @@ static void derive(struct derivation *derivation)
     for (guint i = children->len; i-- > 0;)
         if (!is_wanted(change, per_node, children->pdata[i]))
             derive_unwanted(derivation, children->pdata[i]);
+    derive_trial(derivation);
 }
 
 void change_derive_steps(const struct state *state, struct change *change, bool watches,
@@ -323,7 +338,7 @@ void change_amend(struct state *state, struct change *change, const struct spec 
     replacement_end(&replacement);
     /* The failure for which a step was skipped may be gone. If not, it is skipped again. */
     for (size_t i = 0; !deployment_is_rollback(deployment) && i < deployment->step_count; i++)
-        if (deployment->steps[i].state == STEP(SKIPPED))
+        if (deployment->steps[i].state == STEP(SKIPPED) && !deployment->steps[i].excused)
             step_enter(state, &deployment->steps[i], STEP(WAITING));
     change_put_service(state, change);
 }

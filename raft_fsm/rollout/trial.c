@@ -5,6 +5,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/runs.h"
 
 /* One loss may be a coincidence. */
@@ -41,11 +42,12 @@ bool trial_is_canary(const struct change *change, const char *name)
            g_tree_lookup_node(change->trial.canaries, name) != NULL;
 }
 
-/* A stopped or stranded replica would prove nothing as a canary. */
+/* A stopped or stranded replica, or a failing worker, would prove nothing as a canary. */
 static bool can_run(const struct state *state, const struct step *step)
 {
+    if (step_is_of_worker(step)) return step->wakes || worker_step_counts(state, step);
     const struct child_record *child = state_child(state, step->name);
-    if (child == NULL || child->removing) return step->change->count != COUNT_ON_DEMAND;
+    if (child == NULL || child->removing) return true;
     return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child->no_node_fits &&
            (child->node == NULL || !node_is_gone(state_node(state, child->node)));
 }
@@ -104,12 +106,14 @@ static bool replaces_processes(const struct state *state, const struct change *c
 static void review_canaries(const struct state *state, struct change *change)
 {
     struct exposure *trial = &change->trial;
-    trial->is_limited = trial->is_limited || replaces_processes(state, change);
+    trial->is_limited =
+        trial->is_limited || trial->uses_sleeper || replaces_processes(state, change);
     if (!trial->is_limited) return;
-    size_t others = 0;
+    size_t others = state_key_totals(state, change->name).asleep;
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = change_step(change, i);
         const struct child_record *child = state_child(state, step->name);
+        if (step->excused || state_sleeper(state, step->name) != NULL) continue;
         if (step->action == STEP_ACTION(DELETE))
             trial->withholds |=
                 step->state == STEP(WAITING) && child != NULL && child->node != NULL;
@@ -133,6 +137,7 @@ static void halt(struct state *state, struct deployment *deployment, Brood__Depl
 static bool has_lost_its_subjects(const struct change *change)
 {
     if (!change->trial.has_begun || change->trial.has_passed || change->count == 0) return false;
+    if (change->count == COUNT_ON_DEMAND) return false; /* another key is tried instead */
     bool only_canaries = trial_needs_promotion(change) && canaries_left(change) == 0;
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = change_step(change, i);
@@ -207,8 +212,9 @@ static bool is_held_back(const struct state *state, const struct change *change,
         state_supervisor(state, change->before->supervisor);
     if (supervisor == NULL || supervisor->removing) return false;
     const Brood__Deployment *head = change->deployment->head;
+    bool tries_sleeper = change->trial.uses_sleeper && !change->trial.has_passed;
     return head->kind == DEPLOYMENT_KIND(APPLY) && !head->rolling_back &&
-           (head->state == DEPLOYMENT(PAUSED) || trial_needs_promotion(change));
+           (head->state == DEPLOYMENT(PAUSED) || tries_sleeper || trial_needs_promotion(change));
 }
 
 struct spec *trial_accepted_spec(const struct state *state, const struct workload *workload,
@@ -234,6 +240,7 @@ void trial_inherit(const struct state *state, struct deployment *draft)
             continue;
         const Brood__Deployment *head = older->deployment->head;
         if (!head->promoted) change->trial = trial_copy(&older->trial);
+        change->trial.sleepers_tried = 0;
         if (head->n_lost_nodes > draft->head->n_lost_nodes)
             STRINGS_SET(draft->head, lost_nodes, head->lost_nodes, head->n_lost_nodes);
     }

@@ -6,8 +6,9 @@
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/workload.h"
 
-/* The workload's newest spec or, if its release is paused or needs a promotion, the spec that a
- * rollback would restore. Returns a new reference, and sets `*revision` unless that is NULL. */
+/* The workload's newest spec or, if its release is paused, needs a promotion or is being tried on a
+ * sleeper, the spec that a rollback would restore. Returns a new reference, and sets `*revision`
+ * unless that is NULL. */
 struct spec *trial_accepted_spec(const struct state *state, const struct workload *workload,
                                  uint64_t *revision);
 /* Whether the child `name` was given the change's target ahead of the promotion. */

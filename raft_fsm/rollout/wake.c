@@ -3,6 +3,7 @@
 #include "lib/model/manifest/worker_key.h"
 #include "raft_fsm/child/admission.h"
 #include "raft_fsm/child/child_specs.h"
+#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/trial.h"
@@ -14,21 +15,6 @@ static bool refuse_at_limit(const struct service_record *service, const char *li
                      "the service '%s' has reached its on_demand.%s of %" G_GUINT64_FORMAT
                      "; delete workers, or raise the limit",
                      service->name, limit, value);
-}
-
-/* A worker without a process that has failed, or keeps crashing; or NULL. A rollout keeps its own.
- */
-static const struct child_record *find_broken(const struct state *state, const char *service)
-{
-    g_autoptr(GPtrArray) workers = workload_children(state, service);
-    EACH_POINTER (const struct child_record, worker, workers) {
-        if (worker->node == NULL && state_step(state, worker->name) == NULL &&
-            !worker->rare->stopped_by_supervisor &&
-            (worker->state == BROOD__CHILD_STATE__FAILED ||
-             worker->state == BROOD__CHILD_STATE__BACKOFF))
-            return worker;
-    }
-    return NULL;
 }
 
 static bool is_awake(const struct state *state, const char *name)
@@ -85,13 +71,9 @@ bool worker_check_record(const struct state *state, const struct service_record 
     return true;
 }
 
-/* The worker that must sleep before another can wake; NULL if none must, or none can. */
-static const struct child_record *find_evicted(const struct state *state,
-                                               const struct service_record *service)
+static bool counts_as_running(const struct state *state, const char *name)
 {
-    if (state_key_totals(state, service->name).awake != worker_limits(service).max_running)
-        return NULL;
-    return find_broken(state, service->name);
+    return is_awake(state, name) && !worker_has_given_way(state_child(state, name));
 }
 
 bool worker_check_wake(const struct state *state, const struct service_record *service,
@@ -101,11 +83,10 @@ bool worker_check_wake(const struct state *state, const struct service_record *s
         return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is stopped", service->name);
     if (!worker_check_record(state, service, key, fault)) return false;
     g_autofree char *name = worker_name(service->name, key);
+    if (counts_as_running(state, name)) return true;
+    if (!service_has_room_to_wake(state, service))
+        return refuse_at_limit(service, "max_running", worker_limits(service).max_running, fault);
     if (is_awake(state, name)) return true;
-    uint32_t max_running = worker_limits(service).max_running;
-    if (state_key_totals(state, service->name).awake >= max_running &&
-        find_evicted(state, service) == NULL)
-        return refuse_at_limit(service, "max_running", max_running, fault);
     struct room_request room = {service->spec->supervisor, .joining = 1, .field = ""};
     return check_supervisor_room(state, &room, fault) && check_cluster_room(state, 1, "", fault);
 }
@@ -115,17 +96,14 @@ bool worker_check_wake(const struct state *state, const struct service_record *s
 void worker_wake(struct state *state, const char *service, const char *key)
 {
     g_autofree char *name = worker_name(service, key);
-    if (!is_awake(state, name)) {
-        const struct child_record *evicted = find_evicted(state, state_service(state, service));
-        if (evicted != NULL) worker_put_to_sleep(state, evicted, NULL);
-    }
+    if (!counts_as_running(state, name)) service_make_room(state, state_service(state, service));
     struct workload workload = service_workload(state_service(state, service));
     const struct step *step = state_step(state, name);
     uint64_t revision = workload.newest.number;
     g_autoptr(spec_scope) spec = step != NULL && step->state != STEP(WAITING)
                                      ? spec_ref(workload.newest.spec)
                                      : trial_accepted_spec(state, &workload, &revision);
-    bool joins = step == NULL && !spec_equal(spec, workload.newest.spec);
+    bool joins = step == NULL && !is_awake(state, name) && !spec_equal(spec, workload.newest.spec);
     if (worker_exists(state, name)) worker_start(state, name, spec, revision);
     else
         child_create(state, name, spec_ref(spec),

@@ -23,6 +23,10 @@ static void fill_step(Brood__SnapshotDeployment__Step *message, const struct ste
     message->disrupts = step->disrupts;
     message->trusted = step->trusted;
     message->was_stranded = step->was_stranded;
+    message->counts = step->counts;
+    message->excused = step->excused;
+    message->wakes = step->wakes;
+    message->compares = step->compares;
 }
 
 /* The caller frees the array `canaries`, whose strings are borrowed. */
@@ -32,6 +36,9 @@ static void fill_trial(Brood__SnapshotDeployment__Change *message, const struct 
     message->withholds = trial->withholds;
     message->begun = trial->has_begun;
     message->passed = trial->has_passed;
+    message->uses_sleeper = trial->uses_sleeper;
+    message->lacks_proof = trial->lacks_proof;
+    message->sleepers_tried = trial->sleepers_tried;
     if (trial->canaries == NULL) return;
     message->canaries = g_new(char *, (size_t)g_tree_nnodes(trial->canaries));
     for (GTreeNode *at = g_tree_node_first(trial->canaries); at != NULL; at = g_tree_node_next(at))
@@ -132,6 +139,10 @@ static bool restore_step(struct change *change, const Brood__SnapshotDeployment_
                                 .disrupts = message->disrupts,
                                 .trusted = message->trusted,
                                 .was_stranded = message->was_stranded,
+                                .counts = message->counts,
+                                .excused = message->excused,
+                                .wakes = message->wakes,
+                                .compares = message->compares,
                             });
     return message->surge <= SURGE_SERVING &&
            (change->target != NULL || message->action == STEP_ACTION(DELETE) ||
@@ -165,7 +176,10 @@ static bool restore_change(const struct state *state, struct deployment *deploym
     change->trial = (struct exposure){.is_limited = message->is_limited,
                                       .withholds = message->withholds,
                                       .has_begun = message->begun,
-                                      .has_passed = message->passed};
+                                      .has_passed = message->passed,
+                                      .uses_sleeper = message->uses_sleeper,
+                                      .lacks_proof = message->lacks_proof,
+                                      .sleepers_tried = message->sleepers_tried};
     for (size_t i = 0; i < message->n_canaries; i++)
         trial_add_canary(&change->trial, message->canaries[i]);
     for (size_t i = 0; i < message->n_steps; i++)

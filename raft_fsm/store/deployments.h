@@ -40,6 +40,12 @@ struct step {
     bool trusted : 1;      /* it cannot, and the previous spec ran well: it passes unwatched */
     bool was_stranded : 1; /* no node fitted the child even before it began */
     bool touched : 1;      /* its child has changed in the command under way */
+
+    /* Only for workers: see rollout/worker_trial.h. */
+    bool counts : 1;   /* its failure is a failure of the deployment */
+    bool excused : 1;  /* it was skipped because it says nothing about the target */
+    bool wakes : 1;    /* it tries the target on a sleeper */
+    bool compares : 1; /* that has failed, and the worker now runs the previous revision */
 };
 
 /* What a change has done with its target so far. Unlike the steps, it is never derived again. */
@@ -49,6 +55,11 @@ struct exposure {
     bool withholds;  /* it has had more to do than its canaries, so it needs a promotion */
     bool has_begun;  /* a child has been given a target that is not known to work */
     bool has_passed; /* a child has passed */
+
+    /* Only for on-demand services. */
+    bool uses_sleeper; /* no awake worker was healthy, so the target is tried on a sleeper */
+    bool lacks_proof;  /* some key has worked before, but none has passed with the target */
+    uint32_t sleepers_tried;
 };
 
 /* One service of a deployment, or one child that is no replica. */

@@ -31,6 +31,7 @@ struct event {
     int32_t pid;
     bool assignment;  /* the node's assignments have changed: agents that wait for them are woken */
     bool frees_place; /* a reservation (memory.h) or the halt of a deployment may have ended */
+    bool of_worker;   /* the child belongs to an on-demand service */
     char name_bytes[];
 };
 /* Both return one reference, and copy the strings or take them from the cache. The caller's

@@ -113,6 +113,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     const Brood__ChildRare *rare = worker->rare;
     Brood__ChildRare kept = BROOD__CHILD_RARE__INIT;
     kept.worker_failure = rare->worker_failure;
+    kept.worker_retries = rare->worker_retries;
     kept.stopped_by_supervisor = rare->stopped_by_supervisor;
     kept.move_to = rare->move_to;
     kept.recovery = rare->recovery;
@@ -153,6 +154,8 @@ void sleeper_store(struct state *state, const struct child_record *worker)
     key->started_at_ms = worker->started_at_ms;
     key->incarnation = worker->incarnation;
     key->restarts = worker->restarts;
+    key->worked_revision = worker->rare->worked_revision;
+    key->exits_at_once = worker->rare->exits_at_once;
     key->has_run = worker->has_run;
     key->stored = stored_state_ref(worker->stored);
     key->wake_at_ms = sleeper_wake_at_ms(state, worker->stored);
@@ -218,6 +221,8 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     next->started_at_ms = key->started_at_ms;
     next->incarnation = key->incarnation;
     next->restarts = key->restarts;
+    next->rare->worked_revision = key->worked_revision;
+    next->rare->exits_at_once = key->exits_at_once;
     next->has_run = key->has_run && key->revision == service->revision;
     next->stored = stored_state_ref(key_table_stored(table, key));
     if (key->modify_index < table->head->discarded_index)

@@ -27,6 +27,8 @@ struct key_record {
     Brood__DataLocation *data;   /* or NULL */
     Brood__ChildRare *rare;      /* only the fields that outlast a process; usually NULL */
     uint32_t incarnation, restarts;
+    uint32_t worked_revision;
+    bool exits_at_once;
     bool has_run;
     bool has_files; /* in its BROOD_DATA_DIR on `node` */
     char name[];    /* of the worker, followed by the key */

@@ -82,6 +82,8 @@ void penalties_note(struct state *state, const struct child_record *child,
         status->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED) {
         return;
     }
+    /* Anybody who may call a service can make its workers fail, with a bad key or message. */
+    if (child->is_worker) return;
     bool leaves = g_strcmp0(next->rare->avoid_node, child->node) == 0;
     bool cannot_start = (status->state == BROOD__CHILD_STATE__FAILED ||
                          next->state == BROOD__CHILD_STATE__FAILED) &&

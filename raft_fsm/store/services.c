@@ -9,6 +9,7 @@
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
 
@@ -363,6 +364,9 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     MESSAGE_SET(shown, state,
                 summarise(shown, change, workload->stopped, spec_is_job(workload->newest.spec),
                           counts.unknown > 0));
+    if (shown->on_demand && shown->state == SERVICE_STATE(READY) &&
+        service_total_failure(state, workload->name, state->steady_ms) != NULL)
+        shown->state = SERVICE_STATE(DOWN);
     return shown;
 }
 

@@ -227,6 +227,7 @@ static void add_child_event(struct state *state, const char *type, const struct 
         .incarnation = shown->incarnation,
         .pid = next != NULL ? next->pid : 0,
         .assignment = next != NULL && next->node != NULL && next->wanted_index == state->revision,
+        .of_worker = shown->is_worker,
         .frees_place = memory_reservation_shrinks(old, next) || claims_have_changed(old, next),
     };
     state_emit(state, &event);

@@ -5,6 +5,7 @@
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/worker_health.h"
 
 #define LONG_RUN_MS 600000
 
@@ -130,12 +131,23 @@ static bool judge_by_runs(const struct child_record *job, bool presumed)
     return presumed && (has_succeeded || !has_failed);
 }
 
+/* The first revision of an on-demand service has no key on which its release could try it, and
+ * workers may never run for long. */
+static bool has_served_a_key(const struct state *state, const struct service_record *service)
+{
+    const struct deployment *release = state_deployment(state, service->lineage.deployment);
+    if (release != NULL && release->head->state != DEPLOYMENT(SUCCEEDED)) return false;
+    return service_has_working_key(state, service->name, service->revision);
+}
+
 bool workload_ran_well(const struct state *state, const struct workload *workload)
 {
     if (workload->newest.lineage.ran_well) return true;
     const char *name = workload->name;
     if (state_change(state, name) != NULL) return false;
     if (workload->child != NULL) return has_run_long(state, workload->child);
+    if (workload->count == COUNT_ON_DEMAND && has_served_a_key(state, workload->service))
+        return true;
     g_autoptr(GPtrArray) replicas = workload_children(state, name);
     bool any = false;
     for (guint i = 0; i < replicas->len; i++) {

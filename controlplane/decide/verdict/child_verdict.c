@@ -84,7 +84,9 @@ static void judge_running(struct judgement *judgement, const struct child_record
                           enum goal goal)
 {
     if (child_is_asleep(child)) {
-        if (goal == GOAL_READY) find(judgement, child, OUTCOME(CONFLICT));
+        bool has_failed = child->rare->worker_failure != NULL;
+        if (goal == GOAL_READY)
+            find(judgement, child, has_failed ? OUTCOME(FAILED) : OUTCOME(CONFLICT));
     } else if (stays_down(child) && goal == GOAL_MOVED && child_binding(child) != NULL) {
         judge_stopped(judgement, child); /* its data is being copied; the move only chose a node */
     } else if (stays_down(child)) {
@@ -202,8 +204,9 @@ void judge_child(struct judgement *judgement, const struct child_record *child, 
 static void judge_replica(const struct child_record *replica, struct judgement *judgement)
 {
     const struct expectation *expected = judgement->expected;
-    bool is_concerned =
-        !replica->removing && !replica->rare->surge && !worker_is_in_transit(replica);
+    /* Workers come and go, and only a deployment can tell whose failure is its own. */
+    bool is_concerned = !replica->removing && !replica->rare->surge &&
+                        (!replica->is_worker || child_serves(replica));
     if (expected->goal == GOAL_STOPPED) is_concerned = true;
     if (expected->goal == GOAL_REMOVED) is_concerned = replica->create_index <= expected->since;
     if (expected->goal == GOAL_RELOADED) is_concerned = replica->assigned->reload_index != 0;

@@ -25,6 +25,7 @@ static bool needs_trial(const struct generation *newest)
 /* A stopped workload accepts a new revision without running it, so that revision may be broken. */
 static bool is_untried(const struct state *state, const struct change *change)
 {
+    if (change->count == COUNT_ON_DEMAND) return false; /* see lacks_proof */
     struct workload workload;
     if (change->target == NULL || change->target->scheduled ||
         !state_workload(state, change->name, &workload) || workload.newest.lineage.ran_well ||
@@ -49,6 +50,8 @@ static bool has_no_node(const struct state *state, const struct change *change)
  * release has nothing else, because it may be meant for nodes that join later. */
 static const char *first_untried(const struct state *state, const struct deployment *deployment)
 {
+    EACH_IN (const struct change, change, deployment->changes, deployment->change_count)
+        if (change->trial.lacks_proof) return change->name;
     if (deployment->head->kind != DEPLOYMENT_KIND(APPLY)) return NULL;
     bool is_empty = deployment->change_count > 0;
     for (size_t i = 0; i < deployment->change_count; i++) {
@@ -122,6 +125,11 @@ static char *explain(const struct state *state, const struct deployment *deploym
         if (has_no_node(state, &(struct change){.name = (char *)name}))
             return g_strdup_printf("%s was stored, but has not run because no node matches it",
                                    name);
+        const struct service_record *service = state_service(state, name);
+        if (service != NULL && service->count == COUNT_ON_DEMAND && !service->stopped)
+            return g_strdup_printf("%s was updated, but the new revision is unverified because its "
+                                   "workers were already failing or cannot reach their data",
+                                   name);
         return g_strdup_printf("%s was updated, but the new revision has not run because it is "
                                "stopped; run 'brood start %s'",
                                name, name);
@@ -138,11 +146,6 @@ static void review_entries(struct judgement *judgement, const struct deployment 
         if (change->target == NULL || change->target->scheduled) continue;
         const struct service_record *service = state_service(judgement->state, change->name);
         g_autoptr(GPtrArray) children = workload_children(judgement->state, change->name);
-        if (change->count == COUNT_ON_DEMAND && change->step_count == 0 && service != NULL &&
-            !service->lineage.ran_well &&
-            access_service(judgement->expected->token, BROOD__RULE__RIGHT__READ, service, NULL))
-            judgement_note(judgement, "%s has no running worker; its next call tries this revision",
-                           change->name);
         for (guint k = 0; k < children->len; k++) {
             const struct child_record *child = children->pdata[k];
             if (!access_child(judgement->expected->token, BROOD__RULE__RIGHT__READ, child, NULL))

@@ -26,6 +26,7 @@ Suite *suite_cluster(void);
 Suite *suite_tokens(void);
 Suite *suite_join(void);
 Suite *suite_trials(void);
+Suite *suite_failing_workers(void);
 Suite *suite_handoff(void);
 Suite *suite_overlap(void);
 Suite *suite_snapshot(void);

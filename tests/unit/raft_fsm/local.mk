@@ -14,6 +14,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/era_rig.c tests/unit/raft_fsm/era_rig.h \
 	tests/unit/raft_fsm/test_era.c \
 	tests/unit/raft_fsm/test_adoption.c \
+	tests/unit/raft_fsm/test_failing_workers.c \
 	tests/unit/raft_fsm/test_handoff.c \
 	tests/unit/raft_fsm/test_keys.c \
 	tests/unit/raft_fsm/test_lease_settings.c \

@@ -14,6 +14,7 @@ int main(void)
     srunner_add_suite(runner, suite_tokens());
     srunner_add_suite(runner, suite_join());
     srunner_add_suite(runner, suite_trials());
+    srunner_add_suite(runner, suite_failing_workers());
     srunner_add_suite(runner, suite_members());
     srunner_add_suite(runner, suite_names());
     srunner_add_suite(runner, suite_handoff());

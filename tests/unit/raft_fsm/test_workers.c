@@ -112,6 +112,7 @@ START_TEST(a_release_neither_fails_for_deleted_workers_nor_creates_them_again)
     DO(worker_request("b", true));
     bring_up(name_of("a"));
     bring_up(name_of("b"));
+    pass(name_of("c"));
     ck_assert_int_eq(state_deployment(state, deployment)->head->state, DEPLOYMENT(SUCCEEDED));
     ck_assert(worker("a") == NULL && worker("b") == NULL);
 }
@@ -163,26 +164,12 @@ START_TEST(a_broken_worker_gives_its_place_to_another_key)
 }
 END_TEST
 
-START_TEST(only_an_idle_stop_that_keeps_the_state_shows_that_a_revision_is_good)
-{
-    put_to_sleep("a");
-    put_to_sleep("b");
-    deploy(web_with(2, ON_DEMAND));
-    wake("d");
-    DO(report_idle("d"));
-    stop("d");
-    ck_assert(!state_service(state, "web")->lineage.ran_well);
-    wake("d");
-    put_to_sleep("d");
-    ck_assert(state_service(state, "web")->lineage.ran_well);
-}
-END_TEST
-
 START_TEST(waking_and_sleeping_do_not_renew_the_restart_budget_of_the_supervisor)
 {
     DO(apply_manifest(
         "{'supervisor':'shop','max_restarts':9,'on_limit':'stop_all','children':[" API "]}", 1));
-    crash(name_of("a"));
+    bring_up("api-0");
+    crash("api-0");
     wake("c");
     put_to_sleep("c");
     ck_assert_ptr_nonnull(state_supervisor(state, "shop")->window);
@@ -242,7 +229,6 @@ Suite *suite_workers(void)
     tcase_add_test(tests, a_rollback_of_one_name_discards_the_states_of_no_other);
     tcase_add_test(tests, a_release_prunes_sleeping_workers_only_if_it_succeeds);
     tcase_add_test(tests, a_broken_worker_gives_its_place_to_another_key);
-    tcase_add_test(tests, only_an_idle_stop_that_keeps_the_state_shows_that_a_revision_is_good);
     tcase_add_test(tests, waking_and_sleeping_do_not_renew_the_restart_budget_of_the_supervisor);
     tcase_add_loop_test(
         tests, random_requests_and_releases_leave_sleeping_workers_on_the_newest_revision, 0, 20);

@@ -143,7 +143,7 @@ def test_a_worker_that_crashes_on_its_state_keeps_it_and_is_a_problem(cluster):
     call(cluster, "a")
     wait_asleep(cluster, 1)
     crashes = ["/bin/sh", "-c", "read -r state <&3; sleep 0.2; exit 1"]
-    deploy(cluster, command=crashes, restart_limit={"max": 0})
+    deploy(cluster, command=crashes, restart_limit={"max": 0}, update={"on_failure": "continue"})
     name = cluster.api("PUT", path("a") + "?async", status=202)["name"]
     wait_until(
         "it is started again after its restart limit",

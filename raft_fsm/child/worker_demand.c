@@ -1,0 +1,328 @@
+#include "raft_fsm/child/worker_demand.h"
+#include "lib/base/message.h"
+#include "lib/model/stored_state.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/workers.h"
+#include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/workload.h"
+
+#define CHILD(state) BROOD__CHILD_STATE__##state
+
+/* Long enough for a waiting request to renew it, however short `idle` is. */
+#define DEMAND_MIN_MS 3000
+/* The longest delay is below the default timeout of a call, so that the first call after a repair
+ * succeeds. */
+#define RETRY_FIRST_MS UINT64_C(1000)
+#define RETRY_DOUBLINGS_MAX 2u
+#define RETRY_MAX_MS (RETRY_FIRST_MS << RETRY_DOUBLINGS_MAX)
+/* Well below WORKER_SETTLE_MS, so that a program near either limit does not seem to have changed.
+ */
+#define AT_ONCE_MS 1000
+/* Workers that do not count for max_running may exceed it by its own value, or by this many. */
+#define UNCOUNTED_MIN 8u
+
+/* ----------------------------------------------------------------- requests */
+
+/* `idle: 0` keeps only workers that serve awake for ever. */
+static uint64_t demand_ms(const struct child_record *worker)
+{
+    static const Brood__OnDemand defaults = BROOD__ON_DEMAND__INIT;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(worker->spec);
+    bool has_idle = spec->on_demand != NULL && spec->on_demand->idle_ms > 0;
+    int64_t idle_ms = has_idle ? spec->on_demand->idle_ms : defaults.idle_ms;
+    return (uint64_t)MAX(idle_ms, DEMAND_MIN_MS);
+}
+
+/* The additional third covers the requests that follow, which then need no write. */
+static void extend_demand(const struct state *state, struct child_record *next)
+{
+    uint64_t duration_ms = demand_ms(next);
+    next->rare->wanted_until_ms = state->steady_ms + duration_ms + duration_ms / 3;
+}
+
+static bool waits_too_long(const struct child_record *worker, uint64_t now_ms)
+{
+    return worker->node == NULL && worker->state == CHILD(BACKOFF) &&
+           worker->rare->not_before_ms > now_ms + RETRY_MAX_MS;
+}
+
+bool worker_needs_request(const struct child_record *worker, uint64_t now_ms)
+{
+    if (worker->rare->stopped_by_supervisor) return false;
+    if (worker->rare->woken_for_trial || worker->state == CHILD(FAILED)) return true;
+    if (worker_is_sound(worker, now_ms)) return false;
+    return waits_too_long(worker, now_ms) ||
+           worker->rare->wanted_until_ms < now_ms + demand_ms(worker);
+}
+
+static void set_start_time(const struct state *state, struct child_record *next, uint64_t at_ms)
+{
+    next->rare->not_before_ms = at_ms;
+    next->rare->restart_at_ms = state_date_of(state, at_ms);
+}
+
+void worker_delay_retry(const struct state *state, struct child_record *next, uint64_t failed_ms)
+{
+    if (next->rare->worker_failure == NULL || next->state != CHILD(PENDING)) return;
+    uint32_t doublings = MIN(next->rare->worker_retries, RETRY_DOUBLINGS_MAX);
+    uint64_t at_ms = failed_ms + (RETRY_FIRST_MS << doublings);
+    next->rare->worker_retries = doublings + 1;
+    if (at_ms <= state->steady_ms) return;
+    child_transition(next, ON_DELAYED);
+    shared_string_set(&next->reason, next->rare->worker_failure);
+    set_start_time(state, next, at_ms);
+}
+
+void worker_note_request(struct state *state, struct child_record *next)
+{
+    extend_demand(state, next);
+    next->rare->woken_for_trial = false;
+    if (next->state == CHILD(FAILED) && !next->rare->stopped_by_supervisor) {
+        uint64_t failed_ms = next->rare->ended_at_ms;
+        string_set(&next->rare->worker_failure, next->reason);
+        child_make_pending(state, next);
+        worker_delay_retry(state, next, failed_ms);
+    } else if (waits_too_long(next, state->steady_ms)) {
+        set_start_time(state, next, state->steady_ms + RETRY_MAX_MS);
+    }
+}
+
+/* ------------------------------------------------------------------- health */
+
+/* What is wrong with a worker that does not work. Borrowed. */
+static const char *failure_text(const struct child_record *worker)
+{
+    if (child_serves(worker)) return "it keeps crashing";
+    if (worker->state != CHILD(STARTING) && worker->reason[0] != '\0') return worker->reason;
+    if (worker->assigned->last_failure != NULL) return worker->assigned->last_failure;
+    if (worker->rare->worker_failure != NULL) return worker->rare->worker_failure;
+    return "it did not become ready while it was requested";
+}
+
+static void note_success(const struct child_record *old, struct child_record *next)
+{
+    next->rare->worked_revision = (uint32_t)child_assigned_revision(old);
+    next->rare->worker_retries = 0;
+    string_set(&next->rare->worker_failure, NULL);
+}
+
+/* A process that is stopped while it serves has worked, however briefly it ran, unless a rollout
+ * has doubts about it. */
+static bool has_worked(const struct state *state, const struct child_record *old,
+                       const struct child_record *next)
+{
+    uint64_t now_ms = state->steady_ms;
+    if (!child_serves(old) || worker_is_failing(old, now_ms)) return false;
+    if (worker_has_served_for(old, WORKER_SETTLE_MS, now_ms)) return true;
+    bool is_idle = next->rare->falls_asleep && !next->want_down;
+    if (is_idle) return true;
+    const struct step *step = state_step(state, old->name);
+    bool is_doubted = step != NULL && step->state != STEP(WAITING) && !step->counts;
+    return next->state == CHILD(STOPPING) && worker_is_sound(old, now_ms) && !is_doubted;
+}
+
+/* The servers do not see the requests that a serving worker gets, so they assume one at the moment
+ * of an interruption. Repeated crashes are the exception, or they would keep it awake for ever. */
+static bool is_assumed_wanted(const struct child_record *old, const struct child_record *next,
+                              uint64_t now_ms)
+{
+    if (old == NULL || child_is_asleep(old) || old->generation != next->generation) return true;
+    if (old->state == CHILD(UNKNOWN) || old->want_down) return true;
+    if (child_new_failures(old, next) > 0)
+        return old->rare->failed_ms == 0 || old->rare->failed_ms + RECENT_MS < now_ms;
+    return worker_is_sound(old, now_ms) && !child_serves(next);
+}
+
+void worker_track(const struct state *state, const struct child_record *old,
+                  struct child_record *next)
+{
+    if (old != NULL && has_worked(state, old, next)) {
+        note_success(old, next);
+        next->rare->exits_at_once &=
+            !worker_has_served_for(old, WORKER_SETTLE_MS, state->steady_ms);
+    }
+    /* A new spec clears the failures of a child, but the key is not known to work until it serves.
+     */
+    if (old != NULL && !old->removing && old->generation != next->generation &&
+        worker_is_failing(old, state->steady_ms))
+        string_set(&next->rare->worker_failure, failure_text(old));
+    if (child_is_asleep(next)) {
+        next->rare->wanted_until_ms = 0;
+        next->rare->woken_for_trial = false;
+    } else if (is_assumed_wanted(old, next, state->steady_ms)) {
+        extend_demand(state, next);
+    }
+}
+
+static bool is_watched(const struct step *step)
+{
+    return step != NULL && (step->state == STEP(STARTING) || step->state == STEP(WATCHING));
+}
+
+/* A worker in its first run has no habits yet, so the key that fell asleep last is consulted too.
+ */
+static bool usually_exits_at_once(const struct state *state, const struct child_record *worker)
+{
+    if (worker->rare->exits_at_once) return true;
+    struct record_walk sleepers = walk_healthy_sleepers(state, worker->spec->service);
+    const struct key_record *last = sleepers.next(&sleepers);
+    return last != NULL && last->exits_at_once;
+}
+
+void worker_apply_exit(struct state *state, const struct child_record *old,
+                       struct child_record *next, const Brood__ChildStatus *status)
+{
+    bool was_never_ready = old->spec->has_readiness && old->reported_state != CHILD(RUNNING);
+    bool is_early = was_never_ready || status->ran_ms < AT_ONCE_MS;
+    const struct step *step = state_step(state, old->name);
+    bool is_usual = usually_exits_at_once(state, old);
+    if (is_early && is_watched(step) && step->disrupts && !is_usual) {
+        child_give_up(state, next, "it exited successfully, but is expected to keep running");
+        return;
+    }
+    note_success(old, next);
+    /* A revision on trial must not set the standard by which it is judged. */
+    const struct change *change = state_change(state, old->spec->service);
+    bool is_on_trial = change != NULL && spec_is_same_release(change->target, old->spec);
+    if (is_usual || !is_on_trial)
+        next->rare->exits_at_once = was_never_ready || status->ran_ms < WORKER_SETTLE_MS;
+    worker_fall_asleep(next);
+}
+
+/* ----------------------------------------------------------------- retiring */
+
+/* A worker that `on_limit: stop_all` has stopped waits for an operator, like its siblings. */
+static bool can_retire(const struct child_record *worker)
+{
+    return worker->desired == BROOD__DESIRED__DESIRED_RUNNING && !worker->rare->falls_asleep &&
+           !worker->rare->stopped_by_supervisor && worker->state != CHILD(UNKNOWN);
+}
+
+/* A quick restart is often not reported as a state of its own. */
+static bool has_crashed_unwanted(const struct child_record *worker)
+{
+    return worker->rare->has_probation_ms &&
+           worker->rare->failed_ms >= worker->rare->wanted_until_ms;
+}
+
+uint64_t worker_unwanted_at_ms(const struct child_record *child)
+{
+    if (!child->is_worker || !can_retire(child) || child->want_down) return 0;
+    if (child->rare->woken_for_trial) { /* it stays only until its health is known */
+        if (child_serves(child)) return child->started_steady_ms + WORKER_SETTLE_MS;
+        if (child_difference(child) == DIFFERENCE_FAILING) return child->since_ms;
+    }
+    if (child->state == CHILD(STOPPING)) return 0;
+    /* Nothing renews the demand of an alarm. The readiness timeout limits this first attempt. */
+    bool has_alarm = child->stored != NULL && child->stored->alarm_at_ms != 0;
+    if (has_alarm && child->state == CHILD(STARTING) && child->rare->streak == 0 &&
+        !child_is_unplaced(child))
+        return 0;
+    if (child_serves(child) && !has_crashed_unwanted(child)) return 0;
+    return child->rare->wanted_until_ms;
+}
+
+/* A failed step is the evidence against a paused release, and is tried again when that resumes. */
+static bool decides_release(const struct step *step)
+{
+    return step != NULL && step->counts && (is_watched(step) || step->state == STEP(FAILED));
+}
+
+bool worker_is_kept_by_rollout(const struct state *state, const struct child_record *worker)
+{
+    const struct step *step = state_step(state, worker->name);
+    if (step == NULL || step->excused) return false;
+    return is_watched(step) || decides_release(step) || worker->rare->woken_for_trial;
+}
+
+void worker_retire(struct state *state, const struct child_record *worker)
+{
+    bool works = child_serves(worker) && !worker_is_failing(worker, state->steady_ms);
+    g_autofree char *failure = works ? NULL : g_strdup(failure_text(worker));
+    if (worker->node == NULL) {
+        worker_put_to_sleep(state, worker, failure);
+        return;
+    }
+    struct child_record *next = child_copy(worker);
+    string_set(&next->rare->worker_failure, failure);
+    next->rare->falls_asleep = true;
+    next->rare->woken_for_trial = false;
+    extend_demand(state, next); /* it may decline an idle stop */
+    if (!child_serves(worker)) {
+        shared_string_set(&next->reason, failure);
+        child_want_down(state, next, -1);
+    } else if (failure != NULL) {
+        child_plan_stop(state, next, STOP_FOR(STOP), failure);
+    } else {
+        child_plan_stop(state, next, STOP_FOR(IDLE), "it is idle");
+    }
+    child_store(state, next, "idle");
+}
+
+/* -------------------------------------------------------------- max_running */
+
+bool worker_has_given_way(const struct child_record *worker)
+{
+    return worker->rare->falls_asleep && worker->rare->worker_failure != NULL;
+}
+
+/* Prefers a worker without a process, and then the one that was requested longest ago. */
+static bool gives_way_before(const struct child_record *worker, const struct child_record *other)
+{
+    if (other == NULL) return true;
+    if ((worker->node == NULL) != (other->node == NULL)) return worker->node == NULL;
+    return worker->rare->wanted_until_ms < other->rare->wanted_until_ms;
+}
+
+/* Sets `*displaced` to the worker that must give way, or to NULL. */
+static bool find_room(const struct state *state, const struct service_record *service,
+                      const struct child_record **displaced)
+{
+    uint32_t limit = state_key_table(state, service->name)->max_running;
+    uint32_t awake = state_key_totals(state, service->name).awake;
+    *displaced = NULL;
+    if (awake < limit) return true;
+
+    uint32_t uncounted = 0;
+    const struct child_record *failing = NULL;
+    g_autofree char *prefix = g_strconcat(service->name, "-", NULL);
+    EACH_CHILD (worker, walk_unconverged(state, prefix)) {
+        if (!g_str_has_prefix(worker->name, prefix)) break;
+        /* The index also has children that have recovered, but not the same on every server. */
+        if (worker->removing || g_strcmp0(worker->spec->service, service->name) != 0 ||
+            !child_is_unconverged(worker, state->steady_ms))
+            continue;
+        bool is_lost = worker->node != NULL && node_is_gone(state_node(state, worker->node));
+        if (is_lost || worker_has_given_way(worker)) {
+            uncounted += 1;
+        } else if (can_retire(worker) && worker_is_failing(worker, state->steady_ms) &&
+                   !decides_release(state_step(state, worker->name)) &&
+                   gives_way_before(worker, failing)) {
+            failing = worker;
+        }
+    }
+    /* Processes that are slow to stop must not pile up without a bound. */
+    bool may_add_record = awake < limit + MAX(limit, UNCOUNTED_MIN);
+    if (awake - uncounted < limit && may_add_record) return true;
+    if (awake - uncounted <= limit && failing != NULL && (may_add_record || failing->node == NULL))
+        *displaced = failing;
+    return *displaced != NULL;
+}
+
+bool service_has_room_to_wake(const struct state *state, const struct service_record *service)
+{
+    const struct child_record *displaced;
+    return find_room(state, service, &displaced);
+}
+
+void service_make_room(struct state *state, const struct service_record *service)
+{
+    const struct child_record *displaced;
+    find_room(state, service, &displaced);
+    if (displaced != NULL) worker_retire(state, displaced);
+}

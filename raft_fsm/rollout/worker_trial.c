@@ -1,0 +1,259 @@
+#include "raft_fsm/rollout/worker_trial.h"
+#include "lib/base/message.h"
+#include "raft_fsm/child/child_specs.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/child/workers.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/wake.h"
+#include "raft_fsm/store/data_locations.h"
+#include <string.h>
+
+/* A release may damage the data of each key on which it is tried. */
+#define SLEEPERS_TRIED_MAX 3
+
+bool step_is_of_worker(const struct step *step)
+{
+    return step->change->count == COUNT_ON_DEMAND && step_target(step) != NULL;
+}
+
+static bool is_awake(const struct child_record *worker)
+{
+    return worker != NULL && worker->desired == BROOD__DESIRED__DESIRED_RUNNING;
+}
+
+static bool is_open(const struct step *step)
+{
+    return step->state == STEP(WAITING) || step->state == STEP(STARTING) ||
+           step->state == STEP(WATCHING);
+}
+
+static bool is_stranded(const struct state *state, const struct child_record *worker)
+{
+    if (worker->node != NULL) return node_is_gone(state_node(state, worker->node));
+    if (!child_awaits_data(worker)) return false;
+    const struct node_record *node = state_node(state, child_binding(worker)->node);
+    return node == NULL || node_is_gone(node) || node->draining;
+}
+
+bool worker_step_counts(const struct state *state, const struct step *step)
+{
+    if (step->state != STEP(WAITING)) return step->counts;
+    const struct child_record *worker = state_child(state, step->name);
+    if (!is_awake(worker) || is_stranded(state, worker)) return false;
+    if (step->counts) return true; /* it is being tried again */
+    /* A key that first runs during the deployment may be mistyped, and about to crash. */
+    uint64_t begun_index = step->change->deployment->head->create_index;
+    bool is_new = worker->create_index > begun_index ||
+                  (worker->rare->worked_revision == 0 && worker->modify_index > begun_index);
+    if (is_new && !worker_has_served_for(worker, WORKER_SETTLE_MS, state->steady_ms)) return false;
+    return worker_is_healthy(worker, state->steady_ms);
+}
+
+/* ------------------------------------------------------- choosing a sleeper */
+
+/* Whether the change could break workers, and none has passed with its target yet. */
+static bool awaits_proof(const struct change *change)
+{
+    if (change->count != COUNT_ON_DEMAND || change->target == NULL || change->before == NULL)
+        return false;
+    return !change->trial.has_passed && !change->deployment->head->rolling_back &&
+           spec_change_disrupts(change->before, change->target);
+}
+
+static bool can_start(const struct state *state, const struct change *change,
+                      const struct key_record *key)
+{
+    const struct service_record *service = state_service(state, change->name);
+    if (!worker_check_record(state, service, key_text(key), &(struct fault){0})) return false;
+    if (key->data == NULL) return true;
+    g_autoptr(child_scope) worker = key_as_child(state, key);
+    if (child_binding(worker) == NULL) return true;
+    const struct node_record *node = state_node(state, child_binding(worker)->node);
+    return node != NULL && node->state == BROOD__NODE_STATE__NODE_READY && !node->draining &&
+           !node->leaving;
+}
+
+/* Leaves out the keys that have failed during this deployment. */
+static const struct key_record *find_sleeper(const struct state *state, const struct change *change,
+                                             struct record_walk sleepers, bool must_have_worked)
+{
+    unsigned examined = 0;
+    EACH_KEY(key, sleepers)
+    {
+        bool was_tried =
+            key_failure(key) != NULL && key->modify_index > change->deployment->head->create_index;
+        if (!was_tried && (key->worked_revision != 0 || !must_have_worked) &&
+            can_start(state, change, key))
+            return key;
+        examined += 1;
+        if (examined == SLEEPERS_EXAMINED_MAX) break;
+    }
+    return NULL;
+}
+
+static const struct key_record *find_healthy_sleeper(const struct state *state,
+                                                     const struct change *change)
+{
+    return find_sleeper(state, change, walk_healthy_sleepers(state, change->name), true);
+}
+
+static bool may_wake(const struct state *state, const struct change *change)
+{
+    const struct service_record *service = state_service(state, change->name);
+    return service != NULL && !service->stopped &&
+           change->trial.sleepers_tried < SLEEPERS_TRIED_MAX;
+}
+
+const struct key_record *worker_trial_choose(const struct state *state, const struct change *change)
+{
+    if (!awaits_proof(change) || !may_wake(state, change)) return NULL;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        if (step->state == STEP(FAILED) || (step->state == STEP(SKIPPED) && !step->excused))
+            return NULL;
+        if (is_open(step) && (step->wakes || worker_step_counts(state, step))) return NULL;
+    }
+    const struct key_record *key = find_healthy_sleeper(state, change);
+    if (key != NULL) return key;
+    /* The release may be the repair for keys that have failed. */
+    key = find_sleeper(state, change, walk_troubled_sleepers(state, change->name), true);
+    if (key != NULL || change->step_count > 0 || change->trial.sleepers_tried > 0) return key;
+    return find_sleeper(state, change, walk_sleepers(state, change->name, NULL), false);
+}
+
+void worker_trial_review(struct state *state, struct change *change)
+{
+    if (change->count != COUNT_ON_DEMAND || change->target == NULL) return;
+    bool is_unproven = awaits_proof(change);
+    change->trial.lacks_proof = is_unproven && service_has_working_key(state, change->name, 0);
+    if (change->unchanged) return;
+    const struct key_record *key = worker_trial_choose(state, change);
+    if (key != NULL) change_amend(state, change, change->target, change->count);
+    for (size_t i = 0; i < change->step_count; i++) {
+        struct step *step = change_step(change, i);
+        change->trial.uses_sleeper |= step->wakes;
+        bool has_begun = is_open(step) && step->state != STEP(WAITING);
+        if (has_begun && step_is_of_worker(step) && !step->counts && !is_unproven)
+            worker_step_excuse(state, step);
+    }
+}
+
+bool worker_trial_has_proven(const struct state *state, const struct change *change)
+{
+    if (change->trial.has_passed) return true;
+    if (deployment_is_rollback(change->deployment)) return !change->trial.lacks_proof;
+    const struct service_record *service = state_service(state, change->name);
+    if (service == NULL || change->before == NULL || awaits_proof(change)) return false;
+    /* The processes are the same as before, so the target is as good as its predecessor. */
+    struct generation newest = service_generation(service);
+    g_autoptr(GArray) history = history_list(&newest);
+    const struct generation *before = history_find(history, change->revision_before);
+    return before != NULL && before->lineage.ran_well;
+}
+
+/* -------------------------------------------------------------------- steps */
+
+/* The trial takes place even if no worker can give way, and then exceeds max_running by one. */
+static void wake_sleeper(struct state *state, struct step *step)
+{
+    struct change *change = step->change;
+    const struct service_record *service = state_service(state, change->name);
+    uint64_t revision = service->revision;
+    service_make_room(state, service);
+    worker_start(state, step->name, change->target, revision);
+    struct child_record *next = child_copy(state_child(state, step->name));
+    next->rare->woken_for_trial = true;
+    bool has_only_failed = next->rare->worked_revision == 0 && next->rare->worker_failure != NULL;
+    step->counts = !has_only_failed && !deployment_is_rollback(change->deployment);
+    change->trial.sleepers_tried += 1;
+    child_store(state, next, NULL);
+}
+
+bool worker_step_begin(struct state *state, struct step *step)
+{
+    step->excused = false;
+    step->compares = false;
+    if (is_awake(state_child(state, step->name))) {
+        step->wakes &= step->counts;
+        return true;
+    }
+    const struct key_record *key = step->wakes ? state_sleeper(state, step->name) : NULL;
+    if (key != NULL && may_wake(state, step->change) && can_start(state, step->change, key)) {
+        wake_sleeper(state, step);
+        return false;
+    }
+    /* A worker that is still stopping needs the target, in case it is requested again. */
+    const struct child_record *worker = state_child(state, step->name);
+    return worker != NULL && !worker->removing && !child_is_asleep(worker);
+}
+
+bool worker_step_is_futile(const struct state *state, const struct step *step,
+                           const struct child_record *worker)
+{
+    if (step->state == STEP(DONE)) return false;
+    if (worker == NULL || worker->removing || is_stranded(state, worker)) return true;
+    if (child_is_asleep(worker)) { /* it passes if it has run and exited successfully */
+        uint64_t revision = step->compares ? step->change->revision_before : step->generation;
+        return worker->rare->worker_failure != NULL || revision == 0 ||
+               worker->rare->worked_revision != revision;
+    }
+    bool can_fail = step->counts && !step->compares;
+    return !can_fail &&
+           (child_is_unplaced(worker) || !is_awake(worker) || worker_has_given_way(worker));
+}
+
+static void withdraw_failure(Brood__Deployment *head, const char *name)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < head->n_failing; i++)
+        if (strcmp(head->failing[i]->name, name) == 0) message_free(head->failing[i]);
+        else head->failing[kept++] = head->failing[i];
+    head->n_failing = kept;
+}
+
+/* The key has failed with both revisions. */
+static void end_comparison(struct state *state, struct step *step)
+{
+    const struct child_record *worker = state_child(state, step->name);
+    if (worker != NULL && !worker->removing && !child_is_asleep(worker))
+        child_change_spec(state, worker, step->change->target);
+    withdraw_failure(step->change->deployment->head, step->name);
+}
+
+void worker_step_excuse(struct state *state, struct step *step)
+{
+    struct change *change = step->change;
+    if (step->compares) end_comparison(state, step);
+    /* Otherwise a stream of mistyped keys could postpone the deadline for ever. */
+    if (step->counts || step->wakes) change->deployment->progress_index = state->revision;
+    step->counts = step->wakes = step->compares = false;
+    step->excused = true;
+    if (change->trial.canaries != NULL) g_tree_remove(change->trial.canaries, step->name);
+    step_enter(state, step, STEP(SKIPPED));
+}
+
+void worker_step_compare(struct state *state, struct step *step)
+{
+    const struct change *change = step->change;
+    const struct child_record *worker = state_child(state, step->name);
+    struct workload workload;
+    if (!step->wakes || !is_awake(worker) || !state_workload(state, change->name, &workload))
+        return;
+    /* The release itself may have damaged the data, so the last healthy key is not excused. */
+    bool has_successor = may_wake(state, change) && find_healthy_sleeper(state, change) != NULL;
+    bool was_healthy = worker->rare->worked_revision != 0 && worker->rare->worker_failure == NULL;
+    if (was_healthy && !has_successor) return;
+    uint64_t revision;
+    g_autoptr(spec_scope) previous = trial_accepted_spec(state, &workload, &revision);
+    if (spec_equal(previous, change->target)) return;
+
+    child_change_spec(state, worker, previous);
+    struct child_record *next = child_copy(state_child(state, step->name));
+    child_set_revision(next, revision);
+    if (next->node == NULL) child_make_pending(state, next);
+    child_store(state, next, "state");
+    step->compares = true;
+    step->failures = 0;
+    step_enter(state, step, STEP(STARTING));
+}

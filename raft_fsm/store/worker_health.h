@@ -1,0 +1,39 @@
+/* worker_health.h — whether the workers of an on-demand service work
+ * (docs/decisions/0082-failing-workers.md). Pure; the state's lock guards it.
+ *
+ * All times are steady times in milliseconds. Pointers are borrowed until the state changes. */
+#ifndef BROOD_RAFT_FSM_STORE_WORKER_HEALTH_H
+#define BROOD_RAFT_FSM_STORE_WORKER_HEALTH_H
+
+#include "raft_fsm/store/keys.h"
+
+/* A program without a readiness check is reported as running even if it is about to crash. This is
+ * how long it must run to remove that doubt. */
+#define WORKER_SETTLE_MS 2000
+/* A search among the sleepers of a service gives up after this many keys. */
+#define SLEEPERS_EXAMINED_MAX 1000
+
+/* Whether the worker serves, and its process has been running for at least `duration_ms`. */
+bool worker_has_served_for(const struct child_record *worker, uint64_t duration_ms,
+                           uint64_t now_ms);
+/* Whether the worker serves, and has recovered from any earlier failure. */
+bool worker_is_sound(const struct child_record *worker, uint64_t now_ms);
+/* Whether the worker has failed, keeps crashing or cannot be placed, or did so before and has not
+ * served since. A single crash that a restart repairs does not count. */
+bool worker_is_failing(const struct child_record *worker, uint64_t now_ms);
+/* Whether the worker is sound, or worked the last time and has not failed since. */
+bool worker_is_healthy(const struct child_record *worker, uint64_t now_ms);
+
+/* Whether some key is known to have worked with this revision, or with any if `revision` is 0.
+ * Cost: O(awake workers) at worst. */
+bool service_has_working_key(const struct state *state, const char *service, uint64_t revision);
+/* If a sleeper has failed and no key of the service is free of failures, returns the sleeper that
+ * failed last. Otherwise returns NULL. */
+const struct key_record *service_total_failure(const struct state *state, const char *service,
+                                               uint64_t now_ms);
+/* A sleeper whose recent failure deserves an operator's attention, or NULL. Anybody can mistype a
+ * key, so keys that have never worked count only if there are several. */
+const struct key_record *service_recent_failure(const struct state *state, const char *service,
+                                                uint64_t now_ms);
+
+#endif

@@ -1,0 +1,466 @@
+/* Workers that fail, and the trial of a release on a sleeper. The tests play leader and agent: a
+ * worker crashes if its key is in `broken` or its program is BAD. */
+#include "lib/base/message.h"
+#include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/store/workload.h"
+#include "tests/unit/raft_fsm/service_rig.h"
+
+#define ON_DEMAND "'count':'on_demand'"
+#define BOUND ON_DEMAND ",'directories':[{'type':'state','path':'${BROOD_NAME}'}]"
+#define STATE(name) BROOD__CHILD_STATE__##name
+enum program { GOOD = 2, BAD, EXITS };
+
+static const char *broken; /* each key is one letter */
+
+static const char *name_of(char key)
+{
+    g_autofree char *name = worker_name("web", (char[]){key, '\0'});
+    return g_intern_string(name);
+}
+
+static const struct child_record *worker(char key)
+{
+    return state_child(state, name_of(key));
+}
+
+static Brood__Command *request(char key)
+{
+    return worker_request((char[]){key, '\0'}, false);
+}
+
+static int program_of(const struct spec *spec)
+{
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    return g_ascii_digit_value(message->command[0][0]);
+}
+
+static void wait_ms(uint64_t duration_ms)
+{
+    Brood__Command *command = sweep_command();
+    command->at_ms = state_steady_ms(state) + duration_ms;
+    DO(command);
+}
+
+static void report_as(char key, Brood__ChildState reported, bool idle)
+{
+    Brood__Command *command = report(state, name_of(key), reported, reported != STATE(RUNNING));
+    Brood__ChildStatus *status = command->report->report->children[0];
+    status->incarnation = 1;
+    MESSAGE_SET(status, started_at, status->epoch);
+    MESSAGE_SET(status, idle, idle);
+    DO(command);
+}
+
+/* Takes the worker one step further, as the scheduler or its agent would. */
+static void advance(char key)
+{
+    const struct child_record *child = worker(key);
+    if (child == NULL) return;
+    if (child->node == NULL) DO(assign(state, name_of(key), "n1"));
+    else if (child->want_down) report_as(key, STATE(STOPPED), false);
+    else if (child->state == STATE(STARTING)) report_as(key, STATE(RUNNING), false);
+    else if (strchr(broken, key) != NULL || program_of(child->spec) == BAD)
+        DO(report_spent(state, name_of(key)));
+    else if (program_of(child->spec) == EXITS) report_as(key, STATE(COMPLETED), false);
+}
+
+static void run(char key)
+{
+    if (worker(key) != NULL && worker(key)->want_down) advance(key);
+    for (int i = 0; i < 3; i++)
+        advance(key);
+}
+
+static void wake(char key)
+{
+    DO(request(key));
+    run(key);
+}
+
+static void use(char key)
+{
+    wake(key);
+    wait_ms(WORKER_SETTLE_MS);
+    report_as(key, STATE(RUNNING), true);
+    advance(key);
+}
+
+/* What the leader proposes at worker_unwanted_at_ms. */
+static void retire(char key)
+{
+    if (worker(key) == NULL) return;
+    g_autofree char *text =
+        g_strdup_printf("{'items':[{'name':'%s','modify_index':%" G_GUINT64_FORMAT "}]}",
+                        name_of(key), worker(key)->modify_index);
+    Brood__Command *command = sweep_command();
+    message_free(command->forget);
+    command->forget = message_of(&brood__forget__descriptor, text);
+    DO(command);
+}
+
+static Brood__Deployment__State deployment_state(void)
+{
+    return state_deployment(state, current)->head->state;
+}
+
+static bool lacks_proof(void)
+{
+    return state_deployment(state, current)->changes[0].trial.lacks_proof;
+}
+
+static Brood__Deployment__State finish(void)
+{
+    for (int round = 0; round < 30 && deployment_state() == DEPLOYMENT(RUNNING); round++) {
+        uint64_t stable_index = state_revision(state);
+        for (const char *key = "abcdxy"; *key != '\0'; key++)
+            run(*key);
+        DO(deployment_timeout(current, stable_index, 0));
+    }
+    return deployment_state();
+}
+#define FINISH(end) ck_assert_msg(finish() == DEPLOYMENT(end), "%s", picture())
+
+/* The keys a and b sleep, and b was used last. */
+static void set_up_sleepers(void)
+{
+    broken = "xy";
+    state = state_new();
+    DO(register_node("n1", "n1", "boot"));
+    wait_ms(1000);
+    deploy(web_with(1, ON_DEMAND));
+    use('a');
+    use('b');
+}
+
+/* ---------------------------------------------------------- failing workers */
+
+START_TEST(requests_keep_a_pending_worker_awake_with_few_writes)
+{
+    DO(request('c'));
+    uint64_t until_ms = worker_unwanted_at_ms(worker('c'));
+    wait_ms(60000);
+    ck_assert(!worker_needs_request(worker('c'), state_steady_ms(state)));
+    wait_ms(60000);
+    DO(request('c'));
+    ck_assert_uint_eq(worker_unwanted_at_ms(worker('c')), until_ms + 120000);
+    run('c');
+    ck_assert_uint_eq(worker_unwanted_at_ms(worker('c')), 0);
+}
+END_TEST
+
+START_TEST(repeated_crashes_do_not_keep_a_worker_awake)
+{
+    wake('x');
+    uint64_t until_ms = worker_unwanted_at_ms(worker('x'));
+    wait_ms(5000);
+    run('x');
+    ck_assert_uint_eq(worker_unwanted_at_ms(worker('x')), until_ms);
+    retire('x');
+    ck_assert_ptr_nonnull(key_failure(state_sleeper(state, name_of('x'))));
+}
+END_TEST
+
+START_TEST(requests_retry_a_failed_worker_with_a_growing_delay_even_if_it_sleeps)
+{
+    static const uint64_t delays_ms[] = {1000, 2000, 4000, 4000};
+    DO(request('x'));
+    for (size_t i = 0; i < G_N_ELEMENTS(delays_ms); i++) {
+        advance('x');
+        report_as('x', STATE(FAILED), false);
+        if (i % 2 == 1) retire('x');
+        DO(request('x'));
+        DO(request('x'));
+        ck_assert_int_eq(worker('x')->state, STATE(BACKOFF));
+        ck_assert_uint_eq(worker('x')->rare->not_before_ms, state_steady_ms(state) + delays_ms[i]);
+    }
+}
+END_TEST
+
+START_TEST(unplaced_and_crashing_workers_give_way_at_max_running)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'max_running':2}"));
+    DO(request('x'));
+    DO(request('y'));
+    REFUSED(request('a'), THROTTLED);
+    DO(assign(state, name_of('x'), NULL));
+    advance('y');
+    crash(name_of('y'));
+    crash(name_of('y'));
+    wake('a');
+    wake('b');
+    ck_assert(worker('x') == NULL && worker('y')->want_down);
+    REFUSED(request('x'), THROTTLED);
+    REFUSED(request('y'), THROTTLED);
+}
+END_TEST
+
+START_TEST(a_crashing_key_counts_against_neither_its_supervisor_nor_its_node)
+{
+    DO(apply_manifest("{'supervisor':'shop','max_restarts':0,'on_limit':'stop_all','children':"
+                      "[{'name':'web','command':['1']," ON_DEMAND "}]}"));
+    wake('a');
+    wake('x');
+    ck_assert_int_eq(worker('x')->state, STATE(FAILED));
+    ck_assert(child_serves(worker('a')));
+    ck_assert_uint_eq(state_node_penalty(state, "n1", NULL, state_steady_ms(state)), 0);
+}
+END_TEST
+
+START_TEST(failed_sleepers_are_reported_unless_one_key_was_merely_mistyped)
+{
+    broken = "abx";
+    for (const char *key = "xab"; *key != '\0'; key++) {
+        wake(*key);
+        retire(*key);
+        uint64_t now_ms = state_steady_ms(state);
+        ck_assert_int_eq(service_recent_failure(state, "web", now_ms) != NULL, *key != 'x');
+        ck_assert_int_eq(service_total_failure(state, "web", now_ms) != NULL, *key == 'b');
+    }
+}
+END_TEST
+
+/* ------------------------------------------------------------------- trials */
+
+START_TEST(a_release_is_tried_on_the_last_used_key_which_then_sleeps_again)
+{
+    DO(web_with(GOOD, ON_DEMAND));
+    ck_assert(worker('a') == NULL && program_of(worker('b')->spec) == GOOD);
+    retire('b');
+    FINISH(SUCCEEDED);
+    ck_assert(state_service(state, "web")->lineage.ran_well);
+    retire('b');
+    advance('b');
+    ck_assert_ptr_null(key_failure(state_sleeper(state, name_of('b'))));
+    DO(WEB("'rollback'"));
+    FINISH(SUCCEEDED);
+}
+END_TEST
+
+START_TEST(a_change_of_limits_wakes_no_key)
+{
+    DO(web_with(1, ON_DEMAND ",'on_demand':{'max_running':2}"));
+    EXPECT("succeeded:");
+    ck_assert(state_service(state, "web")->lineage.ran_well);
+}
+END_TEST
+
+START_TEST(other_keys_get_the_previous_revision_until_the_trial_has_passed)
+{
+    DO(web_with(GOOD, ON_DEMAND ",'update':{'max_parallel':9}"));
+    wake('a');
+    ck_assert_int_eq(program_of(worker('a')->spec), 1);
+    FINISH(SUCCEEDED);
+    ck_assert_int_eq(program_of(worker('a')->spec), GOOD);
+}
+END_TEST
+
+START_TEST(a_sleeper_is_the_canary_instead_of_a_failing_worker)
+{
+    wake('x');
+    DO(web_with(GOOD, ON_DEMAND ",'update':{'canary':1}"));
+    FINISH(PAUSED);
+    wake('a');
+    ck_assert(program_of(worker('a')->spec) == 1 && program_of(worker('b')->spec) == GOOD);
+    DO(deployment_request(current, REQUEST(PROMOTE)));
+    FINISH(SUCCEEDED);
+}
+END_TEST
+
+START_TEST(neither_resuming_nor_replacing_a_failed_release_excuses_its_worker)
+{
+    DO(worker_request("a", true));
+    DO(web_with(BAD, ON_DEMAND ",'update':{'on_failure':'pause'}"));
+    FINISH(PAUSED);
+    retire('b');
+    DO(deployment_request(current, REQUEST(RESUME)));
+    FINISH(PAUSED);
+    DO(web_with(EXITS, ON_DEMAND));
+    FINISH(ROLLED_BACK);
+}
+END_TEST
+
+START_TEST(a_key_that_broke_in_its_sleep_does_not_fail_a_good_release)
+{
+    broken = "b";
+    DO(web_with(GOOD, ON_DEMAND));
+    FINISH(SUCCEEDED);
+    ck_assert(!lacks_proof() && !is_mixed());
+    ck_assert_uint_eq(state_deployment(state, current)->head->n_failing, 0);
+}
+END_TEST
+
+START_TEST(a_release_is_unproven_until_one_of_the_failed_keys_works_with_it)
+{
+    broken = "ab";
+    wake('a');
+    wake('b');
+    retire('b');
+    DO(web_with(BAD, ON_DEMAND));
+    FINISH(SUCCEEDED);
+    ck_assert(lacks_proof());
+    broken = "";
+    DO(web_with(GOOD, ON_DEMAND));
+    FINISH(SUCCEEDED);
+    ck_assert(!lacks_proof());
+}
+END_TEST
+
+START_TEST(exiting_at_once_fails_a_release_only_if_workers_did_not_do_so_before)
+{
+    DO(web_with(EXITS, ON_DEMAND));
+    FINISH(ROLLED_BACK);
+    report_as('b', STATE(COMPLETED), false);
+    DO(web_with(EXITS, ON_DEMAND));
+    FINISH(SUCCEEDED);
+    ck_assert(!lacks_proof());
+}
+END_TEST
+
+START_TEST(a_key_whose_node_is_lost_before_or_during_its_trial_is_passed_over)
+{
+    DO(worker_request("a", true));
+    DO(worker_request("b", true));
+    deploy(web_with(1, BOUND));
+    ck_assert(!lacks_proof());
+    DO(register_node("n2", "n2", "boot"));
+    use('a');
+    for (const char *key = "bc"; *key != '\0'; key++) {
+        DO(request(*key));
+        DO(assign(state, name_of(*key), "n2"));
+        use(*key);
+    }
+    DO(web_with(GOOD, BOUND));
+    DO(node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
+    DO(assign(state, name_of('c'), NULL));
+    ck_assert(worker('a') != NULL && worker('b') == NULL);
+    FINISH(SUCCEEDED);
+    ck_assert(!lacks_proof());
+}
+END_TEST
+
+static void act_randomly(GRand *random)
+{
+    for (int i = g_rand_int_range(random, 0, 30); i > 0; i--) {
+        char key = "abcxy"[g_rand_int_range(random, 0, 5)];
+        switch (g_rand_int_range(random, 0, 6)) {
+        case 0: DO(request(key)); break;
+        case 1: wake(key); break;
+        case 2:
+            if (strchr(broken, key) != NULL) retire(key);
+            else if (child_is_up(worker(key))) report_as(key, STATE(RUNNING), true);
+            break;
+        default: advance(key);
+        }
+    }
+}
+
+/* The key x has failed before the release, and y is first requested at any time. */
+START_TEST(whatever_other_keys_do_a_release_is_rolled_back_if_and_only_if_it_is_bad)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    wake('x');
+    act_randomly(random);
+    if (child_serves(worker('y'))) advance('y'); /* nothing could tell that it will crash */
+    int program = g_rand_boolean(random) ? GOOD : g_rand_int_range(random, BAD, EXITS + 1);
+    g_autofree char *fields =
+        g_strdup_printf(ON_DEMAND ",'update':{'max_parallel':%d,'canary':%d}",
+                        g_rand_int_range(random, 0, 3), g_rand_int_range(random, 0, 3));
+    DO(web_with(program, fields));
+    act_randomly(random);
+    if (program != GOOD) {
+        FINISH(ROLLED_BACK);
+    } else {
+        if (finish() == DEPLOYMENT(PAUSED)) DO(deployment_request(current, REQUEST(PROMOTE)));
+        FINISH(SUCCEEDED);
+    }
+    ck_assert(!lacks_proof() && !is_mixed());
+    ck_assert(state_service(state, "web")->lineage.ran_well);
+}
+END_TEST
+
+static void interfere(GRand *random)
+{
+    static const char *const policies[] = {"", "'canary':1", "'on_failure':'pause'",
+                                           "'on_failure':'continue'"};
+    static const char *const requests[] = {"rollback", "restart", "stop",
+                                           "start",    "start",   "remove"};
+    char key = "abcxy"[g_rand_int_range(random, 0, 5)];
+    g_autofree char *fields =
+        g_strdup_printf(ON_DEMAND ",'on_demand':{'max_running':2},'update':{%s}",
+                        policies[g_rand_int_range(random, 0, 4)]);
+    switch (g_rand_int_range(random, 0, 20)) {
+    case 0:
+    case 1: ask(web_with(g_rand_int_range(random, 1, EXITS + 1), fields)); break;
+    case 2:
+        ask(service_request("{'name':'web','kind':'%s'}",
+                            requests[g_rand_int_range(random, 0, 6)]));
+        break;
+    case 3:
+        ask(deployment_request(current,
+                               (Brood__DeploymentRequest__Kind)g_rand_int_range(random, 0, 5)));
+        break;
+    case 4: ask(deployment_timeout(current, state_revision(state), 0)); break;
+    case 5: ask(deployment_timeout(current, 0, state_revision(state))); break;
+    case 6: ask(worker_request((char[]){key, '\0'}, true)); break;
+    case 7: ask(CHILD(name_of(key), STOP)); break;
+    case 8: ask(assign(state, name_of(key), NULL)); break;
+    case 9: wait_ms(WORKER_SETTLE_MS); break;
+    case 10: retire(key); break;
+    case 11: broken = g_rand_boolean(random) ? "bxy" : "y"; break;
+    case 12:
+    case 13: ask(request(key)); break;
+    case 14:
+    case 15: run(key); break;
+    default: advance(key);
+    }
+}
+
+/* The rig checks the invariants, and compares a restored state, after each command. */
+START_TEST(after_any_commands_the_rollout_ends_and_only_serving_workers_stay_awake)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    for (int step = 0; step < 100; step++)
+        interfere(random);
+    const struct change *change = state_change(state, "web");
+    if (change != NULL) {
+        current = change->deployment->head->create_index;
+        ck_assert_msg(finish() != DEPLOYMENT(RUNNING), "%s", picture());
+        ask(deployment_request(current, REQUEST(ABORT)));
+    }
+    for (const char *key = "abcxy"; *key != '\0'; key++) {
+        run(*key);
+        retire(*key);
+        if (worker(*key) != NULL && worker(*key)->want_down) advance(*key);
+        ck_assert(worker(*key) == NULL || child_serves(worker(*key)));
+    }
+}
+END_TEST
+
+Suite *suite_failing_workers(void)
+{
+    Suite *suite = suite_create("failing_workers");
+    TCase *tests = tcase_create("failing_workers");
+    tcase_set_timeout(tests, 60);
+    tcase_add_checked_fixture(tests, set_up_sleepers, tear_down);
+    tcase_add_test(tests, requests_keep_a_pending_worker_awake_with_few_writes);
+    tcase_add_test(tests, repeated_crashes_do_not_keep_a_worker_awake);
+    tcase_add_test(tests, requests_retry_a_failed_worker_with_a_growing_delay_even_if_it_sleeps);
+    tcase_add_test(tests, unplaced_and_crashing_workers_give_way_at_max_running);
+    tcase_add_test(tests, a_crashing_key_counts_against_neither_its_supervisor_nor_its_node);
+    tcase_add_test(tests, failed_sleepers_are_reported_unless_one_key_was_merely_mistyped);
+    tcase_add_test(tests, a_release_is_tried_on_the_last_used_key_which_then_sleeps_again);
+    tcase_add_test(tests, a_change_of_limits_wakes_no_key);
+    tcase_add_test(tests, other_keys_get_the_previous_revision_until_the_trial_has_passed);
+    tcase_add_test(tests, a_sleeper_is_the_canary_instead_of_a_failing_worker);
+    tcase_add_test(tests, neither_resuming_nor_replacing_a_failed_release_excuses_its_worker);
+    tcase_add_test(tests, a_key_that_broke_in_its_sleep_does_not_fail_a_good_release);
+    tcase_add_test(tests, a_release_is_unproven_until_one_of_the_failed_keys_works_with_it);
+    tcase_add_test(tests, exiting_at_once_fails_a_release_only_if_workers_did_not_do_so_before);
+    tcase_add_test(tests, a_key_whose_node_is_lost_before_or_during_its_trial_is_passed_over);
+    tcase_add_loop_test(
+        tests, whatever_other_keys_do_a_release_is_rolled_back_if_and_only_if_it_is_bad, 0, 180);
+    tcase_add_loop_test(
+        tests, after_any_commands_the_rollout_ends_and_only_serving_workers_stay_awake, 0, 20);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
