@@ -46,6 +46,10 @@ def test_the_examples_of_the_benchmarks_verdict_hold():
     run(sys.executable, "-B", "-m", "doctest", "tests/bench/verdict.py")
 
 
+def test_the_history_check_of_the_counters_rejects_wrong_histories():
+    run(sys.executable, "-B", "-m", "doctest", "tests/lib/counters.py")
+
+
 @pytest.mark.extended
 def test_the_analyzer_finds_a_null_dereference(directory):
     source = pathlib.Path(directory, "fault.c")

@@ -1,8 +1,12 @@
-/* counter.c — an on-demand worker that counts its calls, and hands off the count.
+/* counter.c — an on-demand worker that counts its calls, and stores or hands off the count.
  *
  *   counter JOURNAL
  *
- * A message is a number that identifies the call, and the reply is the new count. All counters
+ * The message "add" increments the count and stores it with the reply, and "read" only returns it.
+ * Any other message is a number that identifies the call; its increment is stored only by a
+ * hand-off. Some values of $VERSION make the program crash.
+ *
+ * All counters
  * append lines "EVENT KEY PID NODE COUNT DETAIL" to JOURNAL. Each holds a lock on JOURNAL.KEY while
  * it lives, and records "overlap" if another process holds it. tests/lib/counters.py reads them. */
 #include <err.h>
@@ -41,14 +45,34 @@ static const char *field(const char *line, const char *label)
     return value;
 }
 
+static void crash_in_version(const char *version)
+{
+    if (strcmp(variable("VERSION"), version) == 0) errx(1, "this version %s", version);
+}
+
+static void handle_call(int channel, const char *line)
+{
+    char state[32] = "";
+    crash_in_version("crashes-on-calls");
+    const char *body = field(line, "\"body\"");
+    if (strcmp(body, "add") == 0) {
+        count++;
+        record("add", "-");
+        snprintf(state, sizeof state, ",\"state\":%lld", count);
+    } else if (strcmp(body, "read") != 0) {
+        count++;
+        record("call", body);
+    }
+    dprintf(channel, "{\"type\":\"reply\",\"id\":%s,\"body\":%lld%s}\n", field(line, "\"id\""),
+            count, state);
+    crash_in_version("crashes-after-replies");
+}
+
 static void handle(int channel, const char *line)
 {
     if (strstr(line, "}\n") == NULL) return; /* the agent died while it wrote this line */
     if (strstr(line, "\"message\"") != NULL) {
-        count++;
-        record("call", field(line, "\"body\""));
-        dprintf(channel, "{\"type\":\"reply\",\"id\":%s,\"body\":%lld}\n", field(line, "\"id\""),
-                count);
+        handle_call(channel, line);
     } else if (strstr(line, "\"begin_handoff\"") != NULL) {
         record("export", field(line, "\"reason\""));
         dprintf(channel, "{\"type\":\"resume\",\"id\":%s,\"state\":%lld}\n", field(line, "\"id\""),
@@ -71,6 +95,7 @@ int main(int argc, char **argv)
     if (lock < 0) err(2, "open %s", path);
     if (flock(lock, LOCK_EX | LOCK_NB) != 0) record("overlap", "-");
     record("start", variable("VERSION"));
+    crash_in_version("crashes-at-start");
 
     int channel = (int)strtol(variable("BROOD_CHANNEL_FD"), NULL, 10);
     FILE *input = fdopen(channel, "r");

@@ -48,7 +48,7 @@ class Driver:
 
     def __init__(self, cluster, journal, counted):
         self.cluster, self.journal, self.counted = cluster, journal, counted
-        self.counters = Counters(cluster, 3, idle_ms=100)
+        self.counters = Counters(cluster, 4, idle_ms=100, durable=slice(1, None, 2))
         self.style = None
         self.deployments = {}  # ids, by the label that was passed to `apply`
         self.suspended = []  # pids

@@ -157,11 +157,13 @@ def equal_entries_are_stored_alike(seen):
 
 
 def the_counters_count_every_call(seen):
-    """A call may fail only during a fault, and a count may be lost only with a node."""
+    """A call may fail only during a fault. A count may be lost only with a node, and only if
+    it is not durable."""
     counters = seen.driver.counters
     first_call, first_delivery = seen.memory.get("counters", (0, 0))
     counters.call_each()
     counters.check_safety()
+    counters.check_histories()
     if not seen.has_fault:
         counters.check_no_call_failed(first_call)
     if not any(node in seen.step.restarts for node in NODES):
