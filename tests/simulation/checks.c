@@ -5,8 +5,8 @@
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/state_internal.h"
+#include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
-#include "tests/simulation/fake_channel.h"
 #include "tests/simulation/lease_checks.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_behaviour.h"
@@ -14,6 +14,7 @@
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/scheduled_jobs.h"
 #include "tests/simulation/server.h"
+#include "tests/simulation/state_checks.h"
 #include <raft.h>
 #include <string.h>
 
@@ -52,6 +53,7 @@ void checks_open(const struct checks_options *options)
     checks.options = *options;
     rollout_checks_open();
     lease_checks_open();
+    state_checks_open();
     scheduled_jobs_open();
     checks.live = g_ptr_array_new();
     checks.histories = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
@@ -71,6 +73,7 @@ void checks_close(void)
     g_hash_table_unref(checks.done);
     rollout_checks_close();
     lease_checks_close();
+    state_checks_close();
     scheduled_jobs_close();
 }
 
@@ -109,6 +112,11 @@ void checks_exempt(unsigned node, bool exempt)
             }
         }
     }
+}
+
+bool checks_is_exempt(unsigned node)
+{
+    return checks.exempt[node] > 0;
 }
 
 static void check_alone(const struct task *task)
@@ -300,6 +308,7 @@ void checks_forget_history(moment copied_at, uint64_t era_index)
     /* A copy that has missed a recovery may begin below that one's era: docs/guides/recovery.md. */
     if (copied_at < checks.recovered_at) checks.acknowledged = MIN(checks.acknowledged, era_index);
     checks.recovered_at = world_now();
+    state_checks_recovered();
     g_hash_table_remove_all(checks.entries);
     g_hash_table_remove_all(checks.digests);
 }
@@ -346,23 +355,19 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     Brood__Command *command =
         brood__command__unpack(NULL, (size_t)header.size, bytes + ENTRY_HEADER_SIZE);
     lease_checks_applied(state, command, result);
+    state_checks_applied(state, command, result);
     rollout_checks_applied(state, command);
     scheduled_jobs_applied(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) check_memory(state);
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) check_state_directories(state);
     if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE && result->registered != NULL) {
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
-        /* An adopted process needs no state from the copy. */
-        if (checks.recovered_at != 0) fake_channels_recovered(state);
     } else if (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST) {
         if (command->child_request->rebind) history_of(command->child_request->name)->rebinds++;
-    } else if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) {
-        fake_channels_recovered(state);
     } else if (command->kind_case == BROOD__COMMAND__KIND_REPORT) {
         for (size_t i = 0; i < command->report->report->n_children; i++) {
             if (command->report->report->children[i]->limit_reached)
                 coverage_count(COVERED_LIMIT_REACHED);
-            fake_channels_reported(state, command->report->report->children[i]);
             if (command->report->report->children[i]->conflict != NULL)
                 coverage_count(COVERED_CONFLICT);
         }
@@ -611,7 +616,8 @@ static bool visit_child(const struct child_record *child, struct settling *settl
             child->state == BROOD__CHILD_STATE__BACKOFF || child->rare->turn == TURN(WAITS);
         settling->waits = child->node == NULL && waits;
     }
-    if (settling->why == NULL) settling->why = fake_channels_unsettled(child);
+    if (settling->why == NULL && child->rare->handoff_index != 0)
+        settling->why = g_strdup_printf("%s is asked for its state", child->name);
     return settling->why == NULL;
 }
 
@@ -654,5 +660,6 @@ char *checks_unsettled(bool *waits)
     EACH_CHILD (child, walk_children(settling.state, NULL))
         if (!visit_child(child, &settling)) break;
     *waits = settling.waits;
+    if (settling.why == NULL) settling.why = callers_unsettled();
     return settling.why != NULL ? settling.why : find_orphans(settling.state);
 }

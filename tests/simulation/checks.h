@@ -24,6 +24,7 @@ void checks_executed(const struct task *task);
 void checks_lease_ended(unsigned node, bool fence_suspended);
 /* Ignores violations on this node, which cannot fence in time and so is outside the assumptions. */
 void checks_exempt(unsigned node, bool exempt);
+bool checks_is_exempt(unsigned node);
 void checks_warden_died(unsigned node);
 void checks_node_leaves(unsigned node);
 /* Whether a process of this name is alive, and its epoch. */

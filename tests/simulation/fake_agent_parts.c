@@ -6,6 +6,7 @@
 #include "lib/base/error.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/node.h"
+#include "tests/simulation/programs.h"
 #include "tests/simulation/scheduled_jobs.h"
 #include <signal.h>
 #include <string.h>
@@ -121,47 +122,6 @@ bool child_files_are_busy(const struct child_files *files, const char *name)
     return false;
 }
 
-struct channels *channels_open(uv_loop_t *loop)
-{
-    (void)loop;
-    return (struct channels *)&nothing;
-}
-
-void channels_close(struct channels *channels)
-{
-    (void)channels;
-}
-
-void channels_attach(struct channels *channels, const char *name, uint64_t epoch,
-                     uint32_t incarnation, int fd, bool adopted)
-{
-    (void)channels;
-    (void)name;
-    (void)epoch;
-    (void)incarnation;
-    (void)fd;
-    (void)adopted;
-}
-
-void channels_end(struct channels *channels, const char *name, uint64_t epoch, uint32_t incarnation)
-{
-    (void)channels;
-    (void)name;
-    (void)epoch;
-    (void)incarnation;
-}
-
-void channels_flush(struct channels *channels)
-{
-    (void)channels;
-}
-
-void channels_redirect(struct channels *channels, const char *name, uint64_t epoch,
-                       uint32_t incarnation, int socket, int peer)
-{
-    (void)channels, (void)name, (void)epoch, (void)incarnation, (void)socket, (void)peer;
-}
-
 struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *options,
                                const struct session *session, struct channels *channels,
                                struct states *states, GError **error)
@@ -193,42 +153,6 @@ void usage_start(struct usage *usage, const char *cgroup, const char *prefix)
 void usage_close(struct usage *usage)
 {
     (void)usage;
-}
-
-struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct tls_watch *tls,
-                                   struct logs *logs, const struct agent_http_hooks *hooks,
-                                   GError **error)
-{
-    g_assert(tls == NULL);
-    (void)loop;
-    (void)address;
-    (void)logs;
-    (void)hooks;
-    (void)error;
-    return (struct agent_http *)&nothing;
-}
-
-const char *agent_http_key(const struct agent_http *http)
-{
-    (void)http;
-    return NULL;
-}
-
-const char *agent_http_address(const struct agent_http *http)
-{
-    (void)http;
-    return "10.0.1.1:4800";
-}
-
-bool agent_http_drain(struct agent_http *http, bool refuse)
-{
-    (void)http, (void)refuse;
-    return true;
-}
-
-void agent_http_close(struct agent_http *http)
-{
-    (void)http;
 }
 
 struct status_socket *status_socket_open(uv_loop_t *loop, const char *data_dir,
@@ -346,16 +270,22 @@ bool __wrap_spec_needs_runner(const Brood__ChildSpec *spec)
 
 static const int no_output[2] = {-1, -1};
 
-static void dispatch(const struct warden_link_hooks *hooks, const void *message)
+static void dispatch(const struct agent_node *node, const void *message)
 {
+    const struct warden_link_hooks *hooks = node->hooks;
+    const struct warden_child *child = message;
+    const struct warden_started *started = message;
     switch (((const struct warden_header *)message)->kind) {
     case WARDEN_HELLO: hooks->hello(message, hooks->data); break;
     case WARDEN_CHILD:
-        if (((const struct warden_child *)message)->ended == 0) coverage_count(COVERED_ADOPTED);
-        hooks->child(message, no_output, -1, hooks->data);
+        if (child->ended == 0) coverage_count(COVERED_ADOPTED);
+        hooks->child(child, no_output, programs_open_channel(node, &child->identity), hooks->data);
         break;
     case WARDEN_READY: hooks->ready(hooks->data); break;
-    case WARDEN_STARTED: hooks->started(message, no_output, -1, hooks->data); break;
+    case WARDEN_STARTED:
+        hooks->started(started, no_output, programs_open_channel(node, &started->identity),
+                       hooks->data);
+        break;
     case WARDEN_NOT_STARTED: hooks->not_started(message, hooks->data); break;
     case WARDEN_EXITED: hooks->exited(message, hooks->data); break;
     case WARDEN_EMPTY: hooks->empty(message, hooks->data); break;
@@ -373,7 +303,7 @@ struct received {
 static void deliver(void *data)
 {
     const struct received *received = data;
-    if (received->node->hooks != NULL) dispatch(received->node->hooks, received->message);
+    if (received->node->hooks != NULL) dispatch(received->node, received->message);
 }
 
 static void on_message(void *data, const void *message, size_t size)
@@ -446,7 +376,8 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
     g_autoptr(GByteArray) bytes = g_byte_array_new();
     struct warden_start message = order->message;
     scheduled_jobs_launched(order->variables);
-    message.channel = message.notify = 0; /* fake_channel.c has them */
+    if (message.channel) programs_add(node_of_link(link), &message.identity);
+    message.channel = message.notify = 0; /* the simulated kernel has no sockets */
     char *directory[] = {(char[]){""}, NULL};
     g_byte_array_set_size(bytes, sizeof message);
     message.argument_count = add_strings(bytes, order->arguments);

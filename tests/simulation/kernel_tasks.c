@@ -2,6 +2,7 @@
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/kernel_internal.h"
 #include "tests/simulation/process_behaviour.h"
+#include "tests/simulation/programs.h"
 #include "tests/simulation/scheduled_jobs.h"
 
 static bool crashes_stopped;
@@ -52,6 +53,7 @@ void kernel_cgroup_free(void *data)
     for (guint i = 0; i < cgroup->tasks->len; i++) {
         struct task *task = cgroup->tasks->pdata[i];
         checks_ended(task);
+        if (task->main) programs_end(task);
         g_free(task);
     }
     g_ptr_array_unref(cgroup->tasks);
@@ -83,6 +85,7 @@ static void task_end(struct kernel *kernel, struct task *task, int code, int sig
     checks_ended(task);
     g_ptr_array_remove(cgroup->tasks, task);
     if (task->main) {
+        programs_end(task);
         struct task_event *event = g_new(struct task_event, 1);
         *event = (struct task_event){kernel, kernel->boots, task->pid, code, signal};
         if (cgroup->tasks->len > 0) coverage_count(COVERED_GRANDCHILD_OUTLIVED);

@@ -13,10 +13,11 @@ tests_simulation_warden_core_so_CPPFLAGS = $(AM_CPPFLAGS) -include $(srcdir)/tes
 tests_simulation_warden_core_so_CFLAGS = $(AM_CFLAGS) -fPIC
 tests_simulation_warden_core_so_LDFLAGS = $(AM_LDFLAGS) -shared
 tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation/run.c tests/simulation/run.h \
+	tests/simulation/callers.c tests/simulation/callers.h \
 	tests/simulation/checks.c tests/simulation/checks.h \
 	tests/simulation/coverage.c tests/simulation/coverage.h \
 	tests/simulation/faults.c tests/simulation/faults.h \
-	tests/simulation/fake_agent_parts.c tests/simulation/fake_channel.c tests/simulation/fake_channel.h tests/simulation/fake_client.c tests/simulation/fake_raft_io.c \
+	tests/simulation/fake_agent_parts.c tests/simulation/fake_link.c tests/simulation/fake_client.c tests/simulation/fake_raft_io.c \
 	tests/simulation/fake_store.c tests/simulation/fake_system.c tests/simulation/fake_uv.c tests/simulation/loop.h \
 	tests/simulation/fake_witness_socket.c \
 	tests/simulation/http.c tests/simulation/http.h \
@@ -26,6 +27,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/network.c tests/simulation/network.h \
 	tests/simulation/node.c tests/simulation/node.h \
 	tests/simulation/process_behaviour.c tests/simulation/process_behaviour.h \
+	tests/simulation/programs.c tests/simulation/programs.h \
 	tests/simulation/recovery.c tests/simulation/recovery.h \
 	tests/simulation/rollout_checks.c tests/simulation/rollout_checks.h \
 	tests/simulation/rollouts.c tests/simulation/rollouts.h \
@@ -33,6 +35,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/scenario.c tests/simulation/scenario.h \
 	tests/simulation/scheduled_jobs.c tests/simulation/scheduled_jobs.h \
 	tests/simulation/server.c tests/simulation/server.h tests/simulation/server_requests.c \
+	tests/simulation/state_checks.c tests/simulation/state_checks.h \
 	tests/simulation/trial_checks.c tests/simulation/trial_checks.h \
 	tests/simulation/workload.c tests/simulation/workload.h \
 	tests/simulation/world.c tests/simulation/world.h

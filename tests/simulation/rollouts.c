@@ -93,6 +93,8 @@ static void append_entry(GString *text, const char *name, const char *count)
                            rollouts.has_channel ? "true" : "false",
                            rollouts.release_is_broken ? "/no/such" : "/bin/work", rollouts.releases,
                            fits_nowhere ? ",'limits':{'memory_bytes':8589934592}" : "");
+    if (strcmp(name, SERVICE_ON_DEMAND) == 0)
+        g_string_append(text, ",'on_demand':{'idle_ms':3000}");
     if (world_has_state_paths())
         g_string_append_printf(text, ",'directories':[{'type':'state','path':'%s'}]",
                                strcmp(name, SERVICE_ON_DEMAND) == 0 ? "${BROOD_NAME}" : name);
@@ -100,6 +102,22 @@ static void append_entry(GString *text, const char *name, const char *count)
         g_string_append_printf(text, ",'placement':{'bind_to_data':%s}",
                                rollouts.has_members ? "true" : "false");
     g_string_append_c(text, '}');
+}
+
+Brood__Command *rollouts_apply_command(char *text)
+{
+    cJSON *json = cJSON_Parse(g_strdelimit(text, "'", '"'));
+    Brood__ApplyManifest apply = BROOD__APPLY_MANIFEST__INIT;
+    struct manifest manifest;
+    struct fault fault;
+    if (!manifest_from_json(json, &manifest, &fault)) g_error("%s", fault.detail);
+    manifest_to_command(&manifest, &apply);
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
+    command->apply_manifest = message_copy(&apply.base);
+    manifest_clear(&manifest);
+    cJSON_Delete(json);
+    return command;
 }
 
 /* Mostly a new release; otherwise the last one again, with another count and policy. */
@@ -118,19 +136,9 @@ static Brood__Command *draw_apply(void)
         append_entry(g_string_append_c(text, ','), SERVICE_PER_NODE, "'" COUNT_PER_NODE_TEXT "'");
     if (rollouts.has_workers && strstr(update, "'start_first':true") == NULL)
         append_entry(g_string_append_c(text, ','), SERVICE_ON_DEMAND, "'" COUNT_ON_DEMAND_TEXT "'");
-    cJSON *json = cJSON_Parse(g_strdelimit(g_string_append(text, "]}")->str, "'", '"'));
-    Brood__ApplyManifest apply = BROOD__APPLY_MANIFEST__INIT;
-    struct manifest manifest;
-    struct fault fault;
-    if (!manifest_from_json(json, &manifest, &fault)) g_error("%s", fault.detail);
-    manifest_to_command(&manifest, &apply);
-    Brood__Command *command = message_new(&brood__command__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
-    command->apply_manifest = message_copy(&apply.base);
+    Brood__Command *command = rollouts_apply_command(g_string_append(text, "]}")->str);
     set_key(command, "apply %srelease %u, count %s %s", rollouts.release_is_broken ? "broken " : "",
             rollouts.releases, count, update);
-    manifest_clear(&manifest);
-    cJSON_Delete(json);
     return command;
 }
 

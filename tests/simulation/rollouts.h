@@ -20,4 +20,8 @@ void rollouts_assist(const struct state *state);
  * to roll back. */
 bool rollouts_roll_back_all(const struct state *state);
 
+/* A command for workload_submit that applies a manifest. `text` is JSON with single quotes, which
+ * are replaced in place. */
+Brood__Command *rollouts_apply_command(char *text);
+
 #endif

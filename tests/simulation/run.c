@@ -1,10 +1,11 @@
 #include "tests/simulation/run.h"
 #include "lib/base/message.h"
+#include "tests/simulation/callers.h"
 #include "tests/simulation/checks.h"
-#include "tests/simulation/fake_channel.h"
 #include "tests/simulation/network.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_behaviour.h"
+#include "tests/simulation/programs.h"
 #include "tests/simulation/recovery.h"
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
@@ -67,7 +68,8 @@ static void open_world(const struct setting *setting, const char *scratch)
     kernel_stop_crashes(false);
     process_behaviour_crashes(setting->crashes_one_in);
     checks_open(&setting->checks);
-    fake_channels_open();
+    programs_open();
+    callers_open();
     servers_open(&setting->servers);
     nodes_open(setting->nodes, setting->servers.count, setting->servers.count, scratch);
     struct workload_options workload = setting->workload;
@@ -92,7 +94,8 @@ static void close_world(void)
     nodes_close();
     servers_close();
     world_close();
-    fake_channels_close();
+    callers_close();
+    programs_close();
     checks_close();
 }
 
@@ -244,6 +247,9 @@ struct run_result run_seed(const struct run_options *options)
     faults_begin(faults, options->skipped);
     if (options->seed % 7 == 3 && !setting.faults.gentle) delay_other_nodes(&setting);
     workload_begin();
+    /* A recovery loses states, and in a gentle world no crash of an agent may restart a process. */
+    if (options->seed % 3 == 0 && !setting.faults.recoveries && !setting.faults.gentle)
+        callers_begin(setting.faults.until);
     run_until(setting.faults.until);
     while (world_failure() == NULL && faults_active() > 0)
         run_until(world_now() + POLL_INTERVAL);

@@ -2,6 +2,7 @@
  * http/reading.c and http/request.c, which run in their own threads and cannot be simulated.
  * Responses to agents come from the real controlplane/decide/agent_responses.c. */
 #include "controlplane/decide/agent_responses.h"
+#include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
@@ -116,6 +117,14 @@ static char *granted_text(const struct server *server, const struct operation *o
     return json_encode_text(&grant.base, &size);
 }
 
+static char *reported_text(const struct apply_result *result)
+{
+    Brood__ReportResponse message = BROOD__REPORT_RESPONSE__INIT;
+    message.index = result->revision;
+    if (result->states != NULL) MESSAGE_BORROW_ARRAY(&message, states, result->states);
+    return json_encode_text(&message.base, NULL);
+}
+
 static void on_done(struct operation *operation)
 {
     struct pending *pending = operation->data;
@@ -133,11 +142,10 @@ static void on_done(struct operation *operation)
     } else if (pending->registration) {
         response(server, pending->request, 200, registered_text(server, result));
     } else {
-        struct response given = {
-            .status = 200,
-            .revision = result->revision,
-            .created = result->created,
-            .text = g_strdup_printf("{\"index\":%" G_GUINT64_FORMAT "}", result->revision)};
+        struct response given = {.status = 200,
+                                 .revision = result->revision,
+                                 .created = result->created,
+                                 .text = reported_text(result)};
         http_respond(pending->request, server->network, &given);
         if (result->revision % 4 == 0) read_everywhere();
     }

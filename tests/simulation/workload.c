@@ -163,6 +163,7 @@ static char *describe(const Brood__Command *command)
         return json_encode_text(&command->put_cluster->base, NULL);
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
     case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
+    case BROOD__COMMAND__KIND_WORKER_REQUEST:
     case BROOD__COMMAND__KIND_SERVICE_REQUEST: return g_strdup(command->idempotency_key);
     default:
         return g_strdup_printf(

@@ -24,6 +24,7 @@ enum random_stream {
     RANDOM_NETWORK,
     RANDOM_DISK,
     RANDOM_SERVERS,
+    RANDOM_CALLS,
     RANDOM_STREAMS
 };
 /* Below `limit`, which is not 0. */

@@ -1,0 +1,301 @@
+#include "tests/simulation/callers.h"
+#include "lib/base/each.h"
+#include "lib/base/message.h"
+#include "lib/model/manifest/replica.h"
+#include "tests/simulation/checks.h"
+#include "tests/simulation/coverage.h"
+#include "tests/simulation/network.h"
+#include "tests/simulation/rollouts.h"
+#include "tests/simulation/server.h"
+#include "tests/simulation/workload.h"
+#include <string.h>
+
+#define SERVICE "counter"
+#define CHILD SERVICE "-child"
+#define COUNTERS 3
+#define CALLERS 5
+#define ALARM_WITHIN_MS 8000
+
+struct counter {
+    char *name;
+    char *key; /* NULL: it is not a worker */
+    bool is_being_woken;
+};
+
+struct retried_call {
+    struct counter_operation checked;
+    struct counter *counter;
+    char receipt_id[RECEIPT_ID_SIZE + 1];
+};
+
+struct attempt {
+    struct counter_attempt checked;
+    struct retried_call *operation;
+    struct server *server;
+    struct agent_node *node;
+    struct link_frame frame;
+    char body[24];
+    bool is_over; /* the caller no longer waits for it */
+};
+
+static struct {
+    moment until;
+    struct counter counters[COUNTERS];
+    GPtrArray *operations, *attempts; /* owned; an attempt's number is its index */
+    unsigned unfinished;              /* operations */
+    unsigned releases;
+} callers;
+
+void callers_open(void)
+{
+    memset(&callers, 0, sizeof callers);
+    callers.operations = g_ptr_array_new_with_free_func(g_free);
+    callers.attempts = g_ptr_array_new_with_free_func(g_free);
+    callers.counters[0].name = g_strdup(CHILD);
+    for (unsigned i = 1; i < COUNTERS; i++) {
+        callers.counters[i].key = g_strdup_printf("key%u", i);
+        callers.counters[i].name = worker_name(SERVICE, callers.counters[i].key);
+    }
+}
+
+void callers_close(void)
+{
+    g_ptr_array_unref(callers.operations);
+    g_ptr_array_unref(callers.attempts);
+    for (unsigned i = 0; i < COUNTERS; i++) {
+        g_free(callers.counters[i].name);
+        g_free(callers.counters[i].key);
+    }
+}
+
+bool callers_use(const char *name)
+{
+    return g_str_has_prefix(name, SERVICE "-");
+}
+
+static struct attempt *attempt_of(uint64_t number)
+{
+    g_assert(number < callers.attempts->len);
+    return callers.attempts->pdata[number];
+}
+
+struct counter_attempt *callers_attempt(uint64_t number)
+{
+    return &attempt_of(number)->checked;
+}
+
+static uint64_t draw(uint64_t limit)
+{
+    return random_below(RANDOM_CALLS, limit);
+}
+
+static uint64_t date_ms(const struct server *server)
+{
+    return (uint64_t)((int64_t)machine_boot_us(&server->machine) + server->machine.wall_us) / 1000;
+}
+
+/* ---- calls */
+
+static void begin_operation(void *data);
+static void begin_attempt(void *data);
+
+static void on_failure(void *data)
+{
+    struct attempt *attempt = data;
+    if (attempt->is_over) return;
+    attempt->is_over = true;
+    world_in(draw(SECOND), NULL, begin_attempt, NULL, attempt->operation);
+}
+
+static void on_success(void *data)
+{
+    struct attempt *attempt = data;
+    if (attempt->is_over) return;
+    attempt->is_over = true;
+    callers.unfinished--;
+    world_in(draw(2 * SECOND), NULL, begin_operation, NULL, NULL);
+}
+
+void callers_take_result(const struct agent_node *node, const struct link_frame *result)
+{
+    struct attempt *attempt = attempt_of(result->id);
+    bool is_unknown = result->kind == FRAME_TIMEOUT || result->kind == FRAME_ENDED ||
+                      result->kind == FRAME_STATE_UNKNOWN;
+    trace("call %s to %s has the result %d", attempt->body, attempt->frame.name, (int)result->kind);
+    if (result->kind == FRAME_STATE_UNKNOWN) coverage_count(COVERED_WRITE_UNKNOWN);
+    if (result->kind == FRAME_STATE_NO_QUORUM) coverage_count(COVERED_WRITE_WITHOUT_QUORUM);
+    if (result->kind == FRAME_IN_PROGRESS) coverage_count(COVERED_CALL_IN_PROGRESS);
+    if (result->kind == FRAME_DONE) {
+        unsigned version = (unsigned)strtoul(result->body.text, NULL, 10);
+        state_checks_replied(&attempt->checked, version, checks_is_exempt(node->number));
+    } else if (!is_unknown) {
+        state_checks_refused(&attempt->checked);
+    }
+    network_send(node->network, attempt->server->network, NETWORK_MESSAGE,
+                 &attempt->server->process, result->kind == FRAME_DONE ? on_success : on_failure,
+                 NULL, attempt);
+}
+
+static void pass_to_agent(void *data)
+{
+    const struct attempt *attempt = data;
+    fake_link_receive(attempt->node, &attempt->frame);
+}
+
+static void arrive(void *data)
+{
+    struct attempt *attempt = data;
+    loop_turn(&attempt->node->running->loop, pass_to_agent, attempt);
+}
+
+static void on_woken(void *data, enum fault_code fault)
+{
+    struct counter *counter = data;
+    (void)fault;
+    counter->is_being_woken = false;
+}
+
+static void wake(struct counter *counter)
+{
+    if (counter->key == NULL || counter->is_being_woken) return;
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_WORKER_REQUEST;
+    command->worker_request = message_new(&brood__worker_request__descriptor);
+    command->worker_request->service = g_strdup(SERVICE);
+    command->worker_request->key = g_strdup(counter->key);
+    command->idempotency_key =
+        g_strdup_printf("wake %s for call %u", counter->key, callers.attempts->len);
+    counter->is_being_woken = true;
+    workload_submit(command, on_woken, counter);
+}
+
+static void send_attempt(struct attempt *attempt, const struct child_record *child)
+{
+    struct link_frame *frame = &attempt->frame;
+    g_snprintf(attempt->body, sizeof attempt->body, "%" G_GUINT64_FORMAT, frame->id);
+    g_strlcpy(frame->name, child->name, sizeof frame->name);
+    g_strlcpy(frame->receipt_id, attempt->operation->receipt_id, sizeof frame->receipt_id);
+    frame->body = (struct json_text){attempt->body, strlen(attempt->body)};
+    frame->epoch = child->epoch;
+    frame->timeout_ms =
+        draw(4) == 0 ? 50 : 5000; /* an impatient caller repeats a call in progress */
+    attempt->node = node_named(child->node);
+    world_in(frame->timeout_ms * MILLISECOND, NULL, on_failure, NULL, attempt);
+    network_send(attempt->server->network, attempt->node->network, NETWORK_MESSAGE,
+                 &attempt->node->agent, arrive, NULL, attempt);
+}
+
+static void begin_attempt(void *data)
+{
+    struct retried_call *operation = data;
+    const char *name = operation->counter->name;
+    struct attempt *attempt = g_new(struct attempt, 1);
+    *attempt = (struct attempt){
+        .checked = {.operation = &operation->checked, .oldest_allowed = version_committed(name)},
+        .operation = operation,
+        .server = server_get(1 + (unsigned)draw(servers_count())),
+        .frame = {.kind = FRAME_CALL, .id = callers.attempts->len}};
+    g_ptr_array_add(callers.attempts, attempt);
+    const struct state *state = server_state(attempt->server);
+    const struct child_record *child = state != NULL ? state_child(state, name) : NULL;
+    if (child != NULL && child->node != NULL) {
+        send_attempt(attempt, child);
+    } else {
+        wake(operation->counter);
+        on_failure(attempt);
+    }
+}
+
+static void begin_operation(void *data)
+{
+    (void)data;
+    if (world_now() >= callers.until) return;
+    struct retried_call *operation = g_new0(struct retried_call, 1);
+    g_ptr_array_add(callers.operations, operation);
+    /* The last counter is called so rarely that it sleeps. */
+    operation->counter = &callers.counters[draw(12) == 0 ? COUNTERS - 1 : draw(COUNTERS - 1)];
+    operation->checked.name = operation->counter->name;
+    operation->checked.adds = draw(2) == 0;
+    if (operation->checked.adds) {
+        g_autofree char *key = g_strdup_printf("%u", callers.operations->len);
+        receipt_id_make(operation->receipt_id, "caller", key, (struct json_text){"1", 1});
+        const struct server *leader = servers_leader();
+        if (leader != NULL && draw(4) == 0)
+            operation->checked.alarm_at_ms = date_ms(leader) + draw(ALARM_WITHIN_MS);
+    }
+    callers.unfinished++;
+    begin_attempt(operation);
+}
+
+/* ---- the operator */
+
+static void release(const char *program, void (*on_result)(void *data, enum fault_code fault))
+{
+    callers.releases++;
+    g_autofree char *manifest = g_strdup_printf(
+        "{'supervisor':'default','update':{'stable_ms':500},'children':[{'name':'" SERVICE "',"
+        "'count':'on_demand','on_demand':{'idle_ms':1500},'channel':true,'shutdown_ms':1000,"
+        "'handoff_timeout_ms':1000,'command':['%s','%u']}]}",
+        program, callers.releases);
+    Brood__Command *command = rollouts_apply_command(manifest);
+    command->idempotency_key =
+        g_strdup_printf("release %u of the counters: %s", callers.releases, program);
+    workload_submit(command, on_result, NULL);
+}
+
+static void operate(void *data);
+
+static void operate_later(void *data, enum fault_code fault)
+{
+    (void)fault;
+    world_in(draw(30 * SECOND), NULL, operate, NULL, data);
+}
+
+static void release_good(void *data)
+{
+    (void)data;
+    release("/bin/work", operate_later);
+}
+
+static void repair_later(void *data, enum fault_code fault)
+{
+    (void)fault;
+    world_in(draw(SECOND), NULL, release_good, NULL, data);
+}
+
+static void operate(void *data)
+{
+    if (world_now() >= callers.until) return;
+    switch (draw(3)) {
+    case 0: release_good(data); break;
+    case 1: release("/no/such", repair_later); break;
+    default:
+        workload_submit(workload_child(CHILD, BROOD__CHILD_REQUEST__KIND__MOVE, NULL),
+                        operate_later, NULL);
+    }
+}
+
+void callers_begin(moment until)
+{
+    const char *spec = "{\"command\":[\"/bin/work\"],\"channel\":true,\"shutdown_ms\":1000,"
+                       "\"handoff_timeout_ms\":1000}";
+    callers.until = until;
+    workload_submit(workload_put(CHILD, spec, true), NULL, NULL);
+    release_good(NULL);
+    for (unsigned i = 0; i < CALLERS; i++)
+        world_in(3 * SECOND, NULL, begin_operation, NULL, NULL);
+}
+
+char *callers_unsettled(void)
+{
+    if (callers.unfinished > 0)
+        return g_strdup_printf("%u calls have not succeeded", callers.unfinished);
+    for (unsigned i = 0; i < COUNTERS; i++) {
+        const char *name = callers.counters[i].name;
+        uint64_t at_ms = version_get(version_committed(name))->alarm_at_ms;
+        /* A later one was set by a clock that was ahead. */
+        if (at_ms != 0 && at_ms <= date_ms(servers_leader()) + ALARM_WITHIN_MS)
+            return g_strdup_printf("the alarm of %s has not fired", name);
+    }
+    return NULL;
+}

@@ -1,0 +1,31 @@
+/* callers.h — simulated clients of durable counters: one child, and the workers of an on-demand
+ * service. They add and read through any server, and repeat each call with its Idempotency-Key
+ * until it succeeds. Meanwhile an operator moves the child and releases the service.
+ *
+ * A call reaches the agent's real server_link.c, at the node and epoch that the server knows. */
+#ifndef BROOD_SIMULATION_CALLERS_H
+#define BROOD_SIMULATION_CALLERS_H
+
+#include "lib/httpd/link_frame.h"
+#include "tests/simulation/node.h"
+#include "tests/simulation/state_checks.h"
+
+/* Called when a world begins and when it ends. */
+void callers_open(void);
+void callers_close(void);
+/* Creates the counters, and begins new operations until that moment. */
+void callers_begin(moment until);
+
+/* Whether the child of this name is one of the counters. */
+bool callers_use(const char *name);
+/* The attempt whose number is the body of a call. Borrowed until the world ends. */
+struct counter_attempt *callers_attempt(uint64_t number);
+/* The node's agent has sent the result of a call. */
+void callers_take_result(const struct agent_node *node, const struct link_frame *result);
+/* After the last fault: describes a call or an alarm that is outstanding (for g_free), or NULL. */
+char *callers_unsettled(void);
+
+/* In fake_link.c: passes a frame to the node's agent. Call it in that agent's loop. */
+void fake_link_receive(const struct agent_node *node, const struct link_frame *frame);
+
+#endif

@@ -1,0 +1,141 @@
+/* fake_link.c — the agent's HTTP port. It has a single link (lib/httpd/call_link.h), which connects
+ * the real agent/messages/server_link.c to callers.h. */
+#include "agent/messages/server_link.h"
+#include "lib/httpd/call_link.h"
+#include "lib/httpd/connections.h"
+#include "tests/simulation/callers.h"
+
+struct link {
+    const struct agent_node *node;
+    struct link_hooks hooks;
+};
+
+struct agent_http {
+    struct server_links links;
+    struct server_link *link;
+};
+
+static struct link links[NODES_MAX + 1]; /* by the number of the node */
+
+/* ---- the link */
+
+struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls, const char *address,
+                       const struct link_hooks *hooks)
+{
+    const struct agent_node *node = node_of_process(loop_process(loop));
+    (void)fd, (void)tls, (void)address;
+    links[node->number] = (struct link){node, *hooks};
+    return &links[node->number];
+}
+
+void fake_link_receive(const struct agent_node *node, const struct link_frame *frame)
+{
+    const struct link_hooks *hooks = &links[node->number].hooks;
+    hooks->received(frame, hooks->data);
+}
+
+void link_send(struct link *link, const struct link_frame *frame)
+{
+    if (link->node->agent.alive) callers_take_result(link->node, frame);
+}
+
+bool link_is_congested(const struct link *link)
+{
+    (void)link;
+    return false;
+}
+
+void link_close(struct link *link)
+{
+    (void)link;
+}
+
+/* ---- the connection from which it was upgraded */
+
+const union MHD_ConnectionInfo *MHD_get_connection_info(struct MHD_Connection *connection,
+                                                        enum MHD_ConnectionInfoType type, ...)
+{
+    static const union MHD_ConnectionInfo info = {.connect_fd = -1};
+    (void)connection, (void)type;
+    return &info;
+}
+
+void MHD_suspend_connection(struct MHD_Connection *connection)
+{
+    (void)connection;
+}
+
+void MHD_resume_connection(struct MHD_Connection *connection)
+{
+    (void)connection;
+}
+
+struct http_connection *connections_find(struct MHD_Connection *handle)
+{
+    static struct http_connection without_tls;
+    (void)handle;
+    return &without_tls;
+}
+
+bool tls_connection_identify(struct tls_connection *tls, struct tls_identity *identity,
+                             GError **error)
+{
+    (void)tls, (void)identity, (void)error;
+    g_assert_not_reached();
+}
+
+/* ---- the port */
+
+/* This only selects one of two refusals, which the callers treat alike. */
+static bool runs(const char *name, uint64_t epoch, void *data)
+{
+    (void)name, (void)epoch, (void)data;
+    return false;
+}
+
+static void wake(void *data)
+{
+    (void)data;
+}
+
+struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct tls_watch *tls,
+                                   struct logs *logs, const struct agent_http_hooks *hooks,
+                                   GError **error)
+{
+    g_assert(tls == NULL);
+    (void)address, (void)logs, (void)error;
+    struct agent_http *http = g_new(struct agent_http, 1);
+    http->links = (struct server_links){.loop = loop,
+                                        .channels = hooks->channels,
+                                        .states = hooks->states,
+                                        .runs = runs,
+                                        .wake = wake};
+    http->link = server_link_open(&http->links, NULL);
+    return http;
+}
+
+void agent_http_close(struct agent_http *http)
+{
+    if (http == NULL) return;
+    server_link_end(http->link);
+    server_link_free(http->link);
+    g_free(http);
+}
+
+const char *agent_http_key(const struct agent_http *http)
+{
+    (void)http;
+    return NULL;
+}
+
+const char *agent_http_address(const struct agent_http *http)
+{
+    (void)http;
+    return "10.0.1.1:4800";
+}
+
+bool agent_http_drain(struct agent_http *http, bool refuse)
+{
+    (void)http, (void)refuse;
+    return true;
+}

@@ -1,0 +1,181 @@
+#include "tests/simulation/state_checks.h"
+#include "raft_fsm/store/keys.h"
+#include "tests/simulation/callers.h"
+#include "tests/simulation/coverage.h"
+#include "tests/simulation/world.h"
+#include <string.h>
+
+/* What the servers must have for a name. */
+struct kept {
+    char name[LIMIT_NAME_SIZE + 1];
+    uint64_t create_index;
+    unsigned version;
+};
+
+static struct {
+    GArray *versions; /* struct version, by number */
+    GArray *kept;     /* struct kept */
+    bool has_recovered;
+} checks;
+
+void state_checks_open(void)
+{
+    checks.versions = g_array_new(FALSE, FALSE, sizeof(struct version));
+    checks.kept = g_array_new(FALSE, FALSE, sizeof(struct kept));
+    checks.has_recovered = false;
+    version_add((struct version){.is_committed = true});
+}
+
+void state_checks_close(void)
+{
+    g_array_unref(checks.versions);
+    g_array_unref(checks.kept);
+}
+
+unsigned version_add(struct version version)
+{
+    g_array_append_val(checks.versions, version);
+    return checks.versions->len - 1;
+}
+
+struct version *version_get(unsigned number)
+{
+    g_assert(number < checks.versions->len);
+    return &g_array_index(checks.versions, struct version, number);
+}
+
+static struct kept *find_kept(const char *name)
+{
+    EACH_ELEMENT (struct kept, kept, checks.kept)
+        if (strcmp(kept->name, name) == 0) return kept;
+    return NULL;
+}
+
+unsigned version_committed(const char *name)
+{
+    const struct kept *kept = find_kept(name);
+    return kept != NULL ? kept->version : 0;
+}
+
+static unsigned parse_version(const char *text)
+{
+    return text != NULL ? (unsigned)strtoul(text, NULL, 10) : 0;
+}
+
+/* ---- commits */
+
+static void check_refusal(const struct counter_attempt *attempt)
+{
+    if (attempt->is_committed && attempt->is_refused)
+        world_fail("a call to %s was refused, but has taken effect", attempt->operation->name);
+}
+
+static void commit_version(unsigned number)
+{
+    struct version *version = version_get(number);
+    version->is_committed = true;
+    if (version->attempt == NULL) return;
+    struct counter_operation *operation = version->attempt->operation;
+    if (operation->committed_as != 0)
+        world_fail("an addition to %s has counted twice, in versions %u and %u", operation->name,
+                   operation->committed_as, number);
+    operation->committed_as = number;
+    version->attempt->is_committed = true;
+    check_refusal(version->attempt);
+}
+
+static void commit(const struct child_record *child, unsigned version)
+{
+    if (find_kept(child->name) == NULL) {
+        struct kept first = {.create_index = child->create_index};
+        g_strlcpy(first.name, child->name, sizeof first.name);
+        g_array_append_val(checks.kept, first);
+    }
+    struct kept *kept = find_kept(child->name);
+    unsigned ancestor = version;
+    for (; ancestor > kept->version; ancestor = version_get(ancestor)->parent)
+        commit_version(ancestor);
+    /* After a recovery, a process that is adopted may have missed a version in the copy. */
+    if (ancestor != kept->version && !checks.has_recovered)
+        world_fail("version %u of %s is replaced by %u, which does not descend from it",
+                   kept->version, child->name, version);
+    if (version_get(version)->parent > kept->version) coverage_count(COVERED_COMMIT_SHARED);
+    trace("version %u of %s is committed", version, child->name);
+    kept->version = version;
+}
+
+static void follow_write(const struct state *state, const Brood__StateRequest *request,
+                         const Brood__StateResponse *response)
+{
+    if (request->change == NULL || request->change->text == NULL) return;
+    if (response->refusal != BROOD__STATE_RESPONSE__REFUSAL__NONE) {
+        coverage_count(COVERED_WRITE_FENCED);
+        return;
+    }
+    struct child_record *child = state_child_or_sleeper(state, request->name);
+    if (child == NULL) return; /* the same report has completed its removal */
+    if (child->epoch != request->epoch)
+        world_fail("an earlier epoch of %s has stored its state", child->name);
+    if (request->handoff) coverage_count(COVERED_HANDOFF_EXPORTED);
+    commit(child, parse_version(request->change->text));
+    child_unref(child);
+}
+
+/* Returns false if the name has been removed. */
+static bool check_kept(const struct state *state, const struct kept *kept)
+{
+    struct child_record *child = state_child_or_sleeper(state, kept->name);
+    bool exists = child != NULL && !child->removing && child->create_index == kept->create_index;
+    if (exists) {
+        unsigned stored = parse_version(stored_state_text(child->stored));
+        if (stored != kept->version)
+            world_fail("%s has version %u instead of %u", kept->name, stored, kept->version);
+        else if (stored != 0 && child->stored->alarm_at_ms != version_get(stored)->alarm_at_ms)
+            world_fail("%s does not have the alarm of its version %u", kept->name, stored);
+    } else if (callers_use(kept->name)) {
+        world_fail("%s is gone, though nobody has removed it", kept->name);
+    }
+    if (child != NULL) child_unref(child);
+    return exists;
+}
+
+void state_checks_applied(const struct state *state, const Brood__Command *command,
+                          const struct apply_result *result)
+{
+    for (guint i = 0; result->states != NULL && i < result->states->len; i++)
+        follow_write(state, command->report->report->states[i], result->states->pdata[i]);
+    for (guint i = checks.kept->len; i > 0; i--)
+        if (!check_kept(state, &g_array_index(checks.kept, struct kept, i - 1)))
+            g_array_remove_index(checks.kept, i - 1);
+}
+
+void state_checks_recovered(void)
+{
+    checks.has_recovered = true;
+    g_array_set_size(checks.kept, 0);
+}
+
+/* ---- what callers are told */
+
+void state_checks_replied(const struct counter_attempt *attempt, unsigned version,
+                          bool may_be_stale)
+{
+    const struct counter_operation *operation = attempt->operation;
+    if (!version_get(version)->is_committed)
+        world_fail("a reply reveals version %u of %s, which is not committed", version,
+                   operation->name);
+    else if (operation->adds && version != operation->committed_as)
+        world_fail("an addition to %s returns version %u, but has resulted in %u", operation->name,
+                   version, operation->committed_as);
+    else if (!operation->adds && version < attempt->oldest_allowed && !may_be_stale)
+        world_fail("a read of %s returns version %u, after %u was committed", operation->name,
+                   version, attempt->oldest_allowed);
+    if (operation->adds)
+        coverage_count(attempt->is_committed ? COVERED_CALL_STORED : COVERED_CALL_REPLAYED);
+}
+
+void state_checks_refused(struct counter_attempt *attempt)
+{
+    attempt->is_refused = true;
+    check_refusal(attempt);
+}

@@ -1,0 +1,56 @@
+/* state_checks.h — the guarantees of docs/guides/state.md. A violation is reported to world_fail.
+ *
+ * Every state that a simulated program makes is a version, which remembers the one it was made
+ * from. Its JSON is its number. Version 0 is the state of a program that has not received any.
+ *
+ *   - A committed version stays until a descendant replaces it, or its name is removed.
+ *   - Only the current epoch of a name commits.
+ *   - No addition is committed twice, and no call that was reported as having no effect.
+ *   - A reply shows a committed version, which is at least as new as the call. */
+#ifndef BROOD_SIMULATION_STATE_CHECKS_H
+#define BROOD_SIMULATION_STATE_CHECKS_H
+
+#include "raft_fsm/fsm.h"
+
+/* What a caller wants from a counter. It makes attempts until one succeeds. */
+struct counter_operation {
+    const char *name;
+    bool adds;             /* otherwise it reads */
+    uint64_t alarm_at_ms;  /* for an addition to set, unless an alarm is pending; or 0 */
+    unsigned committed_as; /* the version that an addition has resulted in, or 0 */
+};
+struct counter_attempt {
+    struct counter_operation *operation;
+    unsigned oldest_allowed; /* the version that was committed when it began */
+    bool is_committed, is_refused;
+};
+
+struct version {
+    unsigned parent;
+    struct counter_attempt *attempt; /* that has led to it, borrowed; or NULL */
+    uint64_t alarm_at_ms;
+    bool is_committed; /* itself or a descendant */
+};
+
+void state_checks_open(void);
+void state_checks_close(void);
+
+/* Returns the number of the new version, which is greater than all earlier ones. */
+unsigned version_add(struct version version);
+/* Borrowed until the next version_add. */
+struct version *version_get(unsigned number);
+/* The last committed version of the name, or 0. */
+unsigned version_committed(const char *name);
+
+/* Called when a command succeeds on the first server to apply it. `state` is the result. */
+void state_checks_applied(const struct state *state, const Brood__Command *command,
+                          const struct apply_result *result);
+/* The servers continue from an older copy, so only later commits must be kept. */
+void state_checks_recovered(void);
+/* An agent has released this reply. `may_be_stale`: its node may have outlived its lease. */
+void state_checks_replied(const struct counter_attempt *attempt, unsigned version,
+                          bool may_be_stale);
+/* An agent has responded that the attempt has no effect. */
+void state_checks_refused(struct counter_attempt *attempt);
+
+#endif
