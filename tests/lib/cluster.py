@@ -52,6 +52,7 @@ class Cluster:
         self.server_flags = list(server_flags)
         self.programs = {}  # by name, in the order of starting
         self.may_overlap = set()  # names whose partition policy allows two processes at once
+        self.ready_states = {"ready"}  # of a node, for `wait_ready`
         self.environment = {}  # added for the command line
         self._local = threading.local()
         os.makedirs(self.data, exist_ok=True)
@@ -118,7 +119,7 @@ class Cluster:
             expect(response.status == 200, f"server {number} is not ready: {response}")
         return (
             not self.agent_count
-            or [node["state"] for node in self.nodes(timeout=2)].count("ready") == self.agent_count
+            or sum(node["state"] in self.ready_states for node in self.nodes(timeout=2)) == self.agent_count
         )
 
     def wait_ready(self, seconds=DEADLINE_S):

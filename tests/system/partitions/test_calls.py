@@ -112,6 +112,7 @@ def test_durable_counters_are_exact_under_random_faults(cluster, options):
     counters = Counters(cluster, options.counters, options.idle_ms, durable=slice(None))
     counters.release("v0")
     counters.call_each()
+    cluster.ready_states |= {"draining", "drained"}
     rng = random.Random(options.seed)
     rounds = zip(faults(cluster, counters, rng), operator_actions(cluster, counters, rng))
     end = time.monotonic() + options.seconds
