@@ -235,8 +235,8 @@ static void release(const char *program, void (*on_result)(void *data, enum faul
     g_autofree char *manifest = g_strdup_printf(
         "{'supervisor':'default','update':{'stable_ms':500},'children':[{'name':'" SERVICE "',"
         "'count':'on_demand','on_demand':{'idle_ms':1500},'channel':true,'shutdown_ms':1000,"
-        "'handoff_timeout_ms':1000,'command':['%s','%u']}]}",
-        program, callers.releases);
+        "'handoff_timeout_ms':1000,'command':['%s','%u']}],'release':{'message':'%u'}}",
+        program, callers.releases, callers.releases);
     Brood__Command *command = rollouts_apply_command(manifest);
     command->idempotency_key =
         g_strdup_printf("release %u of the counters: %s", callers.releases, program);
