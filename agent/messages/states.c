@@ -239,6 +239,7 @@ static void update_and_report(struct entry *entry)
 static void on_timer(void *data)
 {
     struct entry *entry = data;
+    follow_timeout(entry); /* first, because dropping the changes requires a restart */
     bool is_failure = false;
     const char *reason = find_restart(entry, &is_failure);
     if (reason != NULL) entry->restart_is_requested = true;
