@@ -119,7 +119,8 @@ class Cluster:
             expect(response.status == 200, f"server {number} is not ready: {response}")
         return (
             not self.agent_count
-            or sum(node["state"] in self.ready_states for node in self.nodes(timeout=2)) == self.agent_count
+            or sum(node["state"] in self.ready_states for node in self.nodes(timeout=2))
+            == self.agent_count
         )
 
     def wait_ready(self, seconds=DEADLINE_S):

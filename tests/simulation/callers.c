@@ -89,9 +89,28 @@ static uint64_t draw(uint64_t limit)
     return random_below(RANDOM_CALLS, limit);
 }
 
-static uint64_t date_ms(const struct server *server)
+/* ---- clocks: simulated responses have no Date header, by which an agent would correct its own */
+
+static struct machine *machine_at(unsigned index)
 {
-    return (uint64_t)((int64_t)machine_boot_us(&server->machine) + server->machine.wall_us) / 1000;
+    if (index < servers_count()) return &server_get(1 + index)->machine;
+    return &node_get(1 + index - servers_count())->machine;
+}
+
+/* By the clock that is furthest behind. */
+static uint64_t earliest_date_ms(void)
+{
+    int64_t date_us = INT64_MAX;
+    for (unsigned i = 0; i < servers_count() + nodes_count(); i++)
+        date_us = MIN(date_us, (int64_t)machine_boot_us(machine_at(i)) + machine_at(i)->wall_us);
+    return (uint64_t)date_us / 1000;
+}
+
+static void synchronize_clocks(void)
+{
+    int64_t date_us = (int64_t)earliest_date_ms() * 1000;
+    for (unsigned i = 0; i < servers_count() + nodes_count(); i++)
+        machine_at(i)->wall_us = date_us - (int64_t)machine_boot_us(machine_at(i));
 }
 
 /* ---- calls */
@@ -219,9 +238,8 @@ static void begin_operation(void *data)
     if (operation->checked.adds) {
         g_autofree char *key = g_strdup_printf("%u", callers.operations->len);
         receipt_id_make(operation->receipt_id, "caller", key, (struct json_text){"1", 1});
-        const struct server *leader = servers_leader();
-        if (leader != NULL && draw(4) == 0)
-            operation->checked.alarm_at_ms = date_ms(leader) + draw(ALARM_WITHIN_MS);
+        if (draw(4) == 0)
+            operation->checked.alarm_at_ms = earliest_date_ms() + draw(ALARM_WITHIN_MS);
     }
     callers.unfinished++;
     begin_attempt(operation);
@@ -235,7 +253,7 @@ static void release(const char *program, void (*on_result)(void *data, enum faul
     g_autofree char *manifest = g_strdup_printf(
         "{'supervisor':'default','update':{'stable_ms':500},'children':[{'name':'" SERVICE "',"
         "'count':'on_demand','on_demand':{'idle_ms':1500},'channel':true,'shutdown_ms':1000,"
-        "'handoff_timeout_ms':1000,'command':['%s','%u']}],'release':{'message':'%u'}}",
+        "'handoff_timeout_ms':1000,'command':['%s','%u']}],'message':'%u'}",
         program, callers.releases, callers.releases);
     Brood__Command *command = rollouts_apply_command(manifest);
     command->idempotency_key =
@@ -280,6 +298,7 @@ void callers_begin(moment until)
     const char *spec = "{\"command\":[\"/bin/work\"],\"channel\":true,\"shutdown_ms\":1000,"
                        "\"handoff_timeout_ms\":1000}";
     callers.until = until;
+    synchronize_clocks();
     workload_submit(workload_put(CHILD, spec, true), NULL, NULL);
     release_good(NULL);
     for (unsigned i = 0; i < CALLERS; i++)
@@ -293,8 +312,8 @@ char *callers_unsettled(void)
     for (unsigned i = 0; i < COUNTERS; i++) {
         const char *name = callers.counters[i].name;
         uint64_t at_ms = version_get(version_committed(name))->alarm_at_ms;
-        /* A later one was set by a clock that was ahead. */
-        if (at_ms != 0 && at_ms <= date_ms(servers_leader()) + ALARM_WITHIN_MS)
+        /* It is later only if a clock has been set back. */
+        if (at_ms != 0 && at_ms <= earliest_date_ms() + ALARM_WITHIN_MS)
             return g_strdup_printf("the alarm of %s has not fired", name);
     }
     return NULL;
