@@ -28,7 +28,7 @@ NOT_STORED = {
         retained_locations.claims""",
     "local to one server": """
         state.kills tokens.index events.size_max events.first events.end
-        event.assignment event.frees_place node_slot.progress_ms keys.dropped""",
+        event.assignment event.frees_place event.of_worker node_slot.progress_ms keys.dropped""",
 }
 
 # Structs that are computed from these members by the same code before and after a restore.
