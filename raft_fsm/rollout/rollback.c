@@ -288,6 +288,24 @@ static bool check_is_latest(const struct state *state, const struct change *chan
                      change->name, head->id, change->name);
 }
 
+/* A workload that has been created again keeps its own states. Undoing the removal would then
+ * succeed without effect, and the removed states would expire unnoticed. */
+static bool check_states_can_return(const struct state *state, const struct deployment *removal,
+                                    struct fault *fault)
+{
+    const char *name = removal->changes[0].name;
+    const struct key_table *kept = removed_states(state, name, removal->head->create_index);
+    if (kept == NULL || name_set_count(kept->keys) == 0) return true;
+    if (!state_workload(state, name, &(struct workload){0})) return true;
+    g_autoptr(GPtrArray) changes = workload_stored_changes(state, name);
+    const struct change *last = changes->pdata[0];
+    if (last->restores == removal->head->create_index) return true; /* an unfinished undo */
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "'%s' has been created again, so its removed states cannot be restored: run "
+                     "'brood rm %s', and then roll back %s",
+                     name, name, removal->head->id);
+}
+
 struct deployment *rollback_of_deployment(const struct state *state, const struct deployment *ended,
                                           const Brood__Pace *pace, struct fault *fault)
 {
@@ -298,6 +316,9 @@ struct deployment *rollback_of_deployment(const struct state *state, const struc
         return NULL;
     }
     if (!check_has_past(ended, fault)) return NULL;
+    if (ended->head->kind == DEPLOYMENT_KIND(REMOVE) && ended->change_count > 0 &&
+        !check_states_can_return(state, ended, fault))
+        return NULL;
     for (size_t i = 0; i < ended->change_count; i++)
         if (!ended->changes[i].unchanged && !change_is_irreversible(&ended->changes[i]) &&
             !check_is_latest(state, &ended->changes[i], fault))
@@ -396,6 +417,27 @@ static bool was_reversed(const struct deployment *ended)
     return false;
 }
 
+/* A `brood rm` is not among the releases that are undone, but the workload that returns needs its
+ * states. Returns the last deployment after `after` that removed it, or 0. Another team may have
+ * used the name in between, so the supervisor and the owner must match. */
+static uint64_t find_removal(const struct state *state, const struct change *change, uint64_t after)
+{
+    uint64_t found = 0;
+    g_autoptr(GPtrArray) changes = workload_stored_changes(state, change->name);
+    for (guint i = changes->len; i-- > 0;) {
+        const struct change *later = changes->pdata[i];
+        uint64_t number = later->deployment->head->create_index;
+        if (number <= after) continue;
+        bool creates = !later->unchanged && later->before == NULL;
+        bool undoes_removal = found != 0 && later->restores == found;
+        if (creates && !undoes_removal) break; /* this is another workload */
+        if (later->target == NULL && has_owner(later->before, change->target->owner) &&
+            strcmp(later->before->supervisor, change->target->supervisor) == 0)
+            found = number;
+    }
+    return found;
+}
+
 struct deployment *rollback_to_deployment(const struct state *state, const struct deployment *ended,
                                           const struct release_filter *filter,
                                           const Brood__Pace *pace, struct fault *fault)
@@ -427,6 +469,11 @@ struct deployment *rollback_to_deployment(const struct state *state, const struc
         change->unchanged = change->unchanged && spec_equal(change->target, own->target);
         if (!change->unchanged)
             return_to(state, change, NULL, own->target, generation_made(state, own));
+    }
+    EACH_IN (struct change, change, returning.draft->changes, returning.draft->change_count) {
+        if (change->before != NULL || change->target == NULL) continue;
+        uint64_t removal = find_removal(state, change, ended->head->create_index);
+        if (removal != 0) change->restores = removal;
     }
     return returning_end(&returning, fault);
 }

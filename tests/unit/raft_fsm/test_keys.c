@@ -339,6 +339,29 @@ START_TEST(each_workload_that_has_had_a_name_gets_only_its_own_state)
 }
 END_TEST
 
+START_TEST(returning_to_a_release_from_before_a_removal_restores_the_state)
+{
+    const char *name = create_with_state(_i % SHAPES, "7");
+    uint64_t release = current;
+    deploy(_i < SHAPES ? WEB("'remove'") : prune());
+    deploy(WEB("'rollback'"));
+    deploy(_i < SHAPES ? WEB("'remove'") : prune());
+    deploy(deployment_request(release, REQUEST(RESTORE)));
+    ck_assert_str_eq(state_of(name), "7");
+}
+END_TEST
+
+START_TEST(a_removal_is_not_undone_while_another_workload_has_the_name)
+{
+    const char *name = create_with_state(_i, "7");
+    deploy(WEB("'remove'"));
+    uint64_t removal = current;
+    create_with_state(_i, "8");
+    REFUSED(deployment_request(removal, REQUEST(ROLLBACK)), CONFLICT);
+    ck_assert_str_eq(state_of(name), "8");
+}
+END_TEST
+
 static bool snapshot_has(const char *text)
 {
     g_autoptr(GByteArray) bytes = bytes_of(state);
@@ -416,6 +439,10 @@ Suite *suite_keys(void)
                         0, 2 * ASLEEP);
     tcase_add_loop_test(tests, each_workload_that_has_had_a_name_gets_only_its_own_state, 0,
                         2 * SHAPES);
+    tcase_add_loop_test(tests, returning_to_a_release_from_before_a_removal_restores_the_state, 0,
+                        2 * SHAPES);
+    tcase_add_loop_test(tests, a_removal_is_not_undone_while_another_workload_has_the_name, 0,
+                        SHAPES);
     tcase_add_loop_test(tests, a_purge_and_the_end_of_the_undo_period_delete_the_state, 0,
                         2 * SHAPES);
     tcase_add_loop_test(tests, random_removals_rollbacks_and_timers_keep_the_keys_consistent, 0,
