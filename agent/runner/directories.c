@@ -120,7 +120,7 @@ static bool claim_for_key(const struct exec_context *context, Brood__Directory__
     g_autofree char *name = g_path_get_basename(path);
     int parent = open_below(context, type, above, false);
     if (parent < 0) return errno == ENOENT;
-    bool claimed = tenancy_claim(parent, name, context->order->key_index);
+    bool claimed = tenancy_claim(parent, name, context->spec->name, context->order->key_index);
     close(parent);
     return claimed;
 }

@@ -272,7 +272,8 @@ static bool data_directory_claim_for_key(const char *path, uint64_t key_index,
     g_autofree char *parent = g_path_get_dirname(path);
     if (access(parent, F_OK) != 0)
         g_mkdir_with_parents(parent, 0711); /* the claim reports errors */
-    if (!tenancy_claim(AT_FDCWD, path, key_index)) return fail_directory(path, failure);
+    g_autofree char *worker = g_path_get_basename(path);
+    if (!tenancy_claim(AT_FDCWD, path, worker, key_index)) return fail_directory(path, failure);
     return true;
 }
 

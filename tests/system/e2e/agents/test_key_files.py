@@ -46,7 +46,7 @@ def remove_directories():
         shutil.rmtree(f"{base}/{TOP}", ignore_errors=True)
 
 
-def deploy(cluster, **on_demand):
+def deploy(cluster, service="room", own="${BROOD_NAME}", **on_demand):
     entry = {
         "count": "on_demand",
         "command": ["/usr/bin/python3", "-Sc", WORKER],
@@ -56,12 +56,12 @@ def deploy(cluster, **on_demand):
         "env": {"HOLD": f"{cluster.directory}/hold"},
         "on_demand": on_demand,
         "directories": [
-            {"type": "state", "path": TOP + "/${BROOD_NAME}"},
+            {"type": "state", "path": f"{TOP}/{own}"},
             {"type": "cache", "path": TOP + "/of-${BROOD_REPLICA}/pages"},
             {"type": "logs", "path": TOP},
         ],
     }
-    cluster.api("PUT", "/v1/services/room?wait", entry, (200, 201))
+    cluster.api("PUT", f"/v1/services/{service}?wait", entry, (200, 201))
 
 
 def begin(cluster):
@@ -141,6 +141,16 @@ def test_files_return_with_an_undone_removal_but_not_after_a_purge_or_an_expiry(
     assert append(cluster, "c") == "c"
     wait_until("the key expires", lambda: cluster.get(f"/v1/children/{name}").status == 404)
     assert append(cluster, "d") == "d"
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_two_services_can_share_the_directory_of_a_key(cluster):
+    for service in ("room", "index"):
+        deploy(cluster, service, own="${BROOD_REPLICA}")
+    assert append(cluster, "a") == "a"
+    call = "/v1/services/index/workers/ann/call?timeout_ms=30000"
+    data, state, *_ = cluster.api("POST", call, b'"b"')
+    assert (data, state) == ("b", "ab")
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
