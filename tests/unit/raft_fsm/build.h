@@ -44,7 +44,7 @@ Suite *suite_adoption(void);
 Suite *suite_lease_settings(void);
 Suite *suite_wording(void);
 Suite *suite_snapshot_fields(void); /* must run last */
-/* Fails unless a snapshot restores every member of the state. Counts towards that suite. */
+/* Fails unless a snapshot restores every member of the state. */
 void ck_snapshot_is_complete(const struct state *state);
 
 /* Commands are allocated, and freed by `apply`. */

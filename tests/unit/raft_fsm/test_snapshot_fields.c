@@ -1,6 +1,7 @@
 /* No field can be forgotten in a snapshot. The states that the other suites reach are written,
  * restored, and compared with the original member by member (state_values.h). This suite runs last,
- * and checks that those states were varied enough for any omission to show. */
+ * and checks that those states were varied enough for any omission to show. It therefore passes
+ * only when the whole program runs. */
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
@@ -11,9 +12,8 @@
 #include <sys/mman.h>
 
 #define FIELDS_MAX 4096
-/* Beyond this many events, only every SAMPLE_INTERVAL-th state is checked, to limit the time. */
-#define SMALL_STATE_EVENTS 100
-#define SAMPLE_INTERVAL 499
+/* To limit the time, a state is not checked beyond this many commands or events. */
+#define SMALL_STATE 60
 
 /* Shared with the processes that Check forks for the tests, which run one at a time. */
 static struct {
@@ -138,6 +138,12 @@ static char *restore_difference(const GByteArray *bytes, const GArray *original)
     return g_strdup(state_values_difference(original, values));
 }
 
+static void ck_restores(const GByteArray *bytes, const GArray *original)
+{
+    g_autofree char *difference = restore_difference(bytes, original);
+    ck_assert_msg(difference == NULL, "the state differs after a snapshot: %s", difference);
+}
+
 static void try_omissions(const GByteArray *bytes, const GArray *original)
 {
     g_autoptr(GHashTable) found = g_hash_table_new(NULL, NULL);
@@ -169,21 +175,27 @@ static void record_values(const GArray *values)
 void ck_snapshot_is_complete(const struct state *state)
 {
     g_autoptr(GArray) values = state_values(state);
+    g_autoptr(GByteArray) bytes = bytes_of(state);
+    ck_restores(bytes, values);
+}
+
+/* Random states do not count towards the coverage, which would otherwise change with their
+ * generator. */
+static void check_and_count(const struct state *state)
+{
+    g_autoptr(GArray) values = state_values(state);
     record_values(values);
     if (state->format > STATE_FORMAT) return; /* a test of upgrades: it cannot be restored */
     g_autoptr(GByteArray) bytes = bytes_of(state);
-    g_autofree char *difference = restore_difference(bytes, values);
-    ck_assert_msg(difference == NULL, "the state differs after a snapshot: %s", difference);
+    ck_restores(bytes, values);
     try_omissions(bytes, values);
 }
 
-static void check_sample(const struct state *state)
+static void check_if_small(const struct state *state)
 {
-    static unsigned calls;
-    calls += 1;
-    bool is_small =
-        events_end_position(state_events(state)) <= SMALL_STATE_EVENTS && calls < SAMPLE_INTERVAL;
-    if (is_small || calls % SAMPLE_INTERVAL == 0) ck_snapshot_is_complete(state);
+    uint64_t commands = state->revision - state->era.index;
+    if (commands <= SMALL_STATE && events_end_position(state->events) <= SMALL_STATE)
+        check_and_count(state);
 }
 
 /* ---------------------------------------------------------------- the tests */
@@ -198,7 +210,7 @@ static void apply_entry(struct state *state, Brood__Command *command, uint64_t p
     ck_assert(state_apply_entry(state, entry, size, &result));
     ck_assert_msg(result.fault.code == FAULT_NONE, "%s", result.fault.detail);
     apply_result_clear(&result);
-    ck_snapshot_is_complete(state);
+    check_and_count(state);
 }
 
 /* A worker that has been restarted, and has files. */
@@ -220,6 +232,16 @@ static void add_sleeper(struct state *state)
     }
 }
 
+/* A child whose second revision keeps running while the artifact of its third is fetched. */
+static void add_prefetch(struct state *state)
+{
+    g_autofree char *sum = g_strnfill(64, 'a');
+    apply_entry(state, put_blob(sum, state_revision(state)), 8);
+    apply_entry(state, put_child("cache", "/first"), 8);
+    run_child(state, "cache", "n1");
+    apply_entry(state, with_blob(put_child("cache", "/third"), sum), 8);
+}
+
 /* Extend this test if one of the next two names a field that no other test has a reason to set. */
 START_TEST(values_that_no_other_suite_sets_are_restored)
 {
@@ -237,6 +259,7 @@ START_TEST(values_that_no_other_suite_sets_are_restored)
 
     run_child(state, "api", "n1");
     add_sleeper(state);
+    add_prefetch(state);
     command = report(state, "api", BROOD__CHILD_STATE__RUNNING, false);
     Brood__ChildStatus *status = command->report->report->children[0];
     MESSAGE_SET(status, ready, true);
@@ -256,7 +279,7 @@ START_TEST(values_that_no_other_suite_sets_are_restored)
 
     for (int i = 0; i < LIMIT_EVENTS; i++) /* the first events leave the ring */
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, "updated", "n1", -1, -1, "");
-    ck_snapshot_is_complete(state);
+    check_and_count(state);
     state_free(state);
 }
 END_TEST
@@ -268,7 +291,7 @@ START_TEST(every_member_of_the_state_has_had_two_values)
     for (size_t i = 0; state_field_names[i] != NULL; i++)
         if (!coverage->members[i].has_varied)
             g_string_append_printf(constant, " %s", state_field_names[i]);
-    ck_assert_msg(constant->len == 0, "no test in this directory changes:%s", constant->str);
+    ck_assert_msg(constant->len == 0, "no test in this directory changes:%.1000s", constant->str);
 }
 END_TEST
 
@@ -283,7 +306,7 @@ START_TEST(omitting_any_field_of_a_snapshot_is_detected)
             g_string_append_printf(missed, " %s.%s%s", entry->type->short_name, entry->field->name,
                                    entry->was_written ? "" : " (never set)");
     }
-    ck_assert_msg(missed->len == 0, "these could be omitted unnoticed:%s", missed->str);
+    ck_assert_msg(missed->len == 0, "these could be omitted unnoticed:%.1000s", missed->str);
 }
 END_TEST
 
@@ -294,7 +317,7 @@ Suite *suite_snapshot_fields(void)
     g_assert(coverage != MAP_FAILED);
     written_fields = g_hash_table_new(NULL, NULL);
     register_fields(&brood__snapshot_record__descriptor);
-    after_apply = check_sample;
+    after_apply = check_if_small;
 
     Suite *suite = suite_create("snapshot_fields");
     TCase *tests = tcase_create("snapshot_fields");
