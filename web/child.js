@@ -102,7 +102,7 @@ export class ChildDrawer extends Drawer {
   #drawMissing() {
     if (!this.#store.loaded) return;
     this.#drawn = null;
-    this.drawHead({reason: 'Child not found. It may have been removed.'});
+    this.drawHead({reason: 'Child not found. It may have been removed, or be a sleeping worker.'});
     if (this.tab !== 'timeline' && this.tab !== 'logs') this.parts.panel.replaceChildren();
   }
 

@@ -450,7 +450,10 @@ export class Store extends EventTarget {
       // The server that has sent the event knows as much as the leader.
       const here = this.connection.state === 'live' ? `?stale&min_index=${this.#index}` : '';
       const response = await read(childPath(name) + here);
-      if ((this.#removedAt.get(name) ?? -1) < response.body.modify_index)
+      // Like the server's list, this one omits sleeping workers, of which there can be a million.
+      const {key, state, desired} = response.body;
+      if (key && state === 'stopped' && desired === 'stopped') this.children.delete(name);
+      else if ((this.#removedAt.get(name) ?? -1) < response.body.modify_index)
         this.children.set(name, response.body);
     } catch (error) {
       if (error.status !== 404) throw error;

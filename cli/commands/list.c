@@ -234,7 +234,7 @@ const struct command ps_command = {
     .summary = "List the children, problems first",
     .usage = "[NAME] [OPTION...]",
     .description = "Lists the children, problems first. An on-demand service has one line;\n"
-                   "specify its name to list its workers." ANY_NAME_HELP,
+                   "specify its name to list the workers that are awake." ANY_NAME_HELP,
     .arguments = {0, 1},
     .options = {ps_options},
     .run = run_ps,

@@ -290,6 +290,17 @@ static void refuse_states(Brood__Report *report)
     }
 }
 
+/* Returns false after responding with a problem. */
+static bool check_state_names(struct request *request, const Brood__AgentReport *report)
+{
+    for (size_t i = 0; i < report->n_states; i++) {
+        if (report->states[i]->name != NULL) continue;
+        g_autofree char *field = g_strdup_printf("/states/%zu/name", i);
+        return response_problem(request, FAULT_INVALID, field, "'name' is required");
+    }
+    return true;
+}
+
 void agents_report(struct request *request)
 {
     Brood__Report report = BROOD__REPORT__INIT;
@@ -305,7 +316,7 @@ void agents_report(struct request *request)
                          "a report must not list more than %d states", LIMIT_REPORT_CHILDREN);
     } else if (!report.report->has_session) {
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
-    } else {
+    } else if (check_state_names(request, report.report)) {
         report.node = (char *)request->arguments[0];
         if (http_thread_status(request->thread)->disk.level != DISK_ENOUGH) refuse_states(&report);
         request_write(request, COMMAND(REPORT, .report = &report), report_done);

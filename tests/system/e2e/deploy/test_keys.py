@@ -105,6 +105,9 @@ def test_only_an_operator_sees_a_state_and_a_replacement_takes_effect_at_once(cl
     ask("GET", sleeper + "/logs", status=403, headers=others[-1])
     for view in ("services/room/workers", "children", "export", "events?follow=false&after=0"):
         assert '"private"' not in ask("GET", "/v1/" + view).text.replace("\\", "")
+    audited = 'outcome=done method=GET path="/v1/children/rooms/state"'
+    wait_until("the read is audited", lambda: audited in cluster.server(follower).log_text())
+    assert not any("12345678901234567890123" in server.log_text() for server in cluster.running())
 
 
 def test_a_replacement_does_not_succeed_while_the_old_process_runs(cluster):
