@@ -29,7 +29,7 @@ bool worker_exists(const struct state *state, const char *name)
     return (child != NULL && !child->removing) || state_sleeper(state, name) != NULL;
 }
 
-bool worker_check_state_room(const struct state *state, const struct service_record *service,
+static bool check_state_room(const struct state *state, const struct service_record *service,
                              struct fault *fault)
 {
     uint64_t limit = worker_limits(service).max_state_bytes;
@@ -65,7 +65,7 @@ bool worker_check_record(const struct state *state, const struct service_record 
     if (worker_exists(state, name)) return true;
     Brood__OnDemand limits = worker_limits(service);
     struct key_totals totals = state_key_totals(state, service->name);
-    if (!worker_check_state_room(state, service, fault)) return false;
+    if (!check_state_room(state, service, fault)) return false;
     if (totals.awake + totals.asleep >= limits.max_workers)
         return refuse_at_limit(service, "max_workers", limits.max_workers, fault);
     return true;

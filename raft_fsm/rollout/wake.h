@@ -7,9 +7,6 @@
 
 /* Whether there is a sleeper with this worker name, or a child that is not being removed. */
 bool worker_exists(const struct state *state, const char *name);
-/* Returns false with a fault if the service has reached on_demand.max_state_bytes. */
-bool worker_check_state_room(const struct state *state, const struct service_record *service,
-                             struct fault *fault);
 /* Returns false with a fault unless the key's worker can have a child record now. For a new key,
  * that includes the service's limits. */
 bool worker_check_record(const struct state *state, const struct service_record *service,

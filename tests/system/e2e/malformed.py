@@ -127,6 +127,6 @@ def requests(operation):
     elif operation.type is None and operation.method != "GET":
         yield operation.request({"dry_run": True}), (400,), ""
     if operation.type in (JSON, None) and operation.method != "GET":
-        is_message = operation.path.endswith(("/call", "/messages"))
-        for text in NOT_JSON + ([] if is_message else UNSUPPORTED_JSON):
+        is_verbatim = operation.path.endswith(("/call", "/messages", "/state"))
+        for text in NOT_JSON + ([] if is_verbatim else UNSUPPORTED_JSON):
             yield operation.request(text), (400,), ""
