@@ -138,6 +138,15 @@ static bool is_assumed_wanted(const struct child_record *old, const struct child
     return worker_is_sound(old, now_ms) && !child_serves(next);
 }
 
+/* Whether the worker failed only with a revision that is now being rolled back. */
+static bool is_rescued(const struct state *state, const struct child_record *worker)
+{
+    const struct change *change = state_change(state, worker->spec->service);
+    uint32_t worked = worker->rare->worked_revision;
+    return change != NULL && deployment_is_rollback(change->deployment) &&
+           worker->rare->worker_failure == NULL && worked != 0 && worked != child_revision(worker);
+}
+
 void worker_track(const struct state *state, const struct child_record *old,
                   struct child_record *next)
 {
@@ -149,7 +158,7 @@ void worker_track(const struct state *state, const struct child_record *old,
     /* A new spec clears the failures of a child, but the key is not known to work until it serves.
      */
     if (old != NULL && !old->removing && old->generation != next->generation &&
-        worker_is_failing(old, state->steady_ms))
+        worker_is_failing(old, state->steady_ms) && !is_rescued(state, old))
         string_set(&next->rare->worker_failure, failure_text(old));
     if (child_is_asleep(next)) {
         next->rare->wanted_until_ms = 0;

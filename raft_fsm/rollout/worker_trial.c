@@ -122,6 +122,14 @@ const struct key_record *worker_trial_choose(const struct state *state, const st
     return find_sleeper(state, change, walk_sleepers(state, change->name, NULL), false);
 }
 
+/* Whether the process that the step replaces has yet to stop. */
+static bool has_former_process(const struct state *state, const struct step *step)
+{
+    const struct child_record *worker = state_child(state, step->name);
+    if (worker == NULL || worker->node == NULL) return false;
+    return worker->want_down || worker->assigned_generation != worker->generation;
+}
+
 void worker_trial_review(struct state *state, struct change *change)
 {
     if (change->count != COUNT_ON_DEMAND || change->target == NULL) return;
@@ -134,7 +142,8 @@ void worker_trial_review(struct state *state, struct change *change)
         struct step *step = change_step(change, i);
         change->trial.uses_sleeper |= step->wakes;
         bool has_begun = is_open(step) && step->state != STEP(WAITING);
-        if (has_begun && step_is_of_worker(step) && !step->counts && !is_unproven)
+        if (has_begun && step_is_of_worker(step) && !step->counts && !is_unproven &&
+            !has_former_process(state, step))
             worker_step_excuse(state, step);
     }
 }

@@ -132,12 +132,15 @@ static bool judge_by_runs(const struct child_record *job, bool presumed)
 }
 
 /* The first revision of an on-demand service has no key on which its release could try it, and
- * workers may never run for long. */
-static bool has_served_a_key(const struct state *state, const struct service_record *service)
+ * workers may never run for long. So one working key suffices, unless the release did not succeed.
+ */
+static bool can_be_proven_by_a_key(const struct state *state, const struct service_record *service)
 {
+    if (service == NULL || service->count != COUNT_ON_DEMAND ||
+        state_change(state, service->name) != NULL)
+        return false;
     const struct deployment *release = state_deployment(state, service->lineage.deployment);
-    if (release != NULL && release->head->state != DEPLOYMENT(SUCCEEDED)) return false;
-    return service_has_working_key(state, service->name, service->revision);
+    return release == NULL || release->head->state == DEPLOYMENT(SUCCEEDED);
 }
 
 bool workload_ran_well(const struct state *state, const struct workload *workload)
@@ -146,7 +149,8 @@ bool workload_ran_well(const struct state *state, const struct workload *workloa
     const char *name = workload->name;
     if (state_change(state, name) != NULL) return false;
     if (workload->child != NULL) return has_run_long(state, workload->child);
-    if (workload->count == COUNT_ON_DEMAND && has_served_a_key(state, workload->service))
+    if (can_be_proven_by_a_key(state, workload->service) &&
+        service_has_working_key(state, name, workload->newest.number))
         return true;
     g_autoptr(GPtrArray) replicas = workload_children(state, name);
     bool any = false;
@@ -185,6 +189,11 @@ void workloads_note_child(struct state *state, const struct child_record *old,
                           struct child_record *next)
 {
     if (next->spec->scheduled) next->lineage.ran_well = judge_by_runs(next, next->lineage.ran_well);
+    bool falls_asleep = old != NULL && old->node != NULL && child_is_asleep(next);
+    if (falls_asleep && next->rare->worker_failure == NULL &&
+        next->rare->worked_revision == child_revision(next) &&
+        can_be_proven_by_a_key(state, state_service_of(state, next)))
+        workload_record_good_run(state, next->spec->service, next->spec);
     if (old == NULL || old->lineage.ran_well || !has_run_long(state, old)) return;
     const char *name = old->spec->service != NULL ? old->spec->service : old->name;
     struct workload workload;

@@ -221,6 +221,11 @@ static Brood__Command *deployment_command(const struct deployment *deployment,
 
 static void collect_deployment(const struct deployment *deployment, void *all)
 {
+    /* Nobody would repair a return to a broken release of the callers' service. */
+    if (!deployment_is_active(deployment) && deployment->change_count == 1 &&
+        deployment->changes[0].count == COUNT_ON_DEMAND &&
+        deployment->head->state != DEPLOYMENT(SUCCEEDED))
+        return;
     g_ptr_array_add(all, (void *)deployment);
 }
 

@@ -1,5 +1,6 @@
 #include "tests/simulation/trial_checks.h"
 #include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/worker_health.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/rollout_checks.h"
 #include "tests/simulation/world.h"
@@ -104,6 +105,10 @@ static void check_steps(const struct state *state, const struct change *change,
     if (head->state != DEPLOYMENT(SUCCEEDED)) return;
     if (account->needs_promotion && !head->promoted)
         world_fail("%s has succeeded without a promotion", head->id);
+    /* Either its outcome is not_tried, or there has never been a key that could judge it. */
+    if (change->count == COUNT_ON_DEMAND &&
+        (change->trial.lacks_proof || !service_has_working_key(state, change->name, 0)))
+        return;
     if (touched > 0 && !account->has_passed && head->supersedes == NULL)
         world_fail("%s has succeeded, and no replica of %s has passed", head->id, change->name);
 }

@@ -236,6 +236,18 @@ START_TEST(a_release_is_tried_on_the_last_used_key_which_then_sleeps_again)
 }
 END_TEST
 
+START_TEST(a_worker_that_a_rollback_has_repaired_judges_the_next_release_at_once)
+{
+    DO(worker_request("a", true));
+    wake('b');
+    for (int i = 0; i < 2; i++) {
+        ck_assert(state_service(state, "web")->lineage.ran_well);
+        DO(web_with(BAD, ON_DEMAND));
+        FINISH(ROLLED_BACK);
+    }
+}
+END_TEST
+
 START_TEST(a_change_of_limits_wakes_no_key)
 {
     DO(web_with(1, ON_DEMAND ",'on_demand':{'max_running':2}"));
@@ -449,6 +461,7 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, a_crashing_key_counts_against_neither_its_supervisor_nor_its_node);
     tcase_add_test(tests, failed_sleepers_are_reported_unless_one_key_was_merely_mistyped);
     tcase_add_test(tests, a_release_is_tried_on_the_last_used_key_which_then_sleeps_again);
+    tcase_add_test(tests, a_worker_that_a_rollback_has_repaired_judges_the_next_release_at_once);
     tcase_add_test(tests, a_change_of_limits_wakes_no_key);
     tcase_add_test(tests, other_keys_get_the_previous_revision_until_the_trial_has_passed);
     tcase_add_test(tests, a_sleeper_is_the_canary_instead_of_a_failing_worker);
