@@ -511,8 +511,13 @@ static void check_target(const struct state *state, const Brood__Deployment *hea
     if (service->count >= 0 && replicas->len != (guint)service->count)
         world_fail("%s has ended well, and %s has %u replicas instead of %d", head->id,
                    service->name, replicas->len, service->count);
-    for (guint i = 0; i < replicas->len; i++)
-        check_replica(head, service, replicas->pdata[i]);
+    EACH_POINTER (const struct child_record, replica, replicas) {
+        /* A worker on a lost node does not hold up the others. It is replaced if the node returns.
+         */
+        bool is_excused = replica->is_worker && is_on_lost_node(state, replica) &&
+                          replica->want_down && is_same_spec(replica->spec, service->spec);
+        if (!is_excused) check_replica(head, service, replica);
+    }
 }
 
 static void check_end(const struct state *state, const struct deployment *deployment)

@@ -77,12 +77,22 @@ static void check_losses(const struct state *state, const struct change *change,
     }
 }
 
+/* Its excused step may have been dropped in the same entry. */
+static gboolean is_failed_sleeper(void *name, void *value, void *state)
+{
+    (void)value;
+    const struct key_record *key = state_sleeper(state, name);
+    return key != NULL && key_failure(key) != NULL;
+}
+
 static void check_steps(const struct state *state, const struct change *change,
                         struct account *account)
 {
     const Brood__Deployment *head = change->deployment->head;
     bool is_new = head->create_index == state_revision(state);
     unsigned updates = 0;
+    if (change->count == COUNT_ON_DEMAND)
+        g_hash_table_foreach_remove(account->touched, is_failed_sleeper, (void *)state);
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = &change->deployment->steps[change->first_step + i];
         if (step->action == STEP_ACTION(DELETE)) continue;
@@ -90,6 +100,8 @@ static void check_steps(const struct state *state, const struct change *change,
         updates += step->action == STEP_ACTION(UPDATE);
         if (step->action != STEP_ACTION(NONE) && step->state == STEP(STARTING))
             g_hash_table_add(account->touched, g_strdup(step->name));
+        /* A worker that cannot judge the release gives its place as a canary to another. */
+        if (step->excused) g_hash_table_remove(account->touched, step->name);
     }
     /* A deployment continues the trial of the one that it supersedes, whose policy may differ. */
     unsigned limit = change->update->canary;
