@@ -44,6 +44,7 @@ static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view
     child->has_unkillable = child->unkillable = view->unkillable;
     if (view->disowned || view->conflict) return child;
     MESSAGE_SET(child, spec_digest, view->assignment->spec_digest);
+    child->key = g_strdup(view->assignment->key);
     if (view->assignment->has_key_index) MESSAGE_SET(child, key_index, view->assignment->key_index);
     MESSAGE_SET(child, partition, spec_partition(view->spec));
     if (view->spec->limits != NULL)

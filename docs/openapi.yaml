@@ -5063,6 +5063,7 @@ components:
         stopping: {"type": "boolean", "nullable": true, "description": "It has been told to stop."}
         ends: {"type": "integer", "format": "int64", "nullable": true, "description": "How many processes of this epoch have failed."}
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Its memory limit."}
+        key: {"type": "string", "nullable": true, "description": "Of a worker: its key."}
         key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker: the index at which its key was created."}
     LogLimits:
       type: "object"

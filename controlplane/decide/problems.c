@@ -137,8 +137,7 @@ static void judge_deployment(const struct deployment *deployment, struct problem
 static void judge_sleepers(const struct service_record *service, struct problem_search *search)
 {
     unsigned examined = 0;
-    EACH_KEY(key, walk_troubled_sleepers(search->state, service->name))
-    {
+    EACH_KEY (key, walk_troubled_sleepers(search->state, service->name)) {
         if (examined == SLEEPERS_MAX || key->used_ms + RECENT_MS <= search->now_ms) break;
         examined += 1;
         g_autoptr(child_scope) worker = key_as_child(search->state, key);
@@ -165,9 +164,15 @@ static void judge_failed_keys(const struct service_record *service, struct probl
         return;
     }
     key = service_recent_failure(search->state, service->name, search->now_ms);
-    if (key != NULL)
+    if (key != NULL) {
         problem_raise(search->list, PROBLEM_WORKERS_FAILED, service->name,
                       "%s is asleep after a failure: %s", key->name, key_failure(key));
+        return;
+    }
+    key = service_recent_crashes(search->state, service->name, search->now_ms);
+    if (key != NULL)
+        problem_raise(search->list, PROBLEM_WORKERS_FAILED, service->name,
+                      "several workers have crashed recently, among them %s", key->name);
 }
 
 static bool judge_service(const struct service_record *record, struct problem_search *search)

@@ -23,6 +23,8 @@
 /* Well below WORKER_SETTLE_MS, so that a program near either limit does not seem to have changed.
  */
 #define AT_ONCE_MS 1000
+/* A worker may exit just as its alarm becomes due. */
+#define ALARM_OVERDUE_MS 5000
 /* Workers that do not count for max_running may exceed it by its own value, or by this many. */
 #define UNCOUNTED_MIN 8u
 
@@ -194,6 +196,9 @@ void worker_apply_exit(struct state *state, const struct child_record *old,
         child_give_up(state, next, "it exited successfully, but is expected to keep running");
         return;
     }
+    uint64_t alarm_at_ms = next->stored != NULL ? next->stored->alarm_at_ms : 0;
+    if (alarm_at_ms != 0 && alarm_at_ms + ALARM_OVERDUE_MS < state->stamp_ms)
+        child_note_incident(state, next, "it exited without replying to its overdue alarm");
     note_success(old, next);
     /* A revision on trial must not set the standard by which it is judged. */
     const struct change *change = state_change(state, old->spec->service);

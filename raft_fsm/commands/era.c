@@ -5,10 +5,12 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/assignment.h"
+#include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/due_runs.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
 #include <string.h>
@@ -186,6 +188,25 @@ static void load_sleepers(struct state *state, Brood__LiveChild *const *reported
         if (reported[i]->name != NULL) sleeper_load(state, reported[i]->name);
 }
 
+/* No manifest brings back a key that was created in the lost history, and its node has the only
+ * copy of its state. */
+static void create_lost_key(struct state *state, const Brood__LiveChild *live)
+{
+    struct fault fault;
+    if (live->name == NULL || live->key == NULL || !worker_key_check(live->key, &fault)) return;
+    if (!state_index_is_lost(state, live->key_index) || state_child(state, live->name) != NULL)
+        return;
+    g_autofree char *service_name = worker_name_service(live->name);
+    const struct service_record *service =
+        service_name != NULL ? state_service(state, service_name) : NULL;
+    if (service == NULL || service->count != COUNT_ON_DEMAND) return;
+    g_autofree char *name = worker_name(service->name, live->key);
+    if (strcmp(name, live->name) != 0 || !worker_check_wake(state, service, live->key, &fault))
+        return;
+    child_create(state, name, spec_ref(service->spec),
+                 &(struct child_origin){.key = live->key, .stopped = true});
+}
+
 void era_adopt_processes(struct state *state, const char *node,
                          const Brood__AgentRegistration *registration, bool is_first)
 {
@@ -205,6 +226,7 @@ void era_adopt_processes(struct state *state, const char *node,
         adoption_note_idle(state, past->idle[i]);
     }
     EACH_REPEATED (const Brood__LiveChild, live, registration, children) {
+        if (claims) create_lost_key(state, live);
         if (live->name == NULL || !name_is_valid(live->name) || !live->has_spec_digest ||
             has(idle, live->name, live->epoch) ||
             state_stray_fate(state, node, live) == FATE(STOP) ||

@@ -23,8 +23,11 @@ static const struct key_record *due_expiry(const struct state *state, const stru
                                            uint64_t steady_ms)
 {
     const struct key_record *key = key_table_first(table, KEYS_WITHOUT_ALARM);
-    if (key == NULL || table->expire_ms == 0 || key->used_ms + table->expire_ms > steady_ms)
-        return NULL;
+    if (key == NULL || table->expire_ms == 0) return NULL;
+    /* Nobody can use a key while its service is stopped or removed. */
+    uint64_t unused_since_ms = MAX(key->used_ms, table->head->resumed_ms);
+    if (unused_since_ms + table->expire_ms > steady_ms) return NULL;
+    if (state_service(state, table->head->workload)->stopped) return NULL;
     /* The release that has set expire_ms may still be rolled back. After a recovery, the worker may
      * be running on a node that has not reported yet. */
     bool must_wait =

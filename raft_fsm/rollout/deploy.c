@@ -8,6 +8,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/worker_health.h"
 #include <string.h>
 
 /* The children of a first release start together, and one may crash until another is running. */
@@ -402,6 +403,10 @@ static bool has_way_back(const struct state *state, const struct change *change)
     if (change->unchanged || change->before == NULL || !state_workload(state, change->name, &now))
         return false;
     if (workload_ran_well(state, &now) || change->revision_before != now.newest.number) return true;
+    /* A revision that no request has tried yet is better than one that has failed. */
+    if (now.count == COUNT_ON_DEMAND && state_key_totals(state, change->name).awake == 0 &&
+        service_total_failure(state, change->name, state->steady_ms) == NULL)
+        return true;
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     for (guint i = 0; i < children->len; i++)
         if (child_is_up(children->pdata[i])) return true;

@@ -13,7 +13,7 @@ static bool refuse_at_limit(const struct service_record *service, const char *li
 {
     return fault_set(fault, FAULT_THROTTLED, "",
                      "the service '%s' has reached its on_demand.%s of %" G_GUINT64_FORMAT
-                     "; delete workers, or raise the limit",
+                     "; raise the limit, or use fewer keys",
                      service->name, limit, value);
 }
 

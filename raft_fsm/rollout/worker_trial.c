@@ -79,8 +79,7 @@ static const struct key_record *find_sleeper(const struct state *state, const st
                                              struct record_walk sleepers, bool must_have_worked)
 {
     unsigned examined = 0;
-    EACH_KEY(key, sleepers)
-    {
+    EACH_KEY (key, sleepers) {
         bool was_tried =
             key_failure(key) != NULL && key->modify_index > change->deployment->head->create_index;
         if (!was_tried && (key->worked_revision != 0 || !must_have_worked) &&

@@ -80,7 +80,7 @@ static bool is_troubled(const struct key_record *key)
 {
     const Brood__ChildRare *rare = key->rare;
     return rare != NULL && (rare->worker_failure != NULL || rare->incident != NULL ||
-                            rare->killed_index > key->epoch);
+                            rare->failed_ms != 0 || rare->killed_index > key->epoch);
 }
 
 static bool belongs_to(const struct key_record *key, enum key_index index)

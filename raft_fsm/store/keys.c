@@ -130,9 +130,11 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
         kept.state_lost_index = rare->state_lost_index;
         kept.handoff_error = rare->handoff_error;
     }
-    bool is_needed = kept.worker_failure != NULL || kept.stopped_by_supervisor ||
-                     kept.move_to != NULL || kept.recovery != NULL || kept.conflict_state != NULL ||
-                     kept.n_joined > 0 || kept.killed_index != 0 || kept.incident != NULL;
+    if (rare->failed_ms + RECENT_MS > state->steady_ms) kept.failed_ms = rare->failed_ms;
+    bool is_needed = kept.worker_failure != NULL || kept.failed_ms != 0 ||
+                     kept.stopped_by_supervisor || kept.move_to != NULL || kept.recovery != NULL ||
+                     kept.conflict_state != NULL || kept.n_joined > 0 || kept.killed_index != 0 ||
+                     kept.incident != NULL;
     return is_needed ? message_copy(&kept.base) : NULL;
 }
 
@@ -400,8 +402,7 @@ static const char *check_table(const struct state *state, const struct key_table
         counted.awake += 1;
         counted.state_bytes += stored_state_size(worker->stored);
     }
-    EACH_KEY(key, walk_sleepers(state, service->name, NULL))
-    {
+    EACH_KEY (key, walk_sleepers(state, service->name, NULL)) {
         counted.asleep += 1;
         counted.state_bytes += stored_state_size(key_table_stored(table, key));
         if (key->rare == NULL) continue;

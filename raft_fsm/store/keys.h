@@ -56,7 +56,8 @@ struct child_record *state_child_or_sleeper(const struct state *state, const cha
 struct record_walk walk_sleepers(const struct state *state, const char *service, const char *after);
 /* Those that have run, and whose last run did not fail; the most recently used first. */
 struct record_walk walk_healthy_sleepers(const struct state *state, const char *service);
-/* Those whose last run failed, had an incident or had to be killed; the most recent first. */
+/* Those whose last run failed, had a crash or an incident, or had to be killed; the most recent
+ * first. */
 struct record_walk walk_troubled_sleepers(const struct state *state, const char *service);
 /* References to at most `limit` children of the service, with its sleepers as by key_as_child, in
  * the order of names from the first after `after` (NULL: all). The caller unrefs the array. */

@@ -64,6 +64,7 @@ void removed_states_restore_keys(struct state *state, const char *service, uint6
     if (table == NULL || !table->head->on_demand || state_service(state, service) != NULL) return;
     g_tree_steal(state->keys->removed, table->head);
     table->head->removed_by = 0;
+    table->head->resumed_ms = state->steady_ms;
     g_tree_insert(state->keys->tables, table->head->workload, table);
 }
 

@@ -97,6 +97,9 @@ void state_load_service(struct state *state, struct service_record *service)
 void state_store_service(struct state *state, struct service_record *next, const char *type)
 {
     next->modify_index = state->revision;
+    const struct service_record *old = state_service(state, next->name);
+    struct key_table *keys = state_key_table(state, next->name);
+    if (keys != NULL && old != NULL && old->stopped) keys->head->resumed_ms = state->steady_ms;
     announce(state, next, type);
     waiting_moves_touch(state->waiting_moves, next->name); /* its budget may have changed */
     state_load_service(state, next);

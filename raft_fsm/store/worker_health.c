@@ -4,6 +4,7 @@
 /* How long a worker that kept crashing must run to count as recovered. */
 #define RECOVERY_MS 10000
 #define NEW_KEY_FAILURES_MIN 3
+#define CRASHED_KEYS_MIN 3
 
 bool worker_has_served_for(const struct child_record *worker, uint64_t duration_ms, uint64_t now_ms)
 {
@@ -48,8 +49,7 @@ static bool matches_revision(uint64_t worked, uint64_t wanted)
 static bool has_working_sleeper(struct record_walk sleepers, uint64_t revision)
 {
     unsigned examined = 0;
-    EACH_KEY(key, sleepers)
-    {
+    EACH_KEY (key, sleepers) {
         if (matches_revision(key->worked_revision, revision)) return true;
         examined += 1;
         if (examined == SLEEPERS_EXAMINED_MAX) break;
@@ -89,13 +89,25 @@ const struct key_record *service_recent_failure(const struct state *state, const
                                                 uint64_t now_ms)
 {
     unsigned examined = 0, failures = 0;
-    EACH_KEY(key, walk_troubled_sleepers(state, service))
-    {
+    EACH_KEY (key, walk_troubled_sleepers(state, service)) {
         if (examined == SLEEPERS_EXAMINED_MAX || key->used_ms + RECENT_MS <= now_ms) break;
         examined += 1;
         if (key_failure(key) == NULL) continue;
         failures += 1;
         if (key->worked_revision != 0 || failures == NEW_KEY_FAILURES_MIN) return key;
+    }
+    return NULL;
+}
+
+const struct key_record *service_recent_crashes(const struct state *state, const char *service,
+                                                uint64_t now_ms)
+{
+    unsigned examined = 0, crashes = 0;
+    EACH_KEY (key, walk_troubled_sleepers(state, service)) {
+        if (examined == SLEEPERS_EXAMINED_MAX || key->used_ms + RECENT_MS <= now_ms) break;
+        examined += 1;
+        if (key->rare->failed_ms != 0) crashes += 1;
+        if (crashes == CRASHED_KEYS_MIN) return key;
     }
     return NULL;
 }

@@ -35,5 +35,9 @@ const struct key_record *service_total_failure(const struct state *state, const 
  * key, so keys that have never worked count only if there are several. */
 const struct key_record *service_recent_failure(const struct state *state, const char *service,
                                                 uint64_t now_ms);
+/* If several keys have recently crashed and then fallen asleep, returns one of them, or else NULL.
+ * None of them may have been awake for long enough to count as failing. */
+const struct key_record *service_recent_crashes(const struct state *state, const char *service,
+                                                uint64_t now_ms);
 
 #endif

@@ -246,8 +246,7 @@ static void judge_removal(struct judgement *judgement, const struct child_record
 /* Workers that have stopped are asleep by now. Their keys say whether a stop went wrong. */
 static void judge_stopped_workers(struct judgement *judgement, const char *service)
 {
-    EACH_KEY(key, walk_troubled_sleepers(judgement->state, service))
-    {
+    EACH_KEY (key, walk_troubled_sleepers(judgement->state, service)) {
         if (key->modify_index < judgement->expected->since ||
             judgement->verdict->outcome == OUTCOME(STATE_LOST))
             break;

@@ -103,6 +103,18 @@ START_TEST(a_key_expires_after_its_last_use_unless_it_has_an_alarm)
 }
 END_TEST
 
+START_TEST(a_key_does_not_age_while_its_service_is_stopped_or_removed)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'expire_ms':5000}"));
+    DO(replace_state("old", "1"));
+    DO(_i == 0 ? WEB("'stop'") : WEB("'remove'"));
+    ck_assert_uint_eq(run_timers(START_MS + 6000), 0);
+    DO(at(START_MS + 6000, _i == 0 ? WEB("'start'") : WEB("'rollback'")));
+    ck_assert_uint_eq(run_timers(START_MS + 10999), 0);
+    ck_assert_uint_eq(run_timers(START_MS + 11000), 1);
+}
+END_TEST
+
 START_TEST(a_release_expires_no_key_until_it_has_ended)
 {
     deploy(web_with(1, ON_DEMAND));
@@ -197,8 +209,8 @@ START_TEST(discarded_states_are_gone_at_once_and_are_freed_in_batches)
     ck_assert_uint_eq(state_key_totals(state, "web").state_bytes, 2);
     ck_assert_uint_eq(run_timers(2000), 2);
     ck_assert(!is_awake("alarm"));
-    EACH_KEY(key, walk_sleepers(state, "web", NULL))
-    ck_assert_int_eq(key->stored != NULL, g_str_equal(key_text(key), "k2"));
+    EACH_KEY (key, walk_sleepers(state, "web", NULL))
+        ck_assert_int_eq(key->stored != NULL, g_str_equal(key_text(key), "k2"));
 }
 END_TEST
 
@@ -423,6 +435,7 @@ Suite *suite_keys(void)
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up_node, tear_down);
     tcase_add_test(tests, a_key_expires_after_its_last_use_unless_it_has_an_alarm);
+    tcase_add_loop_test(tests, a_key_does_not_age_while_its_service_is_stopped_or_removed, 0, 2);
     tcase_add_test(tests, a_release_expires_no_key_until_it_has_ended);
     tcase_add_test(tests, alarms_wake_workers_in_order_when_the_service_has_room_and_is_started);
     tcase_add_test(tests, an_alarm_that_was_not_handled_is_retried_ever_later);

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import assert_stays, process_alive, wait_until
 from tests.system.e2e.security.test_authorization import holder
 
@@ -53,7 +54,7 @@ for line in map(json.loads, filter(str.strip, channel.makefile())):
             send(type="reply", id=line["id"], body=total, **reply, **body.get("fields", {}))
         touch("replied")
         if "exit" in body:
-            os._exit(0)
+            os._exit(body["exit"])
 """
 
 
@@ -108,7 +109,7 @@ def test_a_state_and_its_receipts_reach_every_new_process(cluster):
         lambda: crash(cluster),
         lambda: cluster.run("restart", "counter").check_returncode(),
         lambda: cluster.api("POST", "/v1/children/counter/move?wait", timeout=60),
-        lambda: call(cluster, exit=True),
+        lambda: call(cluster, exit=0),
     ]
     for total, event in enumerate(events, 1):
         assert call(cluster, f"key{total}", add=1, server=follower) == total
@@ -217,8 +218,47 @@ def test_an_alarm_wakes_its_worker_and_is_repeated_until_it_is_answered(cluster)
     cluster.api("PUT", "/v1/services/counter", service)
     worker = "services/counter/workers/a"
     due = time.time() + 2
-    assert call(cluster, to=worker, add=1, fields={"alarm_at": due * 1000}, exit=True) == 1
+    assert call(cluster, to=worker, add=1, fields={"alarm_at": due * 1000}, exit=0) == 1
     wait_until("the alarm is answered", flag(cluster, "alarm-done").exists)
     assert flag(cluster, "alarm").stat().st_mtime > due - 0.1
     wait_until("it sleeps", lambda: cluster.api("GET", "/v1/services/counter")["sleeping"] == 1)
     assert call(cluster, to=worker) == 101
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
+def test_running_workers_bring_their_states_and_keys_back_after_a_restore(cluster):
+    cluster.api("PUT", "/v1/services/counter", spec(cluster, count="on_demand"))
+    old, new = "services/counter/workers/old", "services/counter/workers/new"
+    call(cluster, to=old, add=1)
+    backup = f"{cluster.directory}/backup"
+    cluster.run("cluster", "snapshot", "save", backup).check_returncode()
+    totals = {worker: call(cluster, "key", to=worker, add=5) for worker in (old, new)}
+    cluster.restore(backup)
+    for worker, total in totals.items():
+        wait_until(
+            "it is stored",
+            lambda w=worker, t=total: cluster.api("GET", f"/v1/{w}/state", status=(200, 404)) == t,
+        )
+        assert call(cluster, "key", to=worker, add=5) == total
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_workers_that_crash_or_leave_their_alarm_unanswered_are_reported_while_asleep(cluster):
+    service = spec(cluster, count="on_demand", on_demand={"idle_ms": 200}, handoff_timeout_ms=0)
+    cluster.api("PUT", "/v1/services/counter", service)
+    for key in "abc":
+        call(cluster, to=f"services/counter/workers/{key}", exit=1)
+    call(cluster, to="services/counter/workers/d", fields={"alarm_at": 1}, exit=0)
+    wait_until("all sleep", lambda: cluster.api("GET", "/v1/services/counter")["sleeping"] == 4)
+    assert {"workers_failed", "child_incident"} <= set(cluster.problems())
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_an_imported_state_survives_a_bad_release_and_a_mistaken_option(cluster):
+    cluster.api("PUT", "/v1/services/counter", spec(cluster, count="on_demand"))
+    cluster.api("PUT", "/v1/services/counter/workers/a/state", b"7")
+    broken = spec(cluster, count="on_demand", command=["/bin/false"])
+    cluster.request("PUT", "/v1/services/counter?wait", broken, timeout=60)
+    assert cluster.api("GET", "/v1/services/counter")["spec"]["command"] != broken["command"]
+    assert "--worker" in cluster.run("rm", "counter", "--key", "b").stderr
+    assert call(cluster, to="services/counter/workers/a") == 7
