@@ -6,7 +6,7 @@ import re
 import subprocess
 import time
 
-from tests.bench.bench import HERE, median, memory_kib, named_only, process_cpu_ms, report
+from tests.bench.bench import HERE, median, memory_kib, named_only, note, process_cpu_ms, report
 from tests.lib.cluster import Cluster
 from tests.lib.harness import expect, expect_equal, free_port, wait_until
 
@@ -123,6 +123,8 @@ def measure_operations(cluster, count):
         operation()
         report(f"keys_{name}", time.monotonic() - began, "s")
         turns += metric(cluster, "brood_loop_longest_turn_seconds")
+        elections = max(metric(cluster, "brood_raft_term")) - term
+        note(f"so far: {elections:.0f} elections, and a longest turn of {max(turns):.3f} s")
     time.sleep(10)  # the keys are freed in the background
     turns += metric(cluster, "brood_loop_longest_turn_seconds")
     report("keys_longest_turn", max(turns) * 1000, "ms")
