@@ -4,6 +4,7 @@
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/workload.h"
 
 /* Whether more than `meta` has changed since a revision that ran well, or since the first one. That
@@ -146,6 +147,11 @@ static void review_entries(struct judgement *judgement, const struct deployment 
         if (change->target == NULL || change->target->scheduled) continue;
         const struct service_record *service = state_service(judgement->state, change->name);
         g_autoptr(GPtrArray) children = workload_children(judgement->state, change->name);
+        if (change->count == COUNT_ON_DEMAND && service != NULL && !service->lineage.ran_well &&
+            !service_has_working_key(judgement->state, change->name, 0) &&
+            access_service(judgement->expected->token, BROOD__RULE__RIGHT__READ, service, NULL))
+            judgement_note(judgement, "%s has no working key; the next request tries this revision",
+                           change->name);
         for (guint k = 0; k < children->len; k++) {
             const struct child_record *child = children->pdata[k];
             if (!access_child(judgement->expected->token, BROOD__RULE__RIGHT__READ, child, NULL))

@@ -1,4 +1,4 @@
-"""On-demand workers that fail: they sleep, are tried again, and judge only releases that broke them."""
+"""Workers that fail: they sleep, are tried again, and judge only releases that broke them."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
