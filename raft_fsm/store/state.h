@@ -33,8 +33,9 @@ struct spec {
     Brood__PartitionPolicy partition; /* see spec_partition */
     int64_t retain_ms;                /* -1: for ever */
     uint32_t retries, keep_runs;
-    bool hands_off; /* see spec_hands_off */
-    char **blobs;   /* that its artifacts name; NULL-terminated, or NULL */
+    bool hands_off;             /* see spec_hands_off */
+    uint32_t wait_for_sleep_ms; /* of on_demand; 0 if its workers never become idle */
+    char **blobs;               /* that its artifacts name; NULL-terminated, or NULL */
     char **groups;
     uint32_t group_count;
     uint8_t level;        /* see SPEC_LEVEL */
