@@ -24,8 +24,9 @@
 #define LIMIT_MASKED_MIN 6 /* bytes; a shorter secret would match ordinary output */
 /* To a child or from it, without its envelope. */
 #define LIMIT_MESSAGE_BYTES (64u * 1024)
-#define LIMIT_PATTERN_BYTES 200 /* of a regular expression in a spec */
-#define LIMIT_CALL_MS 600000    /* for a child's response */
+#define LIMIT_PARAMETER_BYTES 256 /* the value of a key's parameter */
+#define LIMIT_PATTERN_BYTES 200   /* of a regular expression in a spec */
+#define LIMIT_CALL_MS 600000      /* for a child's response */
 #define LIMIT_CALL_DEFAULT_MS 5000
 #define LIMIT_CALL_MEMBERS 1000                /* of a group that is called, or published to */
 #define LIMIT_REPLIES_BYTES (8u * 1024 * 1024) /* of one call to a group, together */

@@ -42,6 +42,7 @@ struct spec {
     bool constrained : 1; /* it has placement rules */
     bool apart : 1;       /* placement.apart_from is not empty */
     bool channel : 1;
+    bool exposed : 1; /* it has `expose` */
     bool has_stop_before : 1;
     bool has_time_limit : 1;
     bool scheduled : 1;                          /* it has a schedule: see schedules.h */

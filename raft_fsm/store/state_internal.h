@@ -149,6 +149,9 @@ struct state {
     Brood__Authority *authority; /* see state_authority */
     const Brood__Caller *caller; /* of the command under way; may be NULL */
     char *cluster_id;
+    char *route_key;       /* see exposed.h; NULL until the first leader has chosen it */
+    uint64_t routes_index; /* see state_routes_index */
+    GTree *exposed;        /* see exposed.c */
     char *cluster_name;
     uint32_t format;
     int64_t lease_ms, kill_budget_ms, max_outage_ms, maintenance_ms; /* see cluster_settings */
