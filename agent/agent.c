@@ -418,7 +418,7 @@ static void open_channels(struct agent *agent)
     agent->channels = channels_open(&agent->loop);
     agent->states = states_open(&agent->loop, agent->channels, agent->supervisor, &hooks);
     agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->supervisor,
-                                    feed_event, agent);
+                                    feed_event, agent_declines_sleep, agent);
 }
 
 static void open_checks(struct agent *agent)
@@ -503,8 +503,11 @@ static bool open_link(struct agent *agent, GError **error)
 bool agent_open(struct agent *agent, const struct agent_options *options, GError **error)
 {
     g_autofree char *logs_dir = g_build_filename(options->data_dir, "logs", NULL);
-    struct agent_http_hooks http_hooks = {
-        .data = agent, .knows = knows_child, .runs = runs_child, .ended = has_ended};
+    struct agent_http_hooks http_hooks = {.data = agent,
+                                          .knows = knows_child,
+                                          .runs = runs_child,
+                                          .keep_awake = agent_keep_awake,
+                                          .ended = has_ended};
     const char *http = options->http != NULL ? options->http : HTTP_DEFAULT;
     agent->options = options;
     open_timers(agent);
@@ -517,7 +520,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     http_hooks.files = agent->files = child_files_open(agent);
     agent->usage = usage_open(&agent->loop, options->name, agent->supervisor);
     notify_path_remove_stale();
-    agent->launch = launch_new(options->name, options->data_dir);
+    agent->launch = launch_new(options->name, options->data_dir, options->ports);
     if (options->tls != NULL) launch_keep_users_apart(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);
@@ -592,6 +595,7 @@ void agent_close(struct agent *agent)
     if (agent->not_started != NULL) g_hash_table_unref(agent->not_started);
     if (agent->failed_starts != NULL) g_ptr_array_free(agent->failed_starts, TRUE);
     if (agent->unsaved != NULL) g_hash_table_unref(agent->unsaved);
+    if (agent->worker_uses != NULL) g_hash_table_unref(agent->worker_uses);
     store_close(agent->store);
     g_free(agent->pid_file);
 }

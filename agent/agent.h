@@ -2,6 +2,7 @@
 #ifndef BROOD_AGENT_AGENT_H
 #define BROOD_AGENT_AGENT_H
 
+#include "agent/decide/port_pool.h"
 #include "agent/logs/logs.h"
 #include "lib/tls/watch.h"
 #include <stdint.h>
@@ -15,6 +16,7 @@ struct agent_options {
     const char *http;          /* host:port to listen on; NULL: 127.0.0.1:0 */
     const char *advertise;     /* host of the children's ports; NULL: the host of `http` */
     const char *const *labels; /* "key=value", NULL-terminated; may be NULL */
+    struct port_range ports;   /* for dynamic ports */
     unsigned weight;           /* of the node, 1 … LIMIT_NODE_WEIGHT */
     int64_t stop_within_ms;    /* how long a child may take to stop when the agent leaves */
     uint64_t artifact_cache_bytes; /* see artifact_cache_options */

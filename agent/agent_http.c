@@ -103,6 +103,12 @@ static bool runs(const char *name, uint64_t epoch, void *data)
     return http->hooks.runs(name, epoch, http->hooks.data);
 }
 
+static bool keep_awake(const char *name, uint64_t epoch, void *data)
+{
+    const struct agent_http *http = data;
+    return http->hooks.keep_awake(name, epoch, http->hooks.data);
+}
+
 static bool is_over(const char *name, uint64_t epoch, void *data)
 {
     const struct agent_http *http = data;
@@ -339,6 +345,7 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
                                         .states = hooks->states,
                                         .data = http,
                                         .runs = runs,
+                                        .keep_awake = keep_awake,
                                         .wake = wake};
     http->address = with_port(address, port);
     http->requests = g_hash_table_new(NULL, NULL);

@@ -28,6 +28,8 @@ struct agent_http_hooks {
     bool (*knows)(const char *name, void *data); /* does the child exist here? */
     /* Does this epoch of the name run here? */
     bool (*runs)(const char *name, uint64_t epoch, void *data);
+    /* Grants a worker a lease for its idle_ms. False if that epoch does not serve here now. */
+    bool (*keep_awake)(const char *name, uint64_t epoch, void *data);
     /* Have this epoch and all earlier ones ended on this node? */
     bool (*ended)(const char *name, uint64_t epoch, void *data);
     struct channels *channels;

@@ -68,6 +68,7 @@ struct agent {
     struct deadline timer;       /* of the supervisor */
     struct deadline leave_limit; /* for the children to stop */
     struct deadline exit_soon;
+    GHashTable *worker_uses; /* name → struct worker_use (idle.c) */
     struct deadline idle_sweep;
     bool sweeps_idle;                    /* idle_sweep is set */
     struct deadline save_again;          /* while there are unsaved records */
@@ -115,6 +116,13 @@ bool agent_recall(struct agent *agent, GError **error);
 void agent_watch_idle(struct agent *agent);
 /* The callback of idle_sweep. */
 void agent_sweep_idle(void *agent);
+/* Records that a worker is being used, which keeps it awake for its idle_ms unless the agent has
+ * already agreed to stop it. Ignores any other name. */
+void agent_note_use(struct agent *agent, const char *name);
+/* agent_http_hooks.keep_awake. */
+bool agent_keep_awake(const char *name, uint64_t epoch, void *agent);
+/* Whether the worker is in use, or has been used since it was reported as idle. */
+bool agent_declines_sleep(const char *name, void *agent);
 
 /* leave.c */
 /* Requests the leave. It begins at once if the warden has listed its processes. */

@@ -532,6 +532,7 @@ static void carry_out_forget(struct agent *agent, const char *name, uint64_t epo
 {
     states_forget(agent->states, name, epoch);
     launch_release(agent->launch, name);
+    g_hash_table_remove(agent->worker_uses, name);
     data_watch_forget(agent->data_watch, name);
     child_files_sweep_soon(agent->files);
     artifact_needs_update(agent->artifacts, name);
@@ -757,7 +758,12 @@ bool agent_recall(struct agent *agent, GError **error)
     agent->not_started = g_hash_table_new(g_str_hash, g_str_equal);
     agent->awaited = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, awaited_start_free);
     agent->unsaved = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    agent->worker_uses = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     if (!store_each(agent->store, recall_one, agent, error)) return false;
+    EACH_LOCAL_CHILD (view, agent->supervisor) {
+        agent_note_use(agent, view->name); /* the previous agent may just have granted a lease */
+        if (view->status != NULL) launch_recall_ports(agent->launch, view->status);
+    }
     g_message("records loaded children=%zu same_boot=%d", supervisor_count(agent->supervisor),
               store_identity(agent->store)->same_boot);
     return true;

@@ -18,7 +18,7 @@ struct agent_message {
 struct agent_links;
 /* Borrows `tls`, which may be NULL. */
 struct agent_links *agent_links_open(uv_loop_t *loop, struct tls_watch *tls);
-/* No message may be in progress. The loop must run again to free the links. */
+/* Messages in progress fail. The loop must run again to free the links. */
 void agent_links_close(struct agent_links *links);
 
 /* Sends the message to the agent at `address`. With TLS, the agent must prove that it has the key

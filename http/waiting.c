@@ -26,13 +26,15 @@
 #define STABLE_DEFAULT_MS 1000
 /* A verdict on n children is repeated at this interval. Once for each event would cost n². */
 #define RECHECK_MS 100
+/* For an agent to grant the lease of a running worker, however short the timeout is. */
+#define LEASE_MIN_MS 1000
 
 struct wait {
     struct expectation expected;
     struct observation seen;
     struct blob_probe probe; /* of the server that joins */
     Brood__Verdict *verdict; /* the latest */
-    uint64_t timeout_ms, deadline_ms, limit_ms;
+    uint64_t timeout_ms, started_ms, deadline_ms, limit_ms;
     uint64_t after_epoch;        /* also respond once the run has a later epoch */
     bool is_query;               /* the response is the verdict itself, even if it is pending */
     struct wait_renewal renewal; /* all NULL unless it waits for a worker */
@@ -275,6 +277,22 @@ static bool probe_blobs(struct request *request, const struct state *state, stru
     return false;
 }
 
+/* Makes the verdict pending again if the request for a worker is not finished. Returns whether it
+ * did. */
+static bool delay_verdict(const struct state *state, struct wait *wait)
+{
+    Brood__Verdict *verdict = wait->verdict;
+    if (wait->renewal.find_delay == NULL || verdict->outcome == OUTCOME(PENDING)) return false;
+    const char *delay = wait->renewal.find_delay(state, verdict->outcome, wait->renewal.data);
+    if (delay == NULL) return false;
+    verdict->outcome = OUTCOME(PENDING);
+    verdict->on_timeout = OUTCOME(TIMED_OUT);
+    g_free(verdict->detail);
+    verdict->detail = g_strdup(delay);
+    wait->deadline_ms = MAX(wait->deadline_ms, wait->started_ms + LEASE_MIN_MS);
+    return true;
+}
+
 static void check(struct request *request, enum wake_reason reason)
 {
     (void)reason;
@@ -299,6 +317,7 @@ static void check(struct request *request, enum wake_reason reason)
     /* A request that does not wait still needs the probe's first result. */
     if (wait->timeout_ms == 0)
         wait->deadline_ms = wait->probe.call != NULL && !wait->probe.has_result ? UINT64_MAX : 0;
+    bool is_delayed = delay_verdict(state, wait);
     bool is_over = verdict->outcome != OUTCOME(PENDING) || now_ms >= wait->deadline_ms ||
                    verdict->epoch > wait->after_epoch;
     if (is_over && !wait->is_query) {
@@ -318,7 +337,8 @@ static void check(struct request *request, enum wake_reason reason)
         .kind = is_one_child ? WAITER_CHILD : WAITER_TIME, .name = expected->name, .state = -1};
     waiter->after = request->shown_index;
     waiter->deadline_ms = MIN(wait->deadline_ms, wait->seen.due_ms);
-    if (!is_one_child) waiter->deadline_ms = MIN(waiter->deadline_ms, now_ms + RECHECK_MS);
+    if (!is_one_child || is_delayed)
+        waiter->deadline_ms = MIN(waiter->deadline_ms, now_ms + RECHECK_MS);
     if (wait->renewal.renew != NULL) {
         waiter->deadline_ms = MIN(waiter->deadline_ms, now_ms + WORKER_RENEWAL_MS);
         wait->renewal.renew(request, wait->renewal.data);
@@ -326,10 +346,18 @@ static void check(struct request *request, enum wake_reason reason)
     request_wait(request, check);
 }
 
+void wait_judge_again(struct request *request)
+{
+    if (request->woken != check) return;
+    request_stop_waiting(request);
+    check(request, WAKE_EVENT);
+}
+
 static void start(struct request *request, struct wait *wait)
 {
     uint64_t now_ms = http_thread_now_ms(request->thread);
     bool is_strict = request_parameter(request, "timeout_ms") != NULL;
+    wait->started_ms = now_ms;
     wait->limit_ms = now_ms + (is_strict ? wait->timeout_ms : LIMIT_WAIT_MS);
     wait->deadline_ms = MIN(now_ms + wait->timeout_ms, wait->limit_ms);
     request_clear_data(request);

@@ -26,11 +26,17 @@ void wait_for_name(struct request *request);
 struct wait_renewal {
     /* Called without the read lock, at least every WORKER_RENEWAL_MS. It must not respond. */
     void (*renew)(struct request *request, void *data);
+    /* Called with the read lock held, before a response with this outcome. Returns NULL to allow
+     * the response, or else static text that says what is still awaited. */
+    const char *(*find_delay)(const struct state *state, Brood__Verdict__Outcome outcome,
+                              void *data);
     void *data;
     void (*free_data)(void *data);
 };
 /* The same as wait_for_name for a worker that has been requested, except that its failure is a 503.
  * Takes ownership of `renewal->data`. */
 void wait_for_worker(struct request *request, const struct wait_renewal *renewal);
+/* Judges the outcome again now, if the request is still waiting. Not from a wait_renewal. */
+void wait_judge_again(struct request *request);
 
 #endif

@@ -592,3 +592,8 @@ void child_checks_close(struct child_checks *checks)
     g_free(checks->cgroup);
     deadline_close_and_free(&checks->timer);
 }
+
+GHashTable *child_checks_connections(struct child_checks *checks)
+{
+    return probes_connections(checks->loop);
+}

@@ -35,4 +35,8 @@ void child_checks_attach(struct child_checks *checks, const struct warden_identi
 /* Immediately feeds the final reports of a runner that has exited. */
 void child_checks_drain(struct child_checks *checks, const struct warden_identity *identity);
 
+/* The CONNECTION_KEY (port_listener.h) of each connection that a check has open, as a set that the
+ * caller owns. */
+GHashTable *child_checks_connections(struct child_checks *checks);
+
 #endif

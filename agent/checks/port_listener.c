@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
+#include <linux/rtnetlink.h>
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -14,6 +15,8 @@
 struct socket {
     struct in6_addr address; /* of IPv4: ::ffff:127.0.0.1 */
     unsigned long inode;
+    unsigned port, peer_port;
+    uint32_t silence_ms; /* of a connection: since it last carried data, or was opened */
 };
 
 static struct in6_addr map_ip4(const void *address)
@@ -23,7 +26,7 @@ static struct in6_addr map_ip4(const void *address)
     return mapped;
 }
 
-static bool send_request(int diag, int family, unsigned port)
+static bool send_request(int diag, int family, unsigned state, unsigned port)
 {
     struct {
         struct nlmsghdr header;
@@ -34,10 +37,32 @@ static bool send_request(int diag, int family, unsigned port)
                    .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP},
         .body = {.sdiag_family = (uint8_t)family,
                  .sdiag_protocol = IPPROTO_TCP,
-                 .idiag_states = 1u << TCP_LISTEN,
+                 .idiag_states = 1u << state,
+                 .idiag_ext = state == TCP_ESTABLISHED ? 1 << (INET_DIAG_INFO - 1) : 0,
                  .id.idiag_sport = htons((uint16_t)port)},
     };
     return send(diag, &request, sizeof request, 0) == sizeof request;
+}
+
+/* Returns 0 if the kernel has not included the times. */
+static uint32_t read_silence_ms(struct nlmsghdr *header)
+{
+    size_t offset = NLMSG_SPACE(sizeof(struct inet_diag_msg));
+    while (offset + sizeof(struct rtattr) <= header->nlmsg_len) {
+        const char *start = (const char *)header + offset;
+        struct rtattr attribute;
+        memcpy(&attribute, start, sizeof attribute);
+        if (attribute.rta_len < sizeof attribute || offset + attribute.rta_len > header->nlmsg_len)
+            break;
+        if (attribute.rta_type == INET_DIAG_INFO) {
+            struct tcp_info info = {0};
+            memcpy(&info, start + sizeof attribute,
+                   MIN(sizeof info, attribute.rta_len - sizeof attribute));
+            return MIN(info.tcpi_last_data_recv, info.tcpi_last_data_sent);
+        }
+        offset += RTA_ALIGN(attribute.rta_len);
+    }
+    return 0;
 }
 
 /* False after the last part of the response. */
@@ -50,7 +75,10 @@ static bool read_response(int diag, GArray *sockets)
          header = NLMSG_NEXT(header, left)) {
         if (header->nlmsg_type != SOCK_DIAG_BY_FAMILY) return false;
         const struct inet_diag_msg *found = NLMSG_DATA(header);
-        struct socket socket = {.inode = found->idiag_inode};
+        struct socket socket = {.inode = found->idiag_inode,
+                                .port = ntohs(found->id.idiag_sport),
+                                .peer_port = ntohs(found->id.idiag_dport),
+                                .silence_ms = read_silence_ms(header)};
         if (found->idiag_family == AF_INET) socket.address = map_ip4(found->id.idiag_src);
         else memcpy(&socket.address, found->id.idiag_src, sizeof socket.address);
         g_array_append_val(sockets, socket);
@@ -58,15 +86,15 @@ static bool read_response(int diag, GArray *sockets)
     return got > 0;
 }
 
-/* Returns the sockets that listen on the port. Uses sock_diag(7), because /proc/net/tcp also lists
- * every connection and takes milliseconds to read. */
-static GArray *find_sockets(unsigned port)
+/* Returns the sockets in a TCP state that have the local `port` (0: any). Uses sock_diag(7),
+ * because /proc/net/tcp also lists every connection and takes milliseconds to read. */
+static GArray *find_sockets(unsigned state, unsigned port)
 {
     static const int families[] = {AF_INET, AF_INET6};
     GArray *sockets = g_array_new(FALSE, FALSE, sizeof(struct socket));
     int diag = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
     for (size_t i = 0; diag >= 0 && i < G_N_ELEMENTS(families); i++) {
-        bool more = send_request(diag, families[i], port);
+        bool more = send_request(diag, families[i], state, port);
         while (more)
             more = read_response(diag, sockets);
     }
@@ -76,8 +104,25 @@ static GArray *find_sockets(unsigned port)
 
 unsigned long listener_socket(unsigned port)
 {
-    g_autoptr(GArray) sockets = find_sockets(port);
+    g_autoptr(GArray) sockets = find_sockets(TCP_LISTEN, port);
     return sockets->len > 0 ? g_array_index(sockets, struct socket, 0).inode : 0;
+}
+
+GHashTable *listeners_silence_ms(GHashTable *ignored)
+{
+    GHashTable *silences = g_hash_table_new(NULL, NULL);
+    g_autoptr(GArray) sockets = find_sockets(TCP_ESTABLISHED, 0);
+    for (guint i = 0; i < sockets->len; i++) {
+        const struct socket *socket = &g_array_index(sockets, struct socket, i);
+        if (g_hash_table_contains(ignored, CONNECTION_KEY(socket->peer_port, socket->port)))
+            continue;
+        void *port = GUINT_TO_POINTER(socket->port);
+        void *shortest_ms;
+        bool is_known = g_hash_table_lookup_extended(silences, port, NULL, &shortest_ms);
+        if (!is_known || socket->silence_ms < GPOINTER_TO_UINT(shortest_ms))
+            g_hash_table_insert(silences, port, GUINT_TO_POINTER(socket->silence_ms));
+    }
+    return silences;
 }
 
 /* The sockets that would accept a connection to the address: an exact match beats a wildcard. */
@@ -88,7 +133,8 @@ static GArray *find_inodes(const struct sockaddr_storage *address)
     bool is_ip4 = address->ss_family == AF_INET;
     struct in6_addr own = is_ip4 ? map_ip4(&four->sin_addr) : six->sin6_addr;
     const struct in6_addr any_ip4 = map_ip4(&(struct in_addr){INADDR_ANY});
-    g_autoptr(GArray) sockets = find_sockets(ntohs(is_ip4 ? four->sin_port : six->sin6_port));
+    g_autoptr(GArray) sockets =
+        find_sockets(TCP_LISTEN, ntohs(is_ip4 ? four->sin_port : six->sin6_port));
     g_autoptr(GArray) exact = g_array_new(FALSE, FALSE, sizeof(unsigned long));
     g_autoptr(GArray) any = g_array_new(FALSE, FALSE, sizeof(unsigned long));
     for (guint i = 0; i < sockets->len; i++) {

@@ -1,5 +1,5 @@
 /* port_listener.h — finds out whether a listening socket belongs to a child, or to another program
- * such as a forgotten server that still has the port. */
+ * such as a forgotten server that still has the port, and whether its connections are in use. */
 #ifndef BROOD_AGENT_CHECKS_PORT_LISTENER_H
 #define BROOD_AGENT_CHECKS_PORT_LISTENER_H
 
@@ -19,5 +19,14 @@ unsigned long listener_socket(unsigned port);
  * LISTENER_UNKNOWN, sets `inode` to that of a socket that listens there. */
 enum listener listener_of(const struct sockaddr_storage *address,
                           const struct process_owner *process_owner, unsigned long *inode);
+
+#define CONNECTION_KEY(client_port, server_port)                                                   \
+    GUINT_TO_POINTER((unsigned)(client_port) << 16 | (server_port))
+
+/* Maps each local port that has established TCP connections to the milliseconds since one of them
+ * was opened or carried data, both as GUINT_TO_POINTER. Leaves out the connections whose
+ * CONNECTION_KEY is in the set `ignored`. The caller owns the result. Cost: O(connections of the
+ * machine). */
+GHashTable *listeners_silence_ms(GHashTable *ignored);
 
 #endif

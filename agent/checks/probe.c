@@ -284,3 +284,27 @@ struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options,
     attempt(probe);
     return probe;
 }
+
+static unsigned port_of(const struct sockaddr_storage *address)
+{
+    if (address->ss_family == AF_INET)
+        return ntohs(((const struct sockaddr_in *)address)->sin_port);
+    return ntohs(((const struct sockaddr_in6 *)address)->sin6_port);
+}
+
+static void collect_connection(uv_handle_t *handle, void *connections)
+{
+    struct sockaddr_storage own, peer;
+    int size = sizeof own;
+    if (handle->type != UV_TCP) return;
+    if (uv_tcp_getsockname((uv_tcp_t *)handle, (struct sockaddr *)&own, &size) != 0) return;
+    if (uv_tcp_getpeername((uv_tcp_t *)handle, (struct sockaddr *)&peer, &size) != 0) return;
+    g_hash_table_add(connections, CONNECTION_KEY(port_of(&own), port_of(&peer)));
+}
+
+GHashTable *probes_connections(uv_loop_t *loop)
+{
+    GHashTable *connections = g_hash_table_new(NULL, NULL);
+    uv_walk(loop, collect_connection, connections);
+    return connections;
+}

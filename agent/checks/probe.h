@@ -29,4 +29,8 @@ struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options,
 /* Prevents the call of `done`. Must not be used after `done` was called. Accepts NULL. */
 void probe_cancel(struct probe *probe);
 
+/* Implements child_checks_connections. It includes the probes that have reported their result and
+ * are still reading the response. */
+GHashTable *probes_connections(uv_loop_t *loop);
+
 #endif

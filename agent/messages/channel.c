@@ -16,8 +16,6 @@
 #define LAST_WORDS_READS 8      /* of a process that has ended */
 #define IDS_PER_MS_BITS 12 /* ids start from the clock, so they never repeat an earlier agent's */
 
-#define RETRY_WITHIN_MS 500 /* a server repeats a message that the gate has refused */
-
 #define OWN_CALLS_MAX 32 /* in progress from one child */
 #define RESULTS_MAX 1024 /* lines queued for a child, beyond which its calls get no result */
 
@@ -61,7 +59,7 @@ struct connection {
     struct channel_reader reader;
     uint64_t window_ms; /* start of the rate window; a pause lasts until its end */
     size_t window_bytes;
-    uint64_t active_ms; /* when it was opened, last used, or last found idle */
+    uint64_t active_ms; /* see channel_used_ms */
 };
 
 /* A line that waits for the socket. */
@@ -531,7 +529,7 @@ static struct connection *find(struct channels *channels, const struct channel_o
     if (order->key != NULL && order->value.size > LIMIT_MESSAGE_BYTES) return NULL;
     *refusal = CHANNEL_CLOSED;
     if (is_gate_closed(channels, order->name)) {
-        connection->active_ms = clock_boot_ms() + RETRY_WITHIN_MS; /* it must not sleep before */
+        connection->active_ms = clock_boot_ms() + CHANNEL_RETRY_WITHIN_MS;
         return NULL;
     }
     *refusal = CHANNEL_BUSY;
@@ -680,17 +678,16 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
         channels->observer.attached(&origin, connection->mark, channels->observer.data);
 }
 
-bool channel_take_idle(struct channels *channels, const char *name, uint64_t idle_ms)
+bool channel_is_in_use(struct channels *channels, const char *name)
 {
-    struct connection *connection = g_hash_table_lookup(channels->connections, name);
-    uint64_t now_ms = clock_boot_ms();
-    if (connection == NULL) return false;
-    if (is_gate_closed(channels, name)) connection->active_ms = now_ms + RETRY_WITHIN_MS;
-    if (connection->calls.length > 0 || connection->own_calls > 0 ||
-        now_ms < connection->active_ms + idle_ms)
-        return false;
-    connection->active_ms = now_ms;
-    return true;
+    const struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    return connection != NULL && (connection->calls.length > 0 || connection->own_calls > 0);
+}
+
+uint64_t channel_used_ms(struct channels *channels, const char *name)
+{
+    const struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    return connection != NULL ? connection->active_ms : 0;
 }
 
 void channels_end(struct channels *channels, const char *name, uint64_t epoch, uint32_t incarnation)

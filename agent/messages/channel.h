@@ -95,9 +95,13 @@ void channel_expire_calls(struct channels *channels, const char *name);
 bool channel_is_open(struct channels *channels, const char *name, uint64_t epoch,
                      uint32_t incarnation);
 
-/* Whether the child's channel is open, has no call in progress, and has been unused for `idle_ms`.
- * If so, the next such period begins. Time behind a closed gate does not count. */
-bool channel_take_idle(struct channels *channels, const char *name, uint64_t idle_ms);
+/* A server repeats a message that the gate has refused within this time. */
+#define CHANNEL_RETRY_WITHIN_MS 500
+/* Whether a call to or from the child is in progress. */
+bool channel_is_in_use(struct channels *channels, const char *name);
+/* When the child's channel was opened or last used (clock_boot_ms); 0 if it has none. A message
+ * that the gate has refused counts as use until it is repeated. */
+uint64_t channel_used_ms(struct channels *channels, const char *name);
 
 /* Whether any line is queued, or any call to or from a child is in progress. */
 bool channels_are_busy(const struct channels *channels);

@@ -3,6 +3,7 @@
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -13,6 +14,7 @@ struct handoffs {
     struct states *states;
     const struct supervisor *supervisor;
     void (*feed)(const struct supervisor_event *event, void *data);
+    bool (*declines_sleep)(const char *name, void *data);
     void *data;
     GPtrArray *requests;   /* struct handoff_request */
     struct deadline timer; /* at the earliest due_ms of these */
@@ -36,6 +38,7 @@ struct handoff_request {
     bool is_unsent;
     Brood__HandoffResponse__Kind response; /* while its state is being committed */
     struct commit_wait commit;
+    bool asks_child; /* false in the idle stop of a worker without a hand-off */
     bool may_cancel; /* the stop is cancelled if the hand-off fails */
     Brood__PlannedStop__Cause cause;
     uint64_t within_ms;
@@ -229,13 +232,31 @@ static void send_request(struct handoff_request *request)
     begun(request, call, refusal);
 }
 
+static bool must_stay_awake(const struct handoff_request *request)
+{
+    const struct handoffs *handoffs = request->handoffs;
+    return request->cause == BROOD__PLANNED_STOP__CAUSE__IDLE && request->may_cancel &&
+           handoffs->declines_sleep(request->name, handoffs->data);
+}
+
+/* Responds to an idle stop without asking the child. */
+static void feed_own_answer(struct handoff_request *request, bool is_in_use)
+{
+    Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
+    response.kind = is_in_use ? RESPONSE(IGNORE) : RESPONSE(UNUSED);
+    MESSAGE_SET(&response, in_use, is_in_use);
+    feed_response(request, &response);
+}
+
 /* If the stop cannot be cancelled, a call that does not finish must not cost the whole state. */
 static void await_calls(struct handoff_request *request, uint64_t now_ms)
 {
     struct channels *channels = request->handoffs->channels;
     bool has_calls = channel_has_calls(channels, request->name);
     bool is_busy = has_calls || states_owes_state(request->handoffs->states, request->name);
-    if (!channel_is_open(channels, request->name, request->epoch, request->incarnation))
+    if (must_stay_awake(request)) feed_own_answer(request, true);
+    else if (!request->asks_child) feed_own_answer(request, false);
+    else if (!channel_is_open(channels, request->name, request->epoch, request->incarnation))
         feed_no_response(request, CHANNEL_ENDED);
     else if (is_busy && now_ms < request->limit_ms) poll_again(request, now_ms);
     else if (has_calls && request->may_cancel)
@@ -250,6 +271,8 @@ void handoffs_request_state(struct handoffs *handoffs, const struct supervisor_e
     request->is_unsent = true;
     request->may_cancel = assignment->want == BROOD__ASSIGNMENT__WANT__UP;
     request->cause = assignment->handoff_cause;
+    request->asks_child =
+        request->cause != BROOD__PLANNED_STOP__CAUSE__IDLE || spec_hands_off(assignment->spec);
     request->within_ms = (uint64_t)assignment->spec->handoff_timeout_ms;
     request->limit_ms = request->began_ms + effect->delay_ms;
     request->due_ms = request->began_ms;
@@ -362,13 +385,14 @@ static bool gate_is_open(const char *name, void *supervisor)
 struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struct states *states,
                                const struct supervisor *supervisor,
                                void (*feed)(const struct supervisor_event *event, void *data),
-                               void *data)
+                               bool (*declines_sleep)(const char *name, void *data), void *data)
 {
     struct handoffs *handoffs = g_new(struct handoffs, 1);
     *handoffs = (struct handoffs){.channels = channels,
                                   .states = states,
                                   .supervisor = supervisor,
                                   .feed = feed,
+                                  .declines_sleep = declines_sleep,
                                   .data = data};
     handoffs->requests = g_ptr_array_new_with_free_func(handoff_request_free);
     deadline_open(&handoffs->timer, loop, on_timer, handoffs);

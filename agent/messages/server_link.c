@@ -143,6 +143,13 @@ static void deliver(struct server_link *link, const struct link_frame *frame)
     else respond(message, results[admission], reply);
 }
 
+static void grant_lease(struct server_link *link, const struct link_frame *frame)
+{
+    bool is_granted = link->links->keep_awake(frame->name, frame->epoch, link->links->data);
+    struct link_frame result = {.kind = is_granted ? FRAME_DONE : FRAME_NOT_READY, .id = frame->id};
+    link_send(link->link, &result);
+}
+
 /* A link may outlast the server's certificate, or the trust in its CA. */
 static bool is_still_trusted(const struct server_link *link)
 {
@@ -157,7 +164,8 @@ static void on_received(const struct link_frame *frame, void *data)
     struct message *known = g_hash_table_lookup(link->messages, &frame->id);
     bool is_message = frame->kind < FRAME_GOODBYE && frame->kind != FRAME_CANCEL &&
                       frame->epoch != 0 && frame->body.size > 0;
-    if (is_message && known == NULL && is_still_trusted(link)) deliver(link, frame);
+    if (frame->kind == FRAME_KEEP_AWAKE && is_still_trusted(link)) grant_lease(link, frame);
+    else if (is_message && known == NULL && is_still_trusted(link)) deliver(link, frame);
     else if (frame->kind != FRAME_CANCEL) server_link_end(link);
     else if (known != NULL) abandon(known);
 }

@@ -15,6 +15,8 @@ struct server_links {
     void *data;
     /* Does this epoch of the name run here? */
     bool (*runs)(const char *name, uint64_t epoch, void *data);
+    /* Grants a worker a lease for its idle_ms. False if that epoch does not serve here now. */
+    bool (*keep_awake)(const char *name, uint64_t epoch, void *data);
     /* A connection has been resumed. */
     void (*wake)(void *data);
 };

@@ -6,6 +6,7 @@
 #include "agent/start/account.h"
 #include "agent/start/notify_path.h"
 #include "agent/start/port_owner.h"
+#include "lib/base/clock.h"
 #include "lib/base/files/tenancy.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
@@ -22,26 +23,24 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* Below the range from which the kernel takes ports for outgoing connections. */
-#define PORT_FIRST 20000u
-#define PORT_COUNT 12000u
 #define BAD_DIRECTORY BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY
 
 struct launch {
     char *node, *address, *data_dir;
     bool keeps_users_apart;
-    GHashTable *ports; /* number → "CHILD/LABEL" */
+    struct port_pool *ports; /* the owners are "CHILD/LABEL" */
     struct port_owners *owners;
     GMutex mutex;       /* of `own` */
     struct account own; /* the agent's own user; no name: not looked up yet */
 };
 
-struct launch *launch_new(const char *node, const char *data_dir)
+struct launch *launch_new(const char *node, const char *data_dir, struct port_range ports)
 {
     struct launch *launch = g_new0(struct launch, 1);
     launch->node = g_strdup(node);
     launch->data_dir = g_strdup(data_dir);
-    launch->ports = g_hash_table_new_full(NULL, NULL, NULL, g_free);
+    /* The seed differs between the agents of a machine, and from that of the previous agent. */
+    launch->ports = port_pool_new(ports, (uint32_t)restart_seed(node, clock_boot_ms(), 0));
     launch->owners = port_owners_new();
     g_mutex_init(&launch->mutex);
     return launch;
@@ -60,7 +59,7 @@ void launch_keep_users_apart(struct launch *launch)
 void launch_free(struct launch *launch)
 {
     if (launch == NULL) return;
-    g_hash_table_destroy(launch->ports);
+    port_pool_free(launch->ports);
     port_owners_free(launch->owners);
     g_free(launch->node);
     g_free(launch->address);
@@ -72,20 +71,28 @@ void launch_free(struct launch *launch)
 
 /* ---------------------------------------------------------------- ports */
 
-/* Starts at a hash of the names, so that agents on one machine rarely collide. After a failed start
- * the child gets the same port again. */
+/* After a failed start the child gets the same port again. */
 static unsigned choose_port(struct launch *launch, const char *name, const char *label)
 {
-    g_autofree char *whole = g_strjoin("/", launch->node, name, label, NULL);
-    const char *own = whole + strlen(launch->node) + 1;
-    unsigned start = (unsigned)(restart_seed(whole, 0, 0) % PORT_COUNT);
-    for (unsigned i = 0; i < PORT_COUNT; i++) {
-        unsigned number = PORT_FIRST + (start + i) % PORT_COUNT;
-        const char *owner = g_hash_table_lookup(launch->ports, GUINT_TO_POINTER(number));
-        if (owner != NULL && strcmp(owner, own) != 0) continue;
-        if (port_is_free(number)) return number;
-    }
-    return 0;
+    g_autofree char *owner = g_strjoin("/", name, label, NULL);
+    unsigned number = port_pool_find(launch->ports, owner);
+    if (number != 0 && port_is_whole(number)) return number;
+    number = port_pool_choose(launch->ports, port_is_free);
+    /* In a small range, every port may still have connections in TIME_WAIT. */
+    if (number == 0) number = port_pool_choose(launch->ports, port_is_whole);
+    return number;
+}
+
+static void take_port(struct launch *launch, const char *name, const char *label, unsigned number)
+{
+    g_autofree char *owner = g_strjoin("/", name, label, NULL);
+    port_pool_take(launch->ports, owner, number);
+}
+
+void launch_recall_ports(struct launch *launch, const Brood__ChildStatus *status)
+{
+    for (size_t i = 0; i < status->n_ports; i++)
+        take_port(launch, status->name, status->ports[i]->key, status->ports[i]->value);
 }
 
 static uint32_t port_in_status(const Brood__ChildStatus *status, const char *label)
@@ -135,8 +142,9 @@ static uint32_t choose_number(struct launch *launch, const Brood__ChildSpec *spe
     if (number != 0 && !port_is_whole(number)) number = 0;
     if (number == 0) number = choose_port(launch, spec->name, label);
     if (number == 0) {
-        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
-                                    "no free port for '%s'", label);
+        *failure =
+            start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
+                             "no free port for '%s' in the range of the agent's --ports", label);
     }
     return number;
 }
@@ -152,8 +160,7 @@ Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__Child
             launch_free_ports(ports, i);
             return NULL;
         }
-        g_hash_table_replace(launch->ports, GUINT_TO_POINTER(number),
-                             g_strjoin("/", spec->name, spec->ports[i]->key, NULL));
+        take_port(launch, spec->name, spec->ports[i]->key, number);
         ports[i] = message_new(&brood__port_entry__descriptor);
         ports[i]->key = g_strdup(spec->ports[i]->key);
         ports[i]->value = number;
@@ -162,16 +169,10 @@ Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__Child
     return ports;
 }
 
-static gboolean is_of_name(gpointer number, gpointer owner, gpointer name)
-{
-    (void)number;
-    size_t size = strlen(name);
-    return strncmp(owner, name, size) == 0 && ((const char *)owner)[size] == '/';
-}
-
 void launch_release(struct launch *launch, const char *name)
 {
-    g_hash_table_foreach_remove(launch->ports, is_of_name, (gpointer)(uintptr_t)name);
+    g_autofree char *prefix = g_strconcat(name, "/", NULL);
+    port_pool_release(launch->ports, prefix);
 }
 
 /* ---------------------------------------------------------------- a child's BROOD_DATA_DIR */

@@ -3,6 +3,7 @@
 #ifndef BROOD_AGENT_START_LAUNCH_H
 #define BROOD_AGENT_START_LAUNCH_H
 
+#include "agent/decide/port_pool.h"
 #include "agent/decide/start_failure.h"
 #include "agent/start/account.h"
 #include "agent/warden_link.h"
@@ -12,8 +13,9 @@
 #include <stdbool.h>
 
 struct launch;
-/* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. */
-struct launch *launch_new(const char *node, const char *data_dir);
+/* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. `ports` is the range of
+ * dynamic ports. */
+struct launch *launch_new(const char *node, const char *data_dir, struct port_range ports);
 void launch_free(struct launch *launch);
 /* Sets BROOD_ADDRESS to a copy of `address`. Call it once, before launch_prepare. */
 void launch_set_address(struct launch *launch, const char *address);
@@ -21,8 +23,8 @@ void launch_set_address(struct launch *launch, const char *address);
 void launch_keep_users_apart(struct launch *launch);
 
 /* Allocates the ports of a spec. A fixed port is used as given. A dynamic port keeps its number
- * from `status` if possible, and otherwise gets a free number that no other child of this agent
- * has. Returns a NULL-terminated array for launch_free_ports, or NULL with `failure`. */
+ * from `status` if possible, and otherwise gets the number that has been free longest.
+ * Returns a NULL-terminated array for launch_free_ports, or NULL with `failure`. */
 Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__ChildSpec *spec,
                                        const Brood__ChildStatus *status, size_t *count,
                                        struct start_failure *failure);
@@ -30,6 +32,8 @@ void launch_free_ports(Brood__PortEntry **ports, size_t count);
 /* After a child's end: describes which of its ports another program holds. For g_free; NULL if
  * none. */
 char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status);
+/* Reserves the ports that the previous agent gave to a child. */
+void launch_recall_ports(struct launch *launch, const Brood__ChildStatus *status);
 /* Releases the ports of a child that has left the node. */
 void launch_release(struct launch *launch, const char *name);
 

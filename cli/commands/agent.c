@@ -29,7 +29,7 @@
 static struct {
     char *name, *servers, *data_dir, *http, *advertise, *tls_ca, *tls_cert, *tls_key,
         *secrets_key_file, *watchdog, *agent_pid_file, *warden_pid_file, *log_group;
-    char *tls_dir;
+    char *tls_dir, *ports;
     bool insecure, log_journal;
     int weight;
     char **labels;
@@ -41,6 +41,7 @@ static struct {
              .cache_bytes = UINT64_C(10) << 30};
 
 static struct secret_keys *secret_keys; /* of --secrets-key-file */
+static struct port_range port_range;    /* of --ports */
 static gid_t log_gid;                   /* of --log-group */
 
 static const struct cli_option agent_options[] = {
@@ -52,6 +53,8 @@ static const struct cli_option agent_options[] = {
      "HTTP listen address (default: 127.0.0.1, any free port)"},
     {"advertise", 0, OPTION_TEXT(&options.advertise, "HOST"),
      "Address at which clients reach the children (default: the host of --http)"},
+    {"ports", 0, OPTION_TEXT(&options.ports, "FIRST-LAST"),
+     "Range of the children's dynamic ports (default: 20000-31999)"},
     {"tls-dir", 0, OPTION_TEXT(&options.tls_dir, "DIR"),
      "Directory of the credentials from 'brood join', which the agent renews; enables TLS"},
     {"tls-ca", 0, OPTION_TEXT(&options.tls_ca, "FILE"),
@@ -199,6 +202,10 @@ static bool check_options(void)
     const char *fault = find_connection_fault();
     if (fault != NULL) return command_reject(EXIT_USAGE, "%s", fault);
     if (options.data_dir == NULL) return command_reject(EXIT_USAGE, "--data-dir is required");
+    port_range = PORT_RANGE_DEFAULT;
+    if (options.ports != NULL && !port_range_parse(options.ports, &port_range))
+        return command_reject(EXIT_USAGE, "--ports must be a range such as 20000-31999, not '%s'",
+                              options.ports);
     if (options.weight < 1 || options.weight > LIMIT_NODE_WEIGHT)
         return command_reject(EXIT_USAGE, "--weight must be between 1 and %d, not %d",
                               LIMIT_NODE_WEIGHT, options.weight);
@@ -525,6 +532,7 @@ static int run_agent_worker(const struct invocation *call)
                                      .http = options.http,
                                      .advertise = options.advertise,
                                      .labels = (const char *const *)options.labels,
+                                     .ports = port_range,
                                      .weight = (unsigned)options.weight,
                                      .stop_within_ms = options.stop_within_ms,
                                      .log_retention_ms = options.log_retention_ms,

@@ -1,5 +1,7 @@
 /* workers.c — /v1/services/{name}/workers/{key}: wake, call and delete a worker by its key. */
 #include "http/api/workers.h"
+#include "controlplane/decide/verdict/verdict.h"
+#include "http/agent_links.h"
 #include "http/api/handlers.h"
 #include "http/api/messages.h"
 #include "http/forward.h"
@@ -9,6 +11,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
+#include "raft_fsm/store/keys.h"
 
 /* A wake-up is idempotent, so it is repeated if the leader does not respond within this time. */
 #define WAKE_MS 2000
@@ -20,6 +23,8 @@
 /* ------------------------------------------------------------------ waiting for a worker */
 
 struct waking {
+    struct agent_message lease; /* of a PUT; first, for on_lease_result */
+    bool is_leased;             /* while the agent's acknowledgement is being handled */
     struct request *request;
     char *name, *path;
     struct client_call *call;   /* the PUT in progress, or NULL */
@@ -44,6 +49,7 @@ static void waking_free(void *data)
 {
     struct waking *waking = data;
     if (waking->call != NULL) client_cancel(g_steal_pointer(&waking->call));
+    if (waking->lease.link != NULL) agent_links_cancel(&waking->lease);
     g_free(waking->name);
     g_free(waking->path);
     g_free(waking);
@@ -87,13 +93,85 @@ static bool needs_renewal(const struct request *request, const struct child_reco
            worker_needs_request(worker, shared_state_steady_ms(request->thread->plane->state));
 }
 
+/* Whether the PUT found the worker running, but it fell asleep before the lease reached it. The PUT
+ * then wakes it, but only once, because a program may always exit immediately. */
+static bool has_missed_worker(const struct state *state, const struct waking *waking)
+{
+    bool was_running = waking->lease.frame.epoch != 0;
+    return was_running && waking->wakes == 0 && waking->refusal.code == FAULT_NONE &&
+           state_sleeper(state, waking->name) != NULL;
+}
+
 static void renew(struct request *request, void *data)
 {
     struct waking *waking = data;
     const struct state *state = shared_state_read(request->thread->plane->state);
+    waking->is_leased = false; /* the wait continues, and the lease may run out */
     bool is_due = needs_renewal(request, state_child(state, waking->name));
+    bool is_asleep = has_missed_worker(state, waking);
     shared_state_done(request->thread->plane->state);
-    if (is_due) send_wake(waking, false);
+    if (is_due || is_asleep) send_wake(waking, is_asleep);
+}
+
+/* ------------------------------------------------------------------ leases */
+
+/* Asks the agent of an assigned worker to keep it awake. False if the link is congested. */
+static bool send_lease(struct request *request, const struct state *state,
+                       const struct child_record *worker, struct agent_message *lease)
+{
+    const struct node_record *node = state_node(state, worker->node);
+    lease->frame =
+        (struct link_frame){.kind = FRAME_KEEP_AWAKE, .epoch = worker->epoch, .body = {"", 0}};
+    g_strlcpy(lease->frame.name, worker->name, sizeof lease->frame.name);
+    return agent_links_send(request->thread->links, node->registration->http,
+                            node->registration->http_key, lease);
+}
+
+/* After a refusal, the wait asks again by itself. */
+static void on_lease_result(struct agent_message *lease, const struct link_frame *result,
+                            const char *error)
+{
+    struct waking *waking = (struct waking *)lease;
+    (void)error;
+    if (result->kind != FRAME_DONE) return;
+    waking->is_leased = true;
+    wait_judge_again(waking->request);
+}
+
+static const char *find_delay(const struct state *state, Brood__Verdict__Outcome outcome,
+                              void *data)
+{
+    struct waking *waking = data;
+    if (outcome == OUTCOME(CONFLICT) && has_missed_worker(state, waking))
+        return "the worker has just fallen asleep";
+    const struct child_record *worker = state_child(state, waking->name);
+    if (!outcome_is_reached(outcome) || worker == NULL || worker->node == NULL) return NULL;
+    bool is_same_epoch = waking->lease.frame.epoch == worker->epoch;
+    if (is_same_epoch && waking->is_leased) return NULL;
+    if (!is_same_epoch && waking->lease.link != NULL) agent_links_cancel(&waking->lease);
+    waking->lease.done = on_lease_result;
+    if (waking->lease.link == NULL) send_lease(waking->request, state, worker, &waking->lease);
+    return "the worker's agent cannot be reached, or has not confirmed that the worker runs";
+}
+
+static void free_lease(struct agent_message *lease, const struct link_frame *result,
+                       const char *error)
+{
+    (void)result, (void)error;
+    g_free(lease);
+}
+
+/* For ?async, which returns no address and so needs no acknowledgement. */
+static void send_lease_and_forget(struct request *request, const char *name)
+{
+    const struct state *state = request_read_lock(request);
+    const struct child_record *worker = state_child(state, name);
+    if (child_serves(worker)) {
+        struct agent_message *lease = g_new0(struct agent_message, 1);
+        lease->done = free_lease;
+        if (!send_lease(request, state, worker, lease)) g_free(lease);
+    }
+    request_read_unlock(request);
 }
 
 /* ------------------------------------------------------------------ on the leader */
@@ -110,12 +188,13 @@ static void put_done(struct request *request, struct apply_result *result)
     bool is_async = request->number != 0;
     if (request->dry_run || is_async) {
         name_worker(request);
+        if (!request->dry_run) send_lease_and_forget(request, request->arguments[0]);
         response_put_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, result);
         return;
     }
     struct waking *waking = waking_new(request, request->arguments[0], request->arguments[1]);
     name_worker(request);
-    wait_for_worker(request, &(struct wait_renewal){renew, waking, waking_free});
+    wait_for_worker(request, &(struct wait_renewal){renew, find_delay, waking, waking_free});
 }
 
 static void delete_done(struct request *request, struct apply_result *result)

@@ -22,6 +22,7 @@ enum frame_kind {
     FRAME_SEND,
     FRAME_CANCEL,     /* the result is no longer wanted */
     FRAME_CHILD_CALL, /* a call that another child has made */
+    FRAME_KEEP_AWAKE, /* a lease for a worker; the result is FRAME_DONE or FRAME_NOT_READY */
     /* From the agent, as its last frame: the messages that have no result were not delivered. */
     FRAME_GOODBYE,
     /* Results of a message that was not delivered. */

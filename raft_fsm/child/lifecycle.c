@@ -100,7 +100,7 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
     /* A child that declines a pending request must be asked again, now that it has no choice. An
      * agent that shuts down numbers its own request in the same way. */
     if (next->rare->handoff_index != 0 && !next->want_down) {
-        next->rare->handoff_index = next->epoch;
+        next->rare->handoff_index = handoff_asks_child(state, next) ? next->epoch : 0;
         next->rare->handoff_cause = STOP_FOR(STOP);
     }
     child_set_prefetch(next, NULL);

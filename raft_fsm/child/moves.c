@@ -137,7 +137,8 @@ void child_request_move(struct state *state, const struct child_record *old,
 {
     struct budget budget;
     if (old->rare->handoff_index != 0) { /* it is already stopping, perhaps because it is idle */
-        next->rare->handoff_cause = STOP_FOR(MOVE);
+        if (handoff_asks_child(state, next)) next->rare->handoff_cause = STOP_FOR(MOVE);
+        else begin_move(state, next, NULL);
         return;
     }
     budget_open(&budget, state, NULL, NULL);

@@ -65,7 +65,8 @@ void child_plan_stop(struct state *state, struct child_record *next,
     }
     const struct spec *running = child_assigned_spec(state_child(state, next->name));
     bool discards = is_state_unwanted(state, next);
-    if (discards || !running->hands_off || !next->spec->hands_off) {
+    bool hands_off = running->hands_off && next->spec->hands_off;
+    if (cause != STOP_FOR(IDLE) && (discards || !hands_off)) {
         child_want_down(state, next, -1);
         if (discards) handoff_discard(state, next);
         return;
@@ -73,7 +74,7 @@ void child_plan_stop(struct state *state, struct child_record *next,
     if (next->rare->handoff_index == 0) {
         next->rare->handoff_index = next->wanted_index = state->revision;
         string_set(&next->rare->handoff_error, NULL);
-        state_note_child(state, next, "handoff_begun", reason);
+        if (hands_off) state_note_child(state, next, "handoff_begun", reason);
     }
     if (cause != STOP_FOR(MOVE) && cause != STOP_FOR(IDLE)) child_want_down(state, next, -1);
     next->rare->handoff_cause = cause;
@@ -81,9 +82,16 @@ void child_plan_stop(struct state *state, struct child_record *next,
     child_settle(state, next);
 }
 
-static bool stores_with_replies(const struct child_record *child)
+bool handoff_asks_child(const struct state *state, const struct child_record *next)
 {
-    return child->stored != NULL && child->stored->from_reply;
+    return next->rare->handoff_cause != STOP_FOR(IDLE) ||
+           child_assigned_spec(state_child(state, next->name))->hands_off;
+}
+
+static bool has_nothing_to_lose(const struct state *state, const struct child_record *next)
+{
+    bool stores_with_replies = next->stored != NULL && next->stored->from_reply;
+    return stores_with_replies || !handoff_asks_child(state, next);
 }
 
 /* The process is gone, or about to be stopped, and has not exported its state. */
@@ -114,6 +122,18 @@ static void cancel_stop(struct state *state, struct child_record *next, const ch
     state_note_child(state, next, event, why);
 }
 
+/* The agent has declined an idle stop. A move that has joined the stop needs its own request. */
+static void stay_awake(struct state *state, struct child_record *next)
+{
+    next->rare->falls_asleep = false;
+    if (next->rare->handoff_cause == STOP_FOR(IDLE)) {
+        cancel_stop(state, next, "sleep_cancelled", NULL);
+        return;
+    }
+    end_request(state, next);
+    child_plan_stop(state, next, STOP_FOR(MOVE), MOVE_REASON_MOVE);
+}
+
 /* Why the response does not allow a stop without loss, or NULL. */
 static const char *find_failure(const Brood__HandoffResponse *response)
 {
@@ -137,8 +157,10 @@ static void apply_response(struct state *state, struct child_record *next,
     bool declined = response->kind == RESPONSE(IGNORE);
     bool must_stop = next->want_down || status->ended;
     bool is_harmless =
-        stores_with_replies(next) && (response->unanswered || (declined && must_stop));
-    if (failure == NULL || is_harmless)
+        has_nothing_to_lose(state, next) && (response->unanswered || (declined && must_stop));
+    if (response->in_use && must_stop) return; /* the child itself has not been asked */
+    if (response->in_use) stay_awake(state, next);
+    else if (failure == NULL || is_harmless)
         handoff_finish(state, next, response->kind == RESPONSE(RESUME));
     else if (must_stop) lose_state(state, next, failure);
     else cancel_stop(state, next, declined ? "handoff_ignored" : "handoff_failed", failure);
@@ -182,7 +204,7 @@ void handoff_apply_end(struct state *state, struct child_record *next,
     if (status != NULL) handoff_apply_status(state, next, status);
     if (is_state_unwanted(state, next)) child_set_stored(next, NULL);
     if (next->rare->handoff_index == 0) return;
-    if (stores_with_replies(next)) {
+    if (has_nothing_to_lose(state, next)) {
         end_request(state, next);
         return;
     }

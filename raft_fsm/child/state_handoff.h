@@ -11,9 +11,12 @@
 
 /* Begins a planned stop of an assigned child, with a hand-off if its spec has one. `reason` is
  * shown to users. A stop for MOVE or IDLE sets want_down only after a successful hand-off, and is
- * cancelled otherwise. Any other cause sets it at once, also during such a stop. */
+ * cancelled otherwise. Any other cause sets it at once, also during such a stop. An IDLE stop
+ * without a hand-off uses the same request, to which the agent responds by itself. */
 void child_plan_stop(struct state *state, struct child_record *next,
                      Brood__PlannedStop__Cause cause, const char *reason);
+/* Whether the pending request is for a state, and not only for the consent of the agent. */
+bool handoff_asks_child(const struct state *state, const struct child_record *next);
 /* Whether the status changes the hand-off. */
 bool handoff_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
 /* Apply the hand-off part of a status, for an assignment that continues and for one that ends.

@@ -34,7 +34,7 @@ struct spec {
     int64_t retain_ms;                /* -1: for ever */
     uint32_t retries, keep_runs;
     bool hands_off;             /* see spec_hands_off */
-    uint32_t wait_for_sleep_ms; /* of on_demand; 0 if its workers never become idle */
+    uint32_t wait_for_sleep_ms; /* of on_demand */
     char **blobs;               /* that its artifacts name; NULL-terminated, or NULL */
     char **groups;
     uint32_t group_count;

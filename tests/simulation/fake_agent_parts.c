@@ -177,6 +177,12 @@ struct child_checks *child_checks_open(uv_loop_t *loop, struct launch *launch,
     return (struct child_checks *)&nothing;
 }
 
+GHashTable *child_checks_connections(struct child_checks *checks)
+{
+    (void)checks;
+    g_error("a simulated worker must not have ports");
+}
+
 void child_checks_close(struct child_checks *checks)
 {
     (void)checks;

@@ -108,7 +108,9 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
     http->links = (struct server_links){.loop = loop,
                                         .channels = hooks->channels,
                                         .states = hooks->states,
+                                        .data = hooks->data,
                                         .runs = runs,
+                                        .keep_awake = hooks->keep_awake,
                                         .wake = wake};
     http->link = server_link_open(&http->links, NULL);
     return http;

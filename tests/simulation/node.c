@@ -317,6 +317,7 @@ void nodes_open(unsigned count, unsigned first_network, unsigned servers, const 
             g_tree_new_full(compare_names, NULL, g_free, (GDestroyNotify)g_bytes_unref);
         node->kernel = kernel_new(i + 1, &node->machine, &node->warden, &node->agent);
         node->options = (struct agent_options){.name = node->machine.name,
+                                               .ports = {20000, 20999},
                                                .servers = nodes.servers,
                                                .data_dir = node->data_dir,
                                                .advertise = "10.0.1.1",

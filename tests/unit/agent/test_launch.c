@@ -18,7 +18,7 @@ static Brood__ChildStatus status;
 static void set_up(void)
 {
     directory = g_dir_make_tmp("brood-launch-XXXXXX", NULL);
-    launch = launch_new("n1", directory);
+    launch = launch_new("n1", directory, PORT_RANGE_DEFAULT);
     brood__child_status__init(&status);
     status.incarnation = 2;
 }
@@ -69,14 +69,13 @@ START_TEST(a_port_is_kept_over_restarts_and_given_back_at_the_end)
     ck_assert_uint_eq(choose("web port=http"), one);
     status.n_ports = 0;
     launch_release(launch, "web");
-    ck_assert_uint_eq(choose("web port=http"), one); /* the same names begin at the same place */
+    ck_assert_uint_ne(choose("web port=http"), one);
 }
 END_TEST
 
 START_TEST(a_port_that_something_listens_on_is_passed_over)
 {
     unsigned one = choose("web port=http");
-    launch_release(launch, "web");
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((uint16_t)one)};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     ck_assert_int_eq(bind(fd, (struct sockaddr *)&address, sizeof address), 0);
