@@ -155,9 +155,9 @@ enum difference convergence_of_node(const struct state *state, const struct node
     if (node_is_gone(node) || (!node->leaving && !drains)) return DIFFERENCE_NONE;
     uint64_t since_ms = MAX(node_progress_ms(state, node), drains ? node->drain_until_ms : 0);
     int64_t late_ms = (int64_t)now_ms - (int64_t)since_ms - CONVERGENCE_UNSPECIFIED_MS;
-    /* A child may have to finish its work, wait for a peer to start, and stop. */
+    /* A child may have to finish its work or fall asleep, wait for a peer to start, and stop. */
     EACH_CHILD (child, walk_assigned(state, node->name, 0))
-        if (late_ms < specified_ms(child, DIFFERENCE_WORKING) +
+        if (late_ms < specified_ms(child, DIFFERENCE_WORKING) + child->spec->wait_for_sleep_ms +
                           specified_ms(child, DIFFERENCE_STARTING) +
                           specified_ms(child, DIFFERENCE_STOPPING))
             return DIFFERENCE_NONE;

@@ -128,9 +128,11 @@ static bool wants_placement(const struct child_record *child)
     return child->node == NULL && child_wants_to_run(child) && child->rare->turn != TURN(WAITS);
 }
 
-/* When an ended child's record expires, or a worker is put to sleep; 0: never. */
+/* When an ended child's record expires, a worker is put to sleep, or the wait for that ends; 0:
+ * never. */
 static uint64_t forget_at_ms(const struct child_record *child)
 {
+    if (child_is_left_to_sleep(child)) return child->assigned->sleep_by_ms;
     if (child->is_worker) return worker_unwanted_at_ms(child);
     bool for_good = child->state == BROOD__CHILD_STATE__COMPLETED ||
                     (child->state == BROOD__CHILD_STATE__FAILED && spec_is_job(child->spec));
@@ -275,7 +277,8 @@ static void decide_placement(struct round *round, const struct child_record *chi
 static void decide_forget(struct round *round, const struct child_record *child, uint64_t at_ms)
 {
     /* The end of a step causes no event for its child. */
-    if (child->is_worker && worker_is_kept_by_rollout(round->state, child))
+    if (child->is_worker && !child_is_left_to_sleep(child) &&
+        worker_is_kept_by_rollout(round->state, child))
         at_ms = MAX(at_ms, round->at_ms + RETRY_MS);
     if (at_ms > round->at_ms) {
         set_due(round->reconciler, child->name, at_ms);

@@ -8,6 +8,7 @@
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/workload.h"
 
 void child_store(struct state *state, struct child_record *next, const char *type)
@@ -74,6 +75,10 @@ void child_settle(const struct state *state, struct child_record *next)
         shared_string_set(&next->reason, reason);
     } else if (next->assigned->move_waits && child_is_left_to_finish(next)) {
         shared_string_set(&next->reason, MOVE_REASON_DRAIN ", but the job is allowed to finish");
+    } else if (child_is_left_to_sleep(next)) {
+        shared_string_set(&next->reason, node->draining
+                                             ? MOVE_REASON_DRAIN "; waiting for it to fall asleep"
+                                             : "a release is waiting for it to fall asleep");
     } else if (next->assigned->move_after != NULL) {
         g_autofree char *reason =
             g_strdup_printf(MOVE_REASON_DRAIN "; waiting for '%s', which depends on it, to leave",

@@ -4,9 +4,11 @@
 #include "raft_fsm/child/drain_order.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/run_progress.h"
+#include "raft_fsm/child/sleep_wait.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
@@ -68,6 +70,13 @@ find_destination(const struct state *state, const struct child_record *child, GH
     return node;
 }
 
+/* A move that was requested for the worker itself does not wait. */
+static bool drain_waits_for_sleep(const struct state *state, const struct child_record *child)
+{
+    return child_is_left_to_sleep(child) && state_node(state, child->node)->draining &&
+           child->rare->move_to == NULL && child->rare->avoid_node == NULL;
+}
+
 /* Whether a move may begin now. */
 struct clearance {
     bool waits;
@@ -87,6 +96,7 @@ static struct clearance ask_to_move(struct budget *budget, const struct child_re
     uint32_t limit = budget_limit(state, child);
     struct clearance clearance = {.waits = true};
     if (child_is_left_to_finish(child)) return clearance;
+    if (drain_waits_for_sleep(state, child)) return clearance;
     if (limit > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) return clearance;
     clearance.peer = budget_peek(budget, child, limit);
     if (clearance.peer != NULL) return clearance;
@@ -142,7 +152,7 @@ void child_request_move(struct state *state, const struct child_record *old,
         return;
     }
     budget_open(&budget, state, NULL, NULL);
-    move_or_wait(state, next, ask_to_move(&budget, old, NULL));
+    move_or_wait(state, next, ask_to_move(&budget, child_is_left_to_sleep(old) ? next : old, NULL));
     budget_close(&budget);
 }
 
@@ -256,8 +266,8 @@ static void drain_child(struct state *state, struct drain *drain, const struct c
     bool overrides =
         clearance.waits && (drain->force || drain_due_ms(drain->node, child) <= state->steady_ms);
     struct child_record *next = child_copy(child);
-    if (overrides &&
-        (clearance.unplaced || clearance.dependent != NULL || child_is_left_to_finish(child))) {
+    if (overrides && (clearance.unplaced || clearance.dependent != NULL ||
+                      child_is_left_to_finish(child) || child_is_left_to_sleep(child))) {
         budget_take(&drain->budget, child, budget_limit(state, child));
         begin_move(state, next, NULL);
     } else if (overrides) {
@@ -304,6 +314,13 @@ static bool leaves_later(const struct state *state, const struct child_record *c
     return false;
 }
 
+void drain_resume(struct state *state, struct child_record *next)
+{
+    if (!state_node(state, next->node)->draining || leaves_later(state, next)) return;
+    next->rare->falls_asleep = false;
+    child_request_move(state, next, next);
+}
+
 void drain_review_member(struct state *state, const struct child_record *child)
 {
     const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
@@ -338,6 +355,16 @@ void drain_children(struct state *state, const char *node, bool force)
     if (drain.overridden > 0) note_overridden(state, &drain);
 }
 
+static void begin_sleep_waits(struct state *state, const char *node)
+{
+    g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
+    EACH_POINTER (const struct child_record, child, children) {
+        uint32_t wait_ms = child->spec->wait_for_sleep_ms;
+        if (wait_ms > 0 && sleep_wait_can_begin(state, child))
+            sleep_wait_begin(state, child, state->steady_ms + wait_ms);
+    }
+}
+
 void node_drain(struct state *state, const Brood__NodeChange *command, struct node_record *next)
 {
     if (command->has_deadline_ms) {
@@ -350,6 +377,7 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
     }
     next->draining = true;
     state_store_node(state, next, "state");
+    if (!command->force) begin_sleep_waits(state, command->name);
     /* The drain also applies to the stops and hand-offs that have begun. */
     int64_t deadline_ms = command->has_deadline_ms ? drain_left_ms(state, next) : -1;
     g_autoptr(GPtrArray) children = state_assigned(state, command->name, 0);
@@ -357,6 +385,10 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
         if (is_undecided(child)) continue;
         if (child->want_down ? deadline_ms < 0 : replica_leaves_with_node(child)) continue;
         if (!child->want_down && follower_is_with_target(state, child)) continue; /* for now */
+        bool may_stay_awake =
+            !child->want_down && !command->force && drain_waits_for_sleep(state, child) &&
+            drain_due_ms(state_node(state, command->name), child) > state->steady_ms;
+        if (may_stay_awake) continue; /* see drain_resume */
         struct child_record *moved = child_copy(child);
         if (moved->want_down) child_want_down(state, moved, deadline_ms);
         else child_plan_stop(state, moved, STOP_FOR(DRAIN), MOVE_REASON_DRAIN);
@@ -372,8 +404,10 @@ void node_undrain(struct state *state, struct node_record *next)
     state_store_node(state, next, "state");
     g_autoptr(GPtrArray) children = state_assigned(state, next->name, 0);
     EACH_POINTER (const struct child_record, child, children) {
-        if (!child->assigned->move_waits) continue;
+        if (!child->assigned->move_waits && child->assigned->sleep_by_ms == 0) continue;
         struct child_record *staying = child_copy(child);
+        const struct step *step = state_step(state, child->name);
+        if (step == NULL || step->state != STEP(WAITING)) sleep_wait_cancel(staying);
         /* A move that was requested for the child itself still stands. */
         if (child->rare->move_to == NULL && child->rare->avoid_node == NULL)
             child_end_move_wait(staying);

@@ -34,5 +34,7 @@ char *move_wait_reason(const struct state *state, const struct child_record *chi
 void followers_advance(struct state *state);
 /* After each command: begins the waiting moves that the command has made possible. */
 void moves_advance(struct state *state);
+/* After a cancelled stop: if the node is draining, the child moves or waits to move again. */
+void drain_resume(struct state *state, struct child_record *next);
 
 #endif

@@ -120,6 +120,7 @@ static void cancel_stop(struct state *state, struct child_record *next, const ch
     child_cancel_move(state, next);
     string_set(&next->rare->handoff_error, why);
     state_note_child(state, next, event, why);
+    drain_resume(state, next);
 }
 
 /* The agent has declined an idle stop. A move that has joined the stop needs its own request. */

@@ -9,6 +9,7 @@
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/run_progress.h"
+#include "raft_fsm/child/sleep_wait.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/child/worker_demand.h"
@@ -250,6 +251,13 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
     if (command->unused) retention_sweep(state);
     for (size_t i = 0; i < command->n_items; i++) {
         const struct child_record *child = state_child(state, command->items[i]->name);
+        /* The record of a worker that is in use may change all the time. */
+        if (child != NULL && child_is_left_to_sleep(child)) {
+            if (child->assigned->sleep_by_ms > state_steady_ms(state)) continue;
+            sleep_wait_expire(state, child);
+            result->changed = true;
+            continue;
+        }
         if (child == NULL || child->modify_index != command->items[i]->modify_index)
             continue; /* decided on stale state */
         if (child->is_worker) {

@@ -476,6 +476,7 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
                  const char *reason)
 {
     record_outcome(state, deployment, end);
+    worker_steps_stop_waiting(state, deployment);
     EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
         remove_surge_replica(state, step);
         /* The node reports the fetch again, and prefetch_apply_status decides who may stop the
@@ -541,6 +542,7 @@ void deployment_discard_states(struct state *state, uint64_t number)
 void rollout_roll_back(struct state *state, struct deployment *deployment, const char *reason)
 {
     deployment->head->rolling_back = true;
+    worker_steps_stop_waiting(state, deployment);
     rollout_restart_siblings(state, deployment);
     rollout_withdraw_runs(state, deployment);
     deployment_reverse(state, deployment);
@@ -740,13 +742,14 @@ void deployment_advance(struct state *state, struct deployment *deployment)
 /* --------------------------------------------------------------------- time */
 
 /* Fails the steps that are not ready; if none has begun, those that wait. A step that is being
- * watched is about to make progress. */
+ * watched is about to make progress, and a wait for sleep has its own deadline. */
 static void miss_deadline(struct state *state, struct deployment *deployment)
 {
     Brood__DeploymentStep__State late = STEP(WAITING);
     for (size_t i = 0; i < deployment->step_count; i++)
         if (deployment->steps[i].state == STEP(STARTING) ||
-            deployment->steps[i].state == STEP(WATCHING))
+            deployment->steps[i].state == STEP(WATCHING) ||
+            worker_step_awaits_sleep(state, &deployment->steps[i]))
             late = STEP(STARTING);
     EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
         if (step->state != late) continue;

@@ -13,7 +13,15 @@
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
-enum until { UNTIL_READY, UNTIL_COMPLETED, UNTIL_RUN_ENDS, UNTIL_GONE, UNTIL_HEARD, UNTIL_FITS };
+enum until {
+    UNTIL_READY,
+    UNTIL_COMPLETED,
+    UNTIL_RUN_ENDS,
+    UNTIL_GONE,
+    UNTIL_HEARD,
+    UNTIL_FITS,
+    UNTIL_ASLEEP
+};
 
 /* The result of evaluating a change's `after`. */
 struct order_decision {
@@ -55,10 +63,14 @@ static enum pacer_decision block(struct pacer *pacer, const struct step *step, c
                                         [UNTIL_FITS] = "or another node can run its replacement",
                                         [UNTIL_HEARD] = "is reachable again or is declared lost"};
     if (pacer->reason != NULL) return PACER_WAIT;
-    pacer->reason =
-        until == UNTIL_RUN_ENDS
-            ? g_strdup_printf("'%s' is waiting for its current run to finish", step->name)
-            : g_strdup_printf("'%s' is waiting until '%s' %s", step->name, other, texts[until]);
+    if (until == UNTIL_RUN_ENDS)
+        pacer->reason =
+            g_strdup_printf("'%s' is waiting for its current run to finish", step->name);
+    else if (until == UNTIL_ASLEEP)
+        pacer->reason = g_strdup_printf("waiting for '%s' to fall asleep", step->name);
+    else
+        pacer->reason =
+            g_strdup_printf("'%s' is waiting until '%s' %s", step->name, other, texts[until]);
     pacer->blocked_by = hash_block(step, other, until);
     return PACER_WAIT;
 }
@@ -422,6 +434,8 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
     if (waits_for_run(step, child)) return block(pacer, step, step->name, UNTIL_RUN_ENDS);
     if (!(joins && child_is_member(child)) && trial_withholds(pacer->state, step, tally->best_rank))
         return PACER_WAIT;
+    if (worker_step_awaits_sleep(pacer->state, step))
+        return block(pacer, step, step->name, UNTIL_ASLEEP);
     bool stops = step->disrupts && child != NULL &&
                  (step->action == STEP_ACTION(RESTART) || child_runs_lost_spec(child) ||
                   !spec_equal(child_assigned_spec(child), step->change->target));

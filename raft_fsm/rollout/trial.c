@@ -45,6 +45,7 @@ bool trial_is_canary(const struct change *change, const char *name)
 /* A stopped or stranded replica, or a failing worker, would prove nothing as a canary. */
 static bool can_run(const struct state *state, const struct step *step)
 {
+    if (worker_step_awaits_sleep(state, step)) return false;
     if (step_is_of_worker(step)) return step->wakes || worker_step_counts(state, step);
     const struct child_record *child = state_child(state, step->name);
     if (child == NULL || child->removing) return true;

@@ -1,7 +1,9 @@
 #include "raft_fsm/rollout/worker_trial.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/sleep_wait.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -48,6 +50,66 @@ bool worker_step_counts(const struct state *state, const struct step *step)
                   (worker->rare->worked_revision == 0 && worker->modify_index > begun_index);
     if (is_new && !worker_has_served_for(worker, WORKER_SETTLE_MS, state->steady_ms)) return false;
     return worker_is_healthy(worker, state->steady_ms);
+}
+
+/* -------------------------------------------------------- waiting for sleep */
+
+/* The setting of the target applies, so that an urgent release can do without the wait. */
+static bool may_await_sleep(const struct step *step)
+{
+    return step_is_of_worker(step) && step->change->target->wait_for_sleep_ms > 0 &&
+           step->state == STEP(WAITING) && step->action == STEP_ACTION(UPDATE) && step->disrupts &&
+           !deployment_is_rollback(step->change->deployment);
+}
+
+/* A worker that has just fallen asleep can be chosen for the trial only once its record is
+ * unloaded, later in the same command. */
+bool worker_step_awaits_sleep(const struct state *state, const struct step *step)
+{
+    const struct child_record *worker =
+        may_await_sleep(step) ? state_child(state, step->name) : NULL;
+    return worker != NULL && (child_is_left_to_sleep(worker) || child_is_asleep(worker));
+}
+
+static bool needs_restart(const struct spec *from, const struct spec *to)
+{
+    message_autofree Brood__ChildSpec *before = spec_unpack(from);
+    message_autofree Brood__ChildSpec *after = spec_unpack(to);
+    return spec_needs_restart(before, after);
+}
+
+/* All waits begin at once, whatever max_parallel is. Returns whether any step waits. */
+static bool begin_sleep_waits(struct state *state, const struct change *change)
+{
+    bool waits = false;
+    uint64_t until_ms = state_steady_ms(state) + change->target->wait_for_sleep_ms;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        const struct child_record *worker =
+            may_await_sleep(step) ? state_child(state, step->name) : NULL;
+        if (worker == NULL) continue;
+        bool shortens = child_is_left_to_sleep(worker) && until_ms < worker->assigned->sleep_by_ms;
+        bool begins = sleep_wait_can_begin(state, worker) &&
+                      needs_restart(child_assigned_spec(worker), change->target);
+        if (begins || shortens) sleep_wait_begin(state, worker, until_ms);
+        waits |= worker_step_awaits_sleep(state, step);
+    }
+    return waits;
+}
+
+void worker_steps_stop_waiting(struct state *state, const struct deployment *deployment)
+{
+    EACH_IN (const struct step, step, deployment->steps, deployment->step_count) {
+        const struct child_record *worker =
+            step_is_of_worker(step) ? state_child(state, step->name) : NULL;
+        if (worker == NULL || worker->assigned->sleep_by_ms == 0 ||
+            state_node(state, worker->node)->draining)
+            continue;
+        struct child_record *next = child_copy(worker);
+        sleep_wait_cancel(next);
+        child_settle(state, next);
+        child_store(state, next, "state");
+    }
 }
 
 /* ------------------------------------------------------- choosing a sleeper */
@@ -111,6 +173,7 @@ const struct key_record *worker_trial_choose(const struct state *state, const st
         const struct step *step = change_step(change, i);
         if (step->state == STEP(FAILED) || (step->state == STEP(SKIPPED) && !step->excused))
             return NULL;
+        if (!step->wakes && worker_step_awaits_sleep(state, step)) continue;
         if (is_open(step) && (step->wakes || worker_step_counts(state, step))) return NULL;
     }
     const struct key_record *key = find_healthy_sleeper(state, change);
@@ -135,6 +198,7 @@ void worker_trial_review(struct state *state, struct change *change)
     bool is_unproven = awaits_proof(change);
     change->trial.lacks_proof = is_unproven && service_has_working_key(state, change->name, 0);
     if (change->unchanged) return;
+    if (begin_sleep_waits(state, change)) change->trial.uses_sleeper = true;
     const struct key_record *key = worker_trial_choose(state, change);
     if (key != NULL) change_amend(state, change, change->target, change->count);
     for (size_t i = 0; i < change->step_count; i++) {

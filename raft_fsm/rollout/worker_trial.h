@@ -15,6 +15,11 @@ bool step_is_of_worker(const struct step *step);
 /* Whether a worker's step counts, or will count if it begins now. */
 bool worker_step_counts(const struct state *state, const struct step *step);
 
+/* Whether the step is held back until its worker sleeps. Such a step cannot serve as the trial. */
+bool worker_step_awaits_sleep(const struct state *state, const struct step *step);
+/* Cancels those waits, when the deployment ends or turns back. */
+void worker_steps_stop_waiting(struct state *state, const struct deployment *deployment);
+
 /* The sleeper for which the change needs a step besides those that it has, or NULL. Borrowed. */
 const struct key_record *worker_trial_choose(const struct state *state,
                                              const struct change *change);

@@ -5,6 +5,7 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/worker_health.h"
 
 #define CHILD(state) BROOD__CHILD_STATE__##state
 #define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
@@ -33,7 +34,8 @@ enum difference child_difference(const struct child_record *child)
             return DIFFERENCE_OUTDATED;
         if (!is_job && (child->assigned->misplaced != NULL || child->assigned->move_unplaced))
             return DIFFERENCE_MISPLACED;
-        if (!is_job && child->assigned->move_waits) return DIFFERENCE_QUEUED;
+        if (!is_job && child->assigned->move_waits && !child_is_left_to_sleep(child))
+            return DIFFERENCE_QUEUED;
         return child_assigned_spec(child)->has_time_limit ? DIFFERENCE_WORKING : DIFFERENCE_NONE;
     default: return child->failure == FAILURE(HEALTH) ? DIFFERENCE_FAILING : DIFFERENCE_STARTING;
     }

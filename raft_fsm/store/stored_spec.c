@@ -60,6 +60,8 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
         ready != NULL && (ready->type != BROOD__READY__TYPE__NONE || ready->stable_ms > 0);
     spec->has_time_limit = message->has_time_limit_ms;
     spec->hands_off = spec_hands_off(message);
+    spec->wait_for_sleep_ms =
+        message->on_demand != NULL ? (uint32_t)message->on_demand->wait_for_sleep_ms : 0;
     const Brood__Placement *placement = message->placement;
     spec->apart = placement != NULL && placement->n_apart_from > 0;
     spec->follows = placement != NULL ? g_strdup(placement->same_node_as) : NULL;

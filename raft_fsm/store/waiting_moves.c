@@ -4,6 +4,7 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/worker_health.h"
 
 /* Allows for the leader's tick, the commit, and delivery to the agent. */
 #define DUE_MARGIN_MS 1000
@@ -110,6 +111,11 @@ static bool is_same_in_order(const struct child_record *a, const struct child_re
            child_is_left_to_finish(a) == child_is_left_to_finish(b);
 }
 
+static bool is_left_running(const struct child_record *child)
+{
+    return child_is_left_to_finish(child) || child_is_left_to_sleep(child);
+}
+
 void waiting_moves_note_child(struct waiting_moves *moves, const struct child_record *old,
                               const struct child_record *next)
 {
@@ -117,8 +123,7 @@ void waiting_moves_note_child(struct waiting_moves *moves, const struct child_re
     if (old != NULL && old->node != NULL && (next == NULL || !is_same_in_order(old, next)))
         waiting_moves_touch(moves, old->node);
     if (old != NULL && next != NULL) {
-        if (next->assigned->move_waits && child_is_left_to_finish(old) &&
-            !child_is_left_to_finish(next))
+        if (next->assigned->move_waits && is_left_running(old) && !is_left_running(next))
             g_tree_insert(moves->touched, g_strdup(next->name), NULL);
         if (is_same_to_peers(old, next)) return;
     }

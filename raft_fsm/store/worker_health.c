@@ -41,6 +41,11 @@ bool worker_is_healthy(const struct child_record *worker, uint64_t now_ms)
            !worker_is_failing(worker, now_ms);
 }
 
+bool child_is_left_to_sleep(const struct child_record *child)
+{
+    return child->assigned->sleep_by_ms != 0 && !child->assigned->sleep_overdue;
+}
+
 static bool matches_revision(uint64_t worked, uint64_t wanted)
 {
     return worked != 0 && (wanted == 0 || worked == wanted);

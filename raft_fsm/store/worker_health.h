@@ -24,6 +24,9 @@ bool worker_is_failing(const struct child_record *worker, uint64_t now_ms);
 /* Whether the worker is sound, or worked the last time and has not failed since. */
 bool worker_is_healthy(const struct child_record *worker, uint64_t now_ms);
 
+/* Whether a release or a drain is waiting for the child to fall asleep (child/sleep_wait.h). */
+bool child_is_left_to_sleep(const struct child_record *child);
+
 /* Whether some key is known to have worked with this revision, or with any if `revision` is 0.
  * Cost: O(awake workers) at worst. */
 bool service_has_working_key(const struct state *state, const char *service, uint64_t revision);

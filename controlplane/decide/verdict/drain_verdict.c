@@ -9,6 +9,7 @@
 #include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/worker_health.h"
 #include <string.h>
 
 static bool is_on_its_way(const struct child_record *child)
@@ -41,6 +42,8 @@ static char *describe_wait(const struct state *state, const struct child_record 
         return g_strdup_printf("waiting for node %s to reconnect", child->node);
     if (child_is_left_to_finish(child))
         return g_strdup_printf("waiting for job %s to finish", child->name);
+    if (child_is_left_to_sleep(child))
+        return g_strdup_printf("waiting for worker %s to fall asleep", child->name);
     if (peer == NULL) {
         *is_stuck = awaited == NULL;
         struct scheduler *scheduler = scheduler_new(state);
