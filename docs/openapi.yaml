@@ -1721,7 +1721,7 @@ paths:
       operationId: wakeWorker
       tags: ["services"]
       summary: "Create or wake a worker, and return its address"
-      description: "For a service with `count: on_demand`. Waits until the worker is ready. 503 if it fails; the next request tries again. 429 if a limit of `on_demand` is reached."
+      description: "For a service with `count: on_demand`. Waits until the worker is ready, and its agent has agreed to keep it awake for `on_demand.idle_ms`. 503 if it fails; the next request tries again. 429 if a limit of `on_demand` is reached."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}

@@ -336,7 +336,8 @@ static void check(struct request *request, enum wake_reason reason)
     waiter->interest = (struct waiter_interest){
         .kind = is_one_child ? WAITER_CHILD : WAITER_TIME, .name = expected->name, .state = -1};
     waiter->after = request->shown_index;
-    waiter->deadline_ms = MIN(wait->deadline_ms, wait->seen.due_ms);
+    /* The time at which a delayed verdict became final has passed. */
+    waiter->deadline_ms = MIN(wait->deadline_ms, is_delayed ? UINT64_MAX : wait->seen.due_ms);
     if (!is_one_child || is_delayed)
         waiter->deadline_ms = MIN(waiter->deadline_ms, now_ms + RECHECK_MS);
     if (wait->renewal.renew != NULL) {

@@ -1,4 +1,5 @@
 #include "agent/decide/port_pool.h"
+#include "lib/base/hash.h"
 #include <glib.h>
 #include <string.h>
 
@@ -60,9 +61,10 @@ struct port_pool *port_pool_new(struct port_range range, uint32_t seed)
     pool->slots = g_new0(struct slot, pool->count + 1);
     uint16_t head = (uint16_t)pool->count;
     pool->slots[head] = (struct slot){.previous = head, .next = head};
-    g_autoptr(GRand) generator = g_rand_new_with_seed(seed);
     for (unsigned offset = 0; offset < pool->count; offset++) {
-        unsigned next = g_rand_int(generator) % (offset + 1);
+        const uint32_t input[] = {seed, offset};
+        uint64_t hash = hash_bytes(HASH_INIT, input, sizeof input);
+        unsigned next = (unsigned)(hash >> 32) % (offset + 1);
         insert_before(pool, offset, next == offset ? head : next);
     }
     return pool;

@@ -94,7 +94,8 @@ static void append_entry(GString *text, const char *name, const char *count)
                            rollouts.release_is_broken ? "/no/such" : "/bin/work", rollouts.releases,
                            fits_nowhere ? ",'limits':{'memory_bytes':8589934592}" : "");
     if (strcmp(name, SERVICE_ON_DEMAND) == 0)
-        g_string_append(text, ",'on_demand':{'idle_ms':3000}");
+        g_string_append_printf(text, ",'on_demand':{'idle_ms':3000,'wait_for_sleep_ms':%u}",
+                               rollouts.releases % 3 * 2000);
     if (world_has_state_paths())
         g_string_append_printf(text, ",'directories':[{'type':'state','path':'%s'}]",
                                strcmp(name, SERVICE_ON_DEMAND) == 0 ? "${BROOD_NAME}" : name);

@@ -70,13 +70,14 @@ static void judge_remaining(struct judgement *judgement, const struct node_recor
 {
     g_autoptr(GPtrArray) children = state_assigned(judgement->state, node->name, 0);
     g_autoptr(GHashTable) peers = g_hash_table_new(g_str_hash, g_str_equal);
-    bool moves = false, waits = false;
+    bool moves = false, waits = false, awaits_sleep = false;
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = children->pdata[i];
         /* One child stands for all that wait for the same peer, or for a node. */
         char *peer = child->assigned->move_unplaced ? (char *)"" : child->assigned->move_waits_for;
         note_if_bound(judgement, child);
         moves = moves || is_on_its_way(child);
+        awaits_sleep = awaits_sleep || child_is_left_to_sleep(child);
         if (child->assigned->move_after != NULL) { /* the outcome is that of its dependent */
             judgement_note(judgement, "%s is waiting for %s, which depends on it", child->name,
                            child->assigned->move_after);
@@ -97,7 +98,7 @@ static void judge_remaining(struct judgement *judgement, const struct node_recor
     if (moves || !waits)
         judgement_find(judgement, OUTCOME(PENDING), 0, "children still on %s: %u", node->name,
                        children->len);
-    judgement->verdict->bounded = node->drain_until_ms > judgement->steady_ms;
+    judgement->verdict->bounded = awaits_sleep || node->drain_until_ms > judgement->steady_ms;
 }
 
 /* ------------------------------------------------------------------ the node is empty */

@@ -73,6 +73,42 @@ START_TEST(a_port_is_kept_over_restarts_and_given_back_at_the_end)
 }
 END_TEST
 
+static bool is_any_port(unsigned number)
+{
+    return number != 0;
+}
+
+START_TEST(the_port_that_has_been_free_longest_is_chosen)
+{
+    static const char *const owners[] = {"a/", "ab/", "b/"};
+    struct port_pool *pool = port_pool_new((struct port_range){65533, 65535}, (uint32_t)_i);
+    unsigned numbers[3];
+    for (size_t i = 0; i < 3; i++) {
+        numbers[i] = port_pool_choose(pool, is_any_port);
+        ck_assert_uint_ge(numbers[i], 65533);
+        port_pool_take(pool, owners[i], numbers[i]);
+    }
+    ck_assert_uint_eq(port_pool_choose(pool, is_any_port), 0);
+    port_pool_release(pool, "b/");
+    port_pool_release(pool, "a/");
+    ck_assert_uint_eq(port_pool_choose(pool, is_any_port), numbers[2]);
+    ck_assert_uint_eq(port_pool_choose(pool, is_any_port), numbers[0]);
+    ck_assert_uint_eq(port_pool_find(pool, "ab/"), numbers[1]);
+    port_pool_free(pool);
+}
+END_TEST
+
+START_TEST(a_port_range_is_two_ascending_port_numbers)
+{
+    static const char *const invalid[] = {"", "80", "0-9", "9-8", "1-65536", "1-2-3", "-1"};
+    struct port_range range;
+    for (size_t i = 0; i < G_N_ELEMENTS(invalid); i++)
+        ck_assert(!port_range_parse(invalid[i], &range));
+    ck_assert(port_range_parse("1-65535", &range));
+    ck_assert(range.first == 1 && range.last == 65535);
+}
+END_TEST
+
 START_TEST(a_port_that_something_listens_on_is_passed_over)
 {
     unsigned one = choose("web port=http");
@@ -195,6 +231,8 @@ Suite *suite_launch(void)
     TCase *orders = tcase_create("orders");
     tcase_add_checked_fixture(orders, set_up, tear_down);
     tcase_add_test(orders, a_free_port_is_not_given_twice);
+    tcase_add_loop_test(orders, the_port_that_has_been_free_longest_is_chosen, 0, 4);
+    tcase_add_test(orders, a_port_range_is_two_ascending_port_numbers);
     tcase_add_test(orders, a_port_is_kept_over_restarts_and_given_back_at_the_end);
     tcase_add_test(orders, a_port_that_something_listens_on_is_passed_over);
     tcase_add_test(orders, a_port_conflict_names_the_owner_of_the_port);

@@ -7,6 +7,9 @@
 
 #define ON_DEMAND "'count':'on_demand'"
 #define BOUND ON_DEMAND ",'directories':[{'type':'state','path':'${BROOD_NAME}'}]"
+#define PATIENCE_MS 600000
+#define PATIENT ON_DEMAND ",'on_demand':{'wait_for_sleep_ms':" G_STRINGIFY(PATIENCE_MS) "}"
+#define CHANGE_NODE(kind) node_change("n1", BROOD__NODE_CHANGE__KIND__##kind)
 #define STATE(name) BROOD__CHILD_STATE__##name
 enum program { GOOD = 2, BAD, EXITS };
 
@@ -51,11 +54,29 @@ static void report_as(char key, Brood__ChildState reported, bool idle)
     DO(command);
 }
 
+static void answer_idle_stop(char key, bool is_in_use)
+{
+    Brood__HandoffResponse__Kind kind =
+        is_in_use ? BROOD__HANDOFF_RESPONSE__KIND__IGNORE : BROOD__HANDOFF_RESPONSE__KIND__UNUSED;
+    Brood__Command *command = report_handoff(state, name_of(key), kind, NULL);
+    Brood__ChildStatus *status = command->report->report->children[0];
+    MESSAGE_SET(status, started_at, status->epoch);
+    MESSAGE_SET(status->handoff, in_use, is_in_use);
+    DO(command);
+}
+
+static bool is_stopping(char key)
+{
+    return worker(key) != NULL && worker(key)->state == STATE(STOPPING);
+}
+
 /* Takes the worker one step further, as the scheduler or its agent would. */
 static void advance(char key)
 {
     const struct child_record *child = worker(key);
     if (child == NULL) return;
+    if (child->rare->handoff_index != 0) answer_idle_stop(key, false);
+    child = worker(key);
     if (child->node == NULL) DO(assign(state, name_of(key), "n1"));
     else if (child->want_down) report_as(key, STATE(STOPPED), false);
     else if (child->state == STATE(STARTING)) report_as(key, STATE(RUNNING), false);
@@ -66,7 +87,7 @@ static void advance(char key)
 
 static void run(char key)
 {
-    if (worker(key) != NULL && worker(key)->want_down) advance(key);
+    if (is_stopping(key)) advance(key);
     for (int i = 0; i < 3; i++)
         advance(key);
 }
@@ -397,9 +418,10 @@ static void interfere(GRand *random)
     static const char *const requests[] = {"rollback", "restart", "stop",
                                            "start",    "start",   "remove"};
     char key = "abcxy"[g_rand_int_range(random, 0, 5)];
-    g_autofree char *fields =
-        g_strdup_printf(ON_DEMAND ",'on_demand':{'max_running':2},'update':{%s}",
-                        policies[g_rand_int_range(random, 0, 4)]);
+    int wait_for_sleep_ms = g_rand_boolean(random) ? WORKER_SETTLE_MS : 0;
+    g_autofree char *fields = g_strdup_printf(
+        ON_DEMAND ",'on_demand':{'max_running':2,'wait_for_sleep_ms':%d},'update':{%s}",
+        wait_for_sleep_ms, policies[g_rand_int_range(random, 0, 4)]);
     switch (g_rand_int_range(random, 0, 20)) {
     case 0:
     case 1: ask(web_with(g_rand_int_range(random, 1, EXITS + 1), fields)); break;
@@ -423,6 +445,10 @@ static void interfere(GRand *random)
     case 13: ask(request(key)); break;
     case 14:
     case 15: run(key); break;
+    case 16:
+        if (child_serves(worker(key))) report_as(key, STATE(RUNNING), true);
+        else if (is_stopping(key)) answer_idle_stop(key, true);
+        break;
     default: advance(key);
     }
 }
@@ -436,15 +462,141 @@ START_TEST(after_any_commands_the_rollout_ends_and_only_serving_workers_stay_awa
     const struct change *change = state_change(state, "web");
     if (change != NULL) {
         current = change->deployment->head->create_index;
+        finish();
+        wait_ms(WORKER_SETTLE_MS);
+        for (const char *key = "abcxy"; *key != '\0'; key++)
+            retire(*key);
         ck_assert_msg(finish() != DEPLOYMENT(RUNNING), "%s", picture());
         ask(deployment_request(current, REQUEST(ABORT)));
     }
     for (const char *key = "abcxy"; *key != '\0'; key++) {
         run(*key);
         retire(*key);
-        if (worker(*key) != NULL && worker(*key)->want_down) advance(*key);
+        if (is_stopping(*key)) advance(*key);
         ck_assert(worker(*key) == NULL || child_serves(worker(*key)));
     }
+}
+END_TEST
+
+/* ------------------------------------------ idle stops, and waiting for them */
+
+START_TEST(the_agent_can_decline_an_idle_stop_without_a_handoff)
+{
+    wake('a');
+    report_as('a', STATE(RUNNING), true);
+    ck_assert(!worker('a')->want_down);
+    answer_idle_stop('a', true);
+    ck_assert(child_serves(worker('a')));
+    ck_assert_ptr_null(worker('a')->rare->handoff_error);
+}
+END_TEST
+
+START_TEST(an_interrupted_idle_stop_without_a_handoff_loses_no_state)
+{
+    wake('a');
+    report_as('a', STATE(RUNNING), true);
+    if (_i == 1) DO(CHILD(name_of('a'), STOP));
+    if (_i == 2) DO(CHANGE_NODE(DRAIN));
+    if (_i == 3) DO(web_with(GOOD, ON_DEMAND ",'channel':true"));
+    report_as('a', STATE(STOPPED), false);
+    g_autoptr(child_scope) stopped = state_child_or_sleeper(state, name_of('a'));
+    ck_assert_ptr_null(stopped->rare->handoff_error);
+    ck_assert_uint_eq(stopped->rare->state_lost_index, 0);
+}
+END_TEST
+
+static bool is_awaited(char key)
+{
+    return child_serves(worker(key)) && child_waiting_for(worker(key)) == WAITING_FOR(SLEEP);
+}
+
+START_TEST(a_release_waits_for_all_workers_at_once_until_the_deadline)
+{
+    wake('a');
+    wake('b');
+    DO(web_with(GOOD, PATIENT));
+    DO(deployment_timeout(current, 0, state_revision(state)));
+    retire('a');
+    FINISH(RUNNING);
+    ck_assert(is_awaited('a') && is_awaited('b'));
+    uint64_t waited_index = state_revision(state);
+    wait_ms(PATIENCE_MS);
+    retire('a');
+    retire('b');
+    DO(deployment_timeout(current, 0, waited_index));
+    FINISH(SUCCEEDED);
+    ck_assert_int_eq(program_of(worker('a')->spec), GOOD);
+    ck_assert_int_eq(program_of(worker('b')->spec), GOOD);
+}
+END_TEST
+
+START_TEST(a_waiting_release_is_tried_on_the_first_worker_that_sleeps)
+{
+    bool is_only_key = _i == 0;
+    wake('a');
+    if (is_only_key) DO(worker_request("b", true));
+    else wake('b');
+    DO(web_with(BAD, PATIENT));
+    report_as('a', STATE(RUNNING), true);
+    advance('a');
+    FINISH(ROLLED_BACK);
+    if (!is_only_key) ck_assert(child_serves(worker('b')) && !is_awaited('b'));
+}
+END_TEST
+
+START_TEST(a_release_ends_when_its_workers_have_fallen_asleep_or_crashed)
+{
+    wake('a');
+    wake('c');
+    DO(web_with(GOOD, PATIENT));
+    FINISH(RUNNING);
+    ck_assert(!lacks_proof());
+    crash(name_of('c'));
+    ck_assert_int_eq(program_of(worker('c')->spec), GOOD);
+    FINISH(RUNNING);
+    report_as('a', STATE(RUNNING), true);
+    FINISH(SUCCEEDED);
+    ck_assert_ptr_null(worker('a'));
+}
+END_TEST
+
+START_TEST(a_rollback_does_not_wait_for_sleep)
+{
+    deploy(web_with(1, PATIENT));
+    DO(web_with(GOOD, PATIENT));
+    FINISH(SUCCEEDED);
+    wake('a');
+    DO(WEB("'rollback'"));
+    FINISH(SUCCEEDED);
+    ck_assert_int_eq(program_of(worker('a')->spec), 1);
+}
+END_TEST
+
+START_TEST(a_drain_waits_for_sleep_until_either_deadline)
+{
+    deploy(web_with(1, PATIENT));
+    wake('a');
+    DO(register_node("n2", "n2", "boot"));
+    DO(CHANGE_NODE(DRAIN));
+    ck_assert(is_awaited('a'));
+    DO(CHANGE_NODE(UNDRAIN));
+    ck_assert(!is_awaited('a'));
+    report_as('a', STATE(RUNNING), true);
+    DO(CHANGE_NODE(DRAIN));
+    answer_idle_stop('a', true);
+    ck_assert(is_awaited('a'));
+    if (_i == 0) {
+        wait_ms(PATIENCE_MS);
+        retire('a');
+    } else {
+        Brood__Command *drain = CHANGE_NODE(DRAIN);
+        MESSAGE_SET(drain->node_change, deadline_ms, PATIENCE_MS / 2);
+        DO(drain);
+        ck_assert(is_awaited('a'));
+        wait_ms(PATIENCE_MS / 2);
+        DO(CHANGE_NODE(DRAIN_DUE));
+    }
+    ck_assert(worker('a')->want_down);
 }
 END_TEST
 
@@ -474,6 +626,13 @@ Suite *suite_failing_workers(void)
         tests, whatever_other_keys_do_a_release_is_rolled_back_if_and_only_if_it_is_bad, 0, 180);
     tcase_add_loop_test(
         tests, after_any_commands_the_rollout_ends_and_only_serving_workers_stay_awake, 0, 20);
+    tcase_add_test(tests, the_agent_can_decline_an_idle_stop_without_a_handoff);
+    tcase_add_loop_test(tests, an_interrupted_idle_stop_without_a_handoff_loses_no_state, 0, 4);
+    tcase_add_test(tests, a_release_waits_for_all_workers_at_once_until_the_deadline);
+    tcase_add_loop_test(tests, a_waiting_release_is_tried_on_the_first_worker_that_sleeps, 0, 2);
+    tcase_add_test(tests, a_release_ends_when_its_workers_have_fallen_asleep_or_crashed);
+    tcase_add_test(tests, a_rollback_does_not_wait_for_sleep);
+    tcase_add_loop_test(tests, a_drain_waits_for_sleep_until_either_deadline, 0, 2);
     suite_add_tcase(suite, tests);
     return suite;
 }
