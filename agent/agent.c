@@ -12,6 +12,7 @@
 #include "lib/base/message.h"
 #include "lib/client/endpoints.h"
 #include "lib/model/json/json.h"
+#include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -45,6 +46,7 @@ static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view
     if (view->disowned || view->conflict) return child;
     MESSAGE_SET(child, spec_digest, view->assignment->spec_digest);
     child->key = g_strdup(view->assignment->key);
+    PARAMETERS_SET(child, PARAMETERS_OF(view->assignment));
     if (view->assignment->has_key_index) MESSAGE_SET(child, key_index, view->assignment->key_index);
     MESSAGE_SET(child, partition, spec_partition(view->spec));
     if (view->spec->limits != NULL)

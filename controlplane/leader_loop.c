@@ -122,12 +122,14 @@ static void propose_membership(void *loop, Brood__Command *command)
 
 static void create_cluster(struct leader_loop *loop)
 {
-    char *id = random_id_new(NULL);
-    if (id == NULL) return; /* until the next tick */
+    g_autofree char *id = random_id_new(NULL);
+    g_autofree char *route_key = random_id_new(NULL);
+    if (id == NULL || route_key == NULL) return; /* until the next tick */
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
     command->put_cluster = message_copy(&loop->new_cluster->base);
-    command->put_cluster->cluster_id = id;
+    command->put_cluster->cluster_id = g_steal_pointer(&id);
+    command->put_cluster->route_key = g_steal_pointer(&route_key);
     propose(loop, command, &loop->in_flight);
 }
 

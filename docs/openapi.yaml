@@ -1307,6 +1307,30 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/proxy/routes:
+    get:
+      operationId: getProxyRoutes
+      tags: ["services"]
+      summary: "List the exposed workloads and the nodes"
+      description: "For `brood proxy`. Lists the workloads that the token may `call`. A blocking query does not return when a process starts or stops."
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "Sorted by name"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Routes"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/services:
     get:
       operationId: listServices
@@ -1726,11 +1750,16 @@ paths:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
         - {"name": "async", "in": "query", "description": "Respond with 202 instead of waiting", "schema": {"type": "boolean"}}
+        - {"name": "visitor", "in": "query", "description": "Set by the proxy. An unknown key gets 404 if `on_demand.auto_create` is false or a parameter is required", "schema": {"type": "boolean"}}
         - {"name": "undelivered", "in": "query", "description": "Set by a server whose message has woken the worker several times without being read. Raises the warning `child_incident`", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        description: "409 if the key exists with another value of a given parameter"
+        required: false
+        content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkerPut"}, "example": {"parameters": {}}}}
       responses:
         "200":
           description: "The worker is ready. A dry run returns a Step"

@@ -28,6 +28,7 @@ http_libhttp_a_SOURCES = \
 	http/api/deployments.c http/api/deployments.h \
 	http/api/events.c \
 	http/api/export.c \
+	http/api/exposed.c \
 	http/api/groups.c \
 	http/api/handlers.h \
 	http/api/health.c \

@@ -276,6 +276,7 @@ char *render_worker(const struct state *state, const struct child_record *child)
 
     message.key = (char *)child_key(child);
     message.service = child->spec->service;
+    MESSAGE_BORROW(&message, parameters, child->rare);
     message.name = child->name;
     message.asleep = child_is_asleep(child);
     message.state = child->state;

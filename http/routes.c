@@ -93,6 +93,8 @@ const struct route routes[] = {
     ROUTE(GET, CHILD "/events", READ, CHILD, children_events, WATCHES(CHILD),
           .parameters = {"after", "limit"}),
 
+    ROUTE(GET, "/v1/proxy/routes", CALL, EACH, exposed_get, WATCHES(ROUTES)),
+
     ROUTE(GET, "/v1/services", READ, EACH, services_list, .interest = services_interest,
           .parameters = {"supervisor", "owner", PAGES}),
     ROUTE(GET, SERVICE, READ, CHILD, services_get, .interest = service_interest),
@@ -116,7 +118,7 @@ const struct route routes[] = {
           .parameters = {PAGES}),
     ROUTE(GET, WORKER, READ, CHILD, keys_get, .interest = service_interest),
     ROUTE(PUT, WORKER, CALL, CHILD, workers_put, .servers_too = true, .goal = GOAL_READY,
-          .parameters = {"timeout_ms", "async", "undelivered"}),
+          .parameters = {"timeout_ms", "async", "undelivered", "visitor"}),
     ROUTE(DELETE, WORKER, OPERATE, CHILD, workers_delete, WAITS(REMOVED)),
     ROUTE_AT(HERE_CAUGHT_UP, GET, WORKER "/state", OPERATE, CHILD, states_get),
     ROUTE(PUT, WORKER "/state", OPERATE, CHILD, states_put, .parameters = {"timeout_ms"}),

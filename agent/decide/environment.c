@@ -1,5 +1,6 @@
 #include "agent/decide/environment.h"
 #include "agent/warden/protocol.h"
+#include "lib/base/each.h"
 #include "lib/base/utc.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/spec/expansion.h"
@@ -62,6 +63,11 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "SUPERVISOR=%s", spec->supervisor);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
     if (facts->key != NULL) add(variables, PREFIX "KEY=%s", facts->key);
+    EACH_REPEATED (const Brood__KeyParameter, declared, spec_on_demand(spec), parameters) {
+        g_autofree char *name = parameter_variable(declared);
+        const char *value = parameter_value(declared, facts->parameters);
+        if (value != NULL) add(variables, "%s=%s", name, value);
+    }
     if (facts->due_at_ms != 0) {
         char due_at[UTC_SIZE];
         utc_format(facts->due_at_ms, due_at);

@@ -3,17 +3,19 @@
 #define BROOD_AGENT_DECIDE_ENVIRONMENT_H
 
 #include "lib/model/schema/spec.pb-c.h"
+#include "lib/model/spec/parameters.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 struct environment_facts {
     const char *node;
-    const char *address;        /* the host that the node advertises */
-    const char *key;            /* of a worker; else NULL */
-    const char *data_dir;       /* the child's own */
-    const char *channel_socket; /* its path; NULL: the child has no channel */
-    const char *artifacts;      /* their directory; NULL: no artifacts */
+    const char *address;          /* the host that the node advertises */
+    const char *key;              /* of a worker; else NULL */
+    struct parameters parameters; /* that were given for the key */
+    const char *data_dir;         /* the child's own */
+    const char *channel_socket;   /* its path; NULL: the child has no channel */
+    const char *artifacts;        /* their directory; NULL: no artifacts */
     uint64_t revision, epoch;
     uint32_t incarnation;
     bool gets_state;                /* its channel begins with end_handoff */

@@ -421,6 +421,14 @@ static bool check_key(const Brood__Assignment *assignment, struct start_failure 
 {
     struct fault fault;
     if (assignment->key == NULL) return true;
+    const char *missing = parameters_find_missing(assignment->spec, PARAMETERS_OF(assignment));
+    if (missing != NULL) {
+        *failure = start_failure_of(
+            BROOD__CHILD_STATUS__FAILURE__START_FAILED, false,
+            "the key was created without the parameter '%s'; give that parameter a default",
+            missing);
+        return false;
+    }
     if (worker_key_check_path(assignment->spec, assignment->key, &fault)) return true;
     *failure =
         start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false, "%s", fault.detail);
@@ -455,6 +463,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         .incarnation = status->incarnation,
         .gets_state = spec->channel && assignment->has_state,
         .key = assignment->key,
+        .parameters = PARAMETERS_OF(assignment),
         .due_at_ms = assignment->due_at,
         .ports = status->ports,
         .port_count = status->n_ports,

@@ -7,6 +7,7 @@
 #include "cli/wait/wait.h"
 #include "lib/model/manifest/replica.h"
 #include <stdio.h>
+#include <string.h>
 
 int workers_path(struct api *api, const char *service, const char *key, const char *suffix,
                  char **path)
@@ -126,6 +127,51 @@ const struct command worker_show_command = {
     .description = "Same as 'brood show SERVICE --worker KEY'.",
     .arguments = {2, 2},
     .run = run_show,
+};
+
+#define START_WAIT_MS 60000
+
+static char **parameters;
+
+static const struct cli_option start_options[] = {
+    {"param", 0, OPTION_TEXTS(&parameters, "NAME=VALUE"),
+     "Value of a parameter that the service declares (repeatable)"},
+    {0},
+};
+
+static int run_start(const struct invocation *call)
+{
+    g_autoptr(cJSON) body = cJSON_CreateObject();
+    cJSON *values = cJSON_AddObjectToObject(body, "parameters");
+    for (char **pair = parameters; pair != NULL && *pair != NULL; pair++) {
+        const char *equals = strchr(*pair, '=');
+        if (equals == NULL)
+            return command_fail(EXIT_USAGE, "invalid --param '%s': expected NAME=VALUE", *pair);
+        g_autofree char *name = g_strndup(*pair, (gsize)(equals - *pair));
+        json_put(values, name, cJSON_CreateString(equals + 1));
+    }
+    const char *key = call->arguments[1];
+    g_autofree char *path = NULL;
+    int exit_code = workers_path(call->api, call->arguments[0], key,
+                                 "?timeout_ms=" G_STRINGIFY(START_WAIT_MS), &path);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *text = cJSON_PrintUnformatted(body);
+    g_auto(api_response) response = {0};
+    struct api_request request = {
+        .method = "PUT", .path = path, .body = text, .wait_ms = START_WAIT_MS};
+    if (!api_send(call->api, &request, &response)) return api_fail(&response);
+    return show_action(key, "start", "ready");
+}
+
+const struct command worker_start_command = {
+    .name = "child worker start",
+    .summary = "Create a key or wake its worker",
+    .usage = "SERVICE KEY [OPTION...]",
+    .description = "Creates the key unless it exists, and waits up to a minute until its worker is "
+                   "ready. Fails if the key exists with other parameters.",
+    .arguments = {2, 2},
+    .options = {start_options},
+    .run = run_start,
 };
 
 static int run_remove(const struct invocation *call)

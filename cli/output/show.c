@@ -443,6 +443,7 @@ void show_worker(const cJSON *worker)
     field(is_asleep ? "last node" : "node", "%s", json_string_or_empty(worker, "node"));
     field("address", "%s", json_string_or_empty(worker, "address"));
     pairs_field("ports", json_member(worker, "ports"));
+    pairs_field("parameters", json_member(worker, "parameters"));
     field("stored", "%.0f bytes", json_number(worker, "state_bytes"));
     field("alarm", "%s", json_string_or_empty(worker, "alarm_at"));
 }

@@ -2,10 +2,12 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
@@ -21,12 +23,14 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->session = node != NULL ? node->session : 0;
     collected->revision = state_revision(state);
     collected->after = index;
+    collected->route_key = g_strdup(state_route_key(state));
     collected->children = state_assigned(state, name, index);
     collected->strays = state_strays(state, NULL, name);
 }
 
 void agent_assignments_clear(struct agent_assignments *collected)
 {
+    g_clear_pointer(&collected->route_key, g_free);
     g_clear_pointer(&collected->children, g_ptr_array_unref);
     g_clear_pointer(&collected->strays, g_ptr_array_unref);
 }
@@ -84,13 +88,25 @@ static void add_recovery(Brood__Assignment *assignment, const struct child_recor
     secrets_drop_values(assignment->spec);
 }
 
-static Brood__Assignment *assignment_of(const struct child_record *child, bool node_empties)
+/* As with other secrets, a node cannot get this one by claiming an epoch after a recovery. */
+static void add_route(Brood__Assignment *assignment, const struct child_record *child,
+                      const char *route_key)
+{
+    if (assignment->spec->expose == NULL || assignment->adopted || route_key == NULL) return;
+    assignment->workload = child_workload_name(child);
+    assignment->route_secret =
+        route_secret_new(route_key, child->spec->supervisor, assignment->workload);
+}
+
+static Brood__Assignment *assignment_of(const struct child_record *child,
+                                        const struct agent_assignments *collected)
 {
     Brood__Assignment *assignment = message_new(&brood__assignment__descriptor);
     assignment->spec = child_unpack_spec(child, child_assigned_spec(child), NULL);
     spec_fill_defaults(assignment->spec);
     assignment->key = g_strdup(child_key(child));
     if (child->is_worker) MESSAGE_SET(assignment, key_index, child->create_index);
+    PARAMETERS_SET(assignment, PARAMETERS_OF(child->rare));
     /* The policy is fixed for the epoch, even if the child is bound or unbound meanwhile. */
     if (child->held && assignment->spec->partition == BROOD__PARTITION_POLICY__AUTO)
         MESSAGE_SET(assignment->spec, partition, BROOD__PARTITION_POLICY__HOLD);
@@ -106,7 +122,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child, bool n
     assignment->has_stop_within_ms = child->assigned->stop_within_ms >= 0;
     assignment->stop_within_ms = child->assigned->stop_within_ms;
     MESSAGE_SET(assignment, restarts, child->restarts);
-    add_order(assignment, child, node_empties);
+    add_order(assignment, child, collected->empties);
     if (child->rare->streak > 0) MESSAGE_SET(assignment, streak, child->rare->streak);
     if (child->rare->ends > 0) MESSAGE_SET(assignment, ends, child->rare->ends);
     if (child->incarnation > 0) MESSAGE_SET(assignment, incarnation, child->incarnation);
@@ -127,6 +143,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child, bool n
     if (child->assigned->reload_index != 0)
         MESSAGE_SET(assignment, reload_index, child->assigned->reload_index);
     add_recovery(assignment, child);
+    add_route(assignment, child, collected->route_key);
     return assignment;
 }
 
@@ -147,7 +164,7 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
 {
     g_autoptr(GPtrArray) all = g_ptr_array_new();
     for (guint i = 0; i < collected->children->len; i++)
-        g_ptr_array_add(all, assignment_of(collected->children->pdata[i], collected->empties));
+        g_ptr_array_add(all, assignment_of(collected->children->pdata[i], collected));
     EACH_POINTER (const Brood__Stray, stray, collected->strays)
         if (stray->fate != FATE(KILL) && stray->index > collected->after)
             g_ptr_array_add(all, assignment_of_stray(stray));

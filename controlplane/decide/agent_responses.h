@@ -10,6 +10,7 @@ struct agent_assignments {
     bool known;   /* there is such a node */
     bool empties; /* it is draining or leaving */
     uint64_t session, revision, after;
+    char *route_key;     /* see state_route_key */
     GPtrArray *children; /* struct child_record * */
     GPtrArray *strays;   /* Brood__Stray * */
 };

@@ -8,6 +8,7 @@
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "http/waiting.h"
+#include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
@@ -41,7 +42,8 @@ static struct waking *waking_new(struct request *request, const char *service, c
     struct waking *waking = g_new0(struct waking, 1);
     waking->request = request;
     waking->name = worker_name(service, key);
-    waking->path = g_strconcat("/v1/services/", service, "/workers/", escaped, "?async", NULL);
+    waking->path =
+        g_strconcat("/v1/services/", service, "/workers/", escaped, "?async&visitor", NULL);
     return waking;
 }
 
@@ -205,8 +207,16 @@ static void delete_done(struct request *request, struct apply_result *result)
 
 static void submit(struct request *request, bool removes, write_done done)
 {
-    if (!request_check_empty(request) || !wait_check(request)) return;
+    if (removes && !request_check_empty(request)) return;
+    if (!wait_check(request)) return;
+    bool is_visitor = false;
+    if (!request_flag(request, "visitor", &is_visitor)) return;
+    message_autofree Brood__WorkerPut *body =
+        request_decode(request, &brood__worker_put__descriptor);
+    if (body == NULL) return;
     Brood__WorkerRequest worker = BROOD__WORKER_REQUEST__INIT;
+    MESSAGE_BORROW(&worker, parameters, body);
+    worker.has_visitor = worker.visitor = is_visitor;
     worker.service = (char *)request->arguments[0];
     worker.key = (char *)request->arguments[1];
     if (removes) worker.kind = BROOD__WORKER_REQUEST__KIND__REMOVE;

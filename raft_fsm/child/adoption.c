@@ -1,5 +1,6 @@
 #include "raft_fsm/child/adoption.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/parameters.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/run_progress.h"
@@ -94,8 +95,12 @@ static struct child_record *reassign(struct state *state, const char *node,
     child_begin_assignment(state, next, node, live->epoch);
     next->memory_bytes = live->memory_bytes;
     /* The key was created after the copy was made. Its files are stamped with that index. */
-    if (next->is_worker && state_index_is_lost(state, live->key_index))
+    if (next->is_worker && state_index_is_lost(state, live->key_index)) {
         next->create_index = live->key_index;
+        message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
+        if (parameters_check_new(spec, PARAMETERS_OF(live), &(struct fault){0}))
+            PARAMETERS_SET(next->rare, PARAMETERS_OF(live));
+    }
     if (stops) {
         shared_string_set(&next->reason, REASON_STOPPED);
         child_want_down(state, next, -1);

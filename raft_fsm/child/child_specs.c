@@ -133,6 +133,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     struct child_record *next =
         removed != NULL ? successor_of(state, removed, spec) : child_record_new(name, spec);
     next = child_with_key(next, origin->key);
+    PARAMETERS_SET(next->rare, origin->parameters);
     next->rare->falls_asleep = false;
     if (origin->deployed && state_service(state, name) != NULL) continue_history(state, next);
     else begin_generation(state, next, NULL);

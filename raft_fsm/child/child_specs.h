@@ -2,6 +2,7 @@
 #ifndef BROOD_RAFT_FSM_CHILD_CHILD_SPECS_H
 #define BROOD_RAFT_FSM_CHILD_CHILD_SPECS_H
 
+#include "lib/model/spec/parameters.h"
 #include "raft_fsm/store/state.h"
 
 /* Gives the stored child `old` a different spec. Takes ownership of `spec`, the stored form of
@@ -16,6 +17,7 @@ struct child_origin {
     const struct child_record *stands_in_for; /* it is the surge replica of this child; or NULL */
     const char *pinned_node;                  /* or NULL */
     const char *key;                          /* of a worker; or NULL */
+    struct parameters parameters;             /* of that key */
     const struct stored_state *stored;        /* from before a removal that is undone; or NULL */
     uint64_t revision; /* of a replica whose spec is not its service's newest; else 0 */
     bool stopped;

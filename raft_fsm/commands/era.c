@@ -203,8 +203,11 @@ static void create_lost_key(struct state *state, const Brood__LiveChild *live)
     g_autofree char *name = worker_name(service->name, live->key);
     if (strcmp(name, live->name) != 0 || !worker_check_wake(state, service, live->key, &fault))
         return;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    if (!parameters_check_new(spec, PARAMETERS_OF(live), &fault)) return;
     child_create(state, name, spec_ref(service->spec),
-                 &(struct child_origin){.key = live->key, .stopped = true});
+                 &(struct child_origin){
+                     .key = live->key, .parameters = PARAMETERS_OF(live), .stopped = true});
 }
 
 void era_adopt_processes(struct state *state, const char *node,

@@ -63,7 +63,7 @@ static bool wake_for_alarm(struct state *state, struct key_table *table)
     struct fault fault;
     if (stored != NULL &&
         worker_check_wake(state, state_service(state, service), key_text(key), &fault)) {
-        worker_wake(state, service, key_text(key));
+        worker_wake(state, service, key_text(key), PARAMETERS_NONE);
         return true;
     }
     struct key_record *next = key_copy(key);

@@ -1,5 +1,6 @@
 /* workers.c — requests for one key of an on-demand service. */
 #include "raft_fsm/child/workers.h"
+#include "lib/base/message.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
@@ -19,10 +20,36 @@ static bool refuse_unknown_key(const Brood__WorkerRequest *command, struct fault
                      command->service, command->key);
 }
 
+static bool check_creation(const struct service_record *service,
+                           const Brood__WorkerRequest *command, struct fault *fault)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    /* A visitor cannot give parameters. */
+    bool is_open =
+        spec_on_demand(spec)->auto_create && parameters_find_missing(spec, PARAMETERS_NONE) == NULL;
+    if (command->visitor && !is_open) return refuse_unknown_key(command, fault);
+    return parameters_check_new(spec, PARAMETERS_OF(command), fault);
+}
+
+/* Checks that the key exists with the command's parameters, or may be created with them. */
+static bool check_key(const struct state *state, const Brood__WorkerRequest *command,
+                      const char *name, struct fault *fault)
+{
+    const struct service_record *service = state_service(state, command->service);
+    if (command->visitor && command->n_parameters > 0)
+        return fault_set(fault, FAULT_INVALID, "/parameters", "a visitor cannot give parameters");
+    if (!worker_exists(state, name)) return check_creation(service, command, fault);
+    if (command->n_parameters == 0) return true;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);
+    return parameters_check_same(spec, PARAMETERS_OF(worker->rare), PARAMETERS_OF(command), fault);
+}
+
 static bool check_wake(const struct state *state, const Brood__WorkerRequest *command,
                        const char *name, struct apply_result *result)
 {
     const struct service_record *service = state_service(state, command->service);
+    if (!check_key(state, command, name, &result->fault)) return false;
     if (!worker_check_wake(state, service, command->key, &result->fault)) return false;
     const struct child_record *child = state_child(state, name);
     result->created = !worker_exists(state, name);
@@ -49,6 +76,7 @@ static bool check_replace_state(const struct state *state, const Brood__WorkerRe
     const struct service_record *service = state_service(state, command->service);
     bool exists = worker_exists(state, name);
     if (!exists && command->state == NULL) return refuse_unknown_key(command, fault);
+    if (!exists && !check_creation(service, command, fault)) return false;
     if (!worker_check_record(state, service, command->key, fault)) return false;
     g_autoptr(child_scope) worker = exists ? state_child_or_sleeper(state, name) : NULL;
     const struct stored_state *old = worker != NULL ? worker->stored : NULL;
@@ -80,7 +108,7 @@ bool check_worker_request(const struct state *state, const Brood__WorkerRequest 
 
 static void apply_wake(struct state *state, const Brood__WorkerRequest *command, const char *name)
 {
-    worker_wake(state, command->service, command->key);
+    worker_wake(state, command->service, command->key, PARAMETERS_OF(command));
     if (!command->undelivered || state_child(state, name)->rare->worker_failure != NULL) return;
     struct child_record *next = child_copy(state_child(state, name));
     child_note_incident(state, next, "it keeps exiting before it reads its message");

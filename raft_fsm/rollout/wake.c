@@ -93,7 +93,8 @@ bool worker_check_wake(const struct state *state, const struct service_record *s
 
 /* While a release is held back, only workers that it has already reached start with it. The others
  * join the deployment, so that they are updated when it continues. */
-void worker_wake(struct state *state, const char *service, const char *key)
+void worker_wake(struct state *state, const char *service, const char *key,
+                 struct parameters parameters)
 {
     g_autofree char *name = worker_name(service, key);
     if (!counts_as_running(state, name)) service_make_room(state, state_service(state, service));
@@ -106,8 +107,9 @@ void worker_wake(struct state *state, const char *service, const char *key)
     bool joins = step == NULL && !is_awake(state, name) && !spec_equal(spec, workload.newest.spec);
     if (worker_exists(state, name)) worker_start(state, name, spec, revision);
     else
-        child_create(state, name, spec_ref(spec),
-                     &(struct child_origin){.key = key, .revision = revision});
+        child_create(
+            state, name, spec_ref(spec),
+            &(struct child_origin){.key = key, .parameters = parameters, .revision = revision});
     if (!joins) return;
     struct change *change = change_edit(state, state_change(state, service));
     change_amend(state, change, change->target, change->count);

@@ -3,6 +3,7 @@
 #ifndef BROOD_RAFT_FSM_ROLLOUT_WAKE_H
 #define BROOD_RAFT_FSM_ROLLOUT_WAKE_H
 
+#include "lib/model/spec/parameters.h"
 #include "raft_fsm/store/keys.h"
 
 /* Whether there is a sleeper with this worker name, or a child that is not being removed. */
@@ -14,7 +15,8 @@ bool worker_check_record(const struct state *state, const struct service_record 
 /* The same, and the worker must also be allowed to run. */
 bool worker_check_wake(const struct state *state, const struct service_record *service,
                        const char *key, struct fault *fault);
-/* Requires that worker_check_wake has passed. */
-void worker_wake(struct state *state, const char *service, const char *key);
+/* Requires that worker_check_wake has passed. A new key gets a copy of `parameters`. */
+void worker_wake(struct state *state, const char *service, const char *key,
+                 struct parameters parameters);
 
 #endif

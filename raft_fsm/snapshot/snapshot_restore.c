@@ -76,6 +76,8 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->children_index = header->children_index;
     state->cluster_index = header->cluster_index;
     state->specs_index = header->specs_index;
+    state->routes_index = header->revision;
+    string_set(&state->route_key, header->route_key);
     state->blobs->removed_index = header->blob_removed_index;
     events_set_oldest_index(state->events, header->events_dropped);
     return NULL;

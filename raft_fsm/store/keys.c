@@ -120,6 +120,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     kept.conflict_state = rare->conflict_state;
     kept.joined = rare->joined;
     kept.n_joined = rare->n_joined;
+    MESSAGE_BORROW(&kept, parameters, rare);
     if (rare->killed_index > worker->epoch) {
         kept.killed_index = rare->killed_index;
         kept.killed_reason = rare->killed_reason;
@@ -134,7 +135,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     bool is_needed = kept.worker_failure != NULL || kept.failed_ms != 0 ||
                      kept.stopped_by_supervisor || kept.move_to != NULL || kept.recovery != NULL ||
                      kept.conflict_state != NULL || kept.n_joined > 0 || kept.killed_index != 0 ||
-                     kept.incident != NULL;
+                     kept.incident != NULL || kept.n_parameters > 0;
     return is_needed ? message_copy(&kept.base) : NULL;
 }
 

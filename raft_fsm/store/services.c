@@ -5,6 +5,7 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/history.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
@@ -85,6 +86,7 @@ static void announce(struct state *state, const struct service_record *service, 
 
 void state_load_service(struct state *state, struct service_record *service)
 {
+    exposed_note_service(state, state_service(state, service->name), service);
     blobs_count_service(state->blobs, service, 1);
     blobs_count_service(state->blobs, state_service(state, service->name), -1);
     g_tree_remove(state->services->per_node, service->name);
@@ -111,6 +113,7 @@ void state_remove_service(struct state *state, const char *name)
     state->specs_index = state->revision;
     announce(state, service, "removed");
     deployments_note_write(state, name);
+    exposed_note_service(state, service, NULL);
     blobs_count_service(state->blobs, service, -1);
     g_tree_remove(state->services->per_node, name);
     g_tree_remove(state->services->all, name);

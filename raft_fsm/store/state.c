@@ -103,6 +103,7 @@ struct state *state_new(void)
     state->waiting_moves = waiting_moves_new();
     state->deployments = deployments_new();
     state->owned = g_tree_new(compare_owned);
+    state->exposed = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->followers = followers_new();
     state->schedules = schedules_new();
     state->unconverged = child_map_new();
@@ -137,6 +138,7 @@ void state_free(struct state *state)
     deployments_free(state->deployments);
     services_free(state->services);
     g_tree_unref(state->owned);
+    g_tree_unref(state->exposed);
     g_tree_unref(state->followers);
     g_tree_unref(state->schedules);
     name_set_free(state->unconverged);
@@ -150,6 +152,7 @@ void state_free(struct state *state)
     g_tree_unref(state->child_events);
     string_cache_free(state->strings);
     g_free(state->cluster_id);
+    g_free(state->route_key);
     g_free(state->cluster_name);
     message_free(state->terms);
     g_ptr_array_unref(state->servers);

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/workload.h"
@@ -182,6 +183,7 @@ void state_load_child(struct state *state, struct child_record *child)
     child_compact(child, state->strings);
     difference_index(state, child);
     blobs_note_child(state->blobs, slot != NULL ? slot->record : NULL, child);
+    exposed_note_child(state, slot != NULL ? slot->record : NULL, child);
     if (slot == NULL) {
         add_slot(state, child);
         child_map_put(state->children, child);
@@ -276,6 +278,7 @@ void state_unload_child(struct state *state, const char *name)
 {
     struct child_record *old = child_ref(state_child(state, name));
     blobs_note_child(state->blobs, old, NULL);
+    exposed_note_child(state, old, NULL);
     struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->supervisor);
     state->children_index = state->revision;
     changes_record_child(state, old, NULL);
@@ -358,6 +361,7 @@ void state_store_node(struct state *state, struct node_record *next, const char 
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, type, next->name, event_node_state(next),
                         old != NULL ? event_node_state(old) : -1, next->reason);
     }
+    exposed_note_node(state, old, next);
     state_load_node(state, next, 0);
 }
 
@@ -368,6 +372,7 @@ void state_remove_node(struct state *state, const char *name)
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "removed", name, -1, event_node_state(old),
                     NULL);
     per_node_touch(state, name);
+    exposed_note_node(state, old, NULL);
     g_hash_table_remove(state->node_names, name);
     g_tree_remove(state->nodes_by_session, old);
     g_tree_remove(state->nodes, name);

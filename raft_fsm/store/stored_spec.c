@@ -46,6 +46,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->retries = message->retries;
     spec->keep_runs = message->keep_runs;
     spec->channel = message->channel;
+    spec->exposed = message->expose != NULL;
     spec->has_stop_before = message->n_stop_before > 0;
     spec->scheduled =
         message->schedule != NULL && message->restart == BROOD__RESTART_POLICY__TEMPORARY;

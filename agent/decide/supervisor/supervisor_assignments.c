@@ -125,9 +125,20 @@ static void keep_own_spec(const struct supervisor *supervisor, Brood__Assignment
     }
     assignment->spec = own->spec;
     assignment->key = own->key;
+    MESSAGE_BORROW(assignment, parameters, own);
     if (own->has_key_index) MESSAGE_SET(assignment, key_index, own->key_index);
     MESSAGE_SET(assignment, spec_digest, own->spec_digest);
     MESSAGE_SET(assignment, revision, own->revision);
+}
+
+/* A process stays exposed until it has ended, although the servers omit its route after a recovery,
+ * and while they stop it for a spec without `expose`. Borrows from the current assignment. */
+static void keep_own_route(const struct supervisor *supervisor, Brood__Assignment *assignment)
+{
+    const Brood__Assignment *own = supervisor_assignment(supervisor, assignment->spec->name);
+    if (own == NULL || own->epoch != assignment->epoch) return;
+    assignment->workload = own->workload;
+    assignment->route_secret = own->route_secret;
 }
 
 bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
@@ -142,6 +153,7 @@ bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment
     Brood__Assignment overridden = *assignment;
     assignment = &overridden;
     if (assignment->keeps_spec) keep_own_spec(supervisor, &overridden);
+    if (assignment->route_secret == NULL) keep_own_route(supervisor, &overridden);
     /* An assignment made just before the leave is reported as ended, so that the child moves at
      * once. */
     if (supervisor->stops_all) override_for_leave(supervisor, &overridden);

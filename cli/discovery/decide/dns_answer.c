@@ -1,9 +1,11 @@
 #include "cli/discovery/decide/dns_answer.h"
+#include "lib/base/each.h"
 #include "lib/model/spec/spec.h"
 #include <ldns/ldns.h>
 
 #define ZONE_LABEL "brood"
 #define ZONE ZONE_LABEL "."
+#define ADDRESS_LABEL "addr"
 #define UDP_PLAIN_BYTES 512 /* without EDNS */
 #define UDP_BYTES_MAX 4096
 #define RECORD_BYTES_MIN 16 /* an A record with a compressed owner */
@@ -66,17 +68,18 @@ static ldns_rdf *read_numeric(const char *address)
     return ldns_rdf_new_frm_str(LDNS_RDF_TYPE_AAAA, bare);
 }
 
-/* Adds those of `addresses` that have the type `wanted`, which may be ANY. */
-static void add_addresses(struct response *response, ldns_pkt_section section,
-                          const ldns_rdf *owner, ldns_rr_type wanted, const GPtrArray *addresses)
+static ldns_rr_type type_of(const ldns_rdf *address)
 {
-    for (guint i = 0; i < addresses->len && !is_full(response, section); i++) {
-        const ldns_rdf *address = addresses->pdata[i];
-        ldns_rr_type type =
-            ldns_rdf_get_type(address) == LDNS_RDF_TYPE_A ? LDNS_RR_TYPE_A : LDNS_RR_TYPE_AAAA;
-        if (wanted == type || wanted == LDNS_RR_TYPE_ANY)
-            add_record(response, section, owner, type, ldns_rdf_clone(address));
-    }
+    return ldns_rdf_get_type(address) == LDNS_RDF_TYPE_A ? LDNS_RR_TYPE_A : LDNS_RR_TYPE_AAAA;
+}
+
+/* Adds the address to the answer, if the question asks for its type. */
+static void add_address(struct response *response, const ldns_rdf *address)
+{
+    if (response->type != type_of(address) && response->type != LDNS_RR_TYPE_ANY) return;
+    if (is_full(response, LDNS_SECTION_ANSWER)) return;
+    add_record(response, LDNS_SECTION_ANSWER, response->owner, type_of(address),
+               ldns_rdf_clone(address));
 }
 
 /* ---------------------------------------------------------------- names */
@@ -116,8 +119,8 @@ static struct subject read_subject(char *text)
     return subject;
 }
 
-/* The first interpretation that exists wins. The suffixes come first because the targets of SRV
- * records rely on them; the last two rows also find a name such as "user.name". */
+/* The first interpretation that exists wins. The suffixes come first, so that no other name can
+ * hide what they select; the last two rows also find a name such as "user.name". */
 static const struct {
     const char *suffix;
     enum members_of kind;
@@ -206,26 +209,66 @@ static void collect(struct response *response, struct address_set *set, const ch
 
 /* ---------------------------------------------------------------- answers */
 
+/* The target of a SRV record spells out its address. A member's name would not do: it can move to
+ * another node while a client still has the old port. Returns a name for g_free. */
+static char *target_of(const ldns_rdf *address)
+{
+    GString *name = g_string_new(NULL);
+    for (size_t i = 0; i < ldns_rdf_size(address); i++)
+        g_string_append_printf(name, "%02x", ldns_rdf_data(address)[i]);
+    g_string_append(name, "." ADDRESS_LABEL "." ZONE);
+    return g_string_free(name, FALSE);
+}
+
+/* The reverse, for a name without the zone. Returns NULL if it is not a target. */
+static ldns_rdf *read_target(const char *name)
+{
+    size_t digits = strspn(name, "0123456789abcdef");
+    if (strcmp(name + digits, "." ADDRESS_LABEL) != 0) return NULL;
+    if (digits != 2 * LDNS_IP4ADDRLEN && digits != 2 * LDNS_IP6ADDRLEN) return NULL;
+    uint8_t bytes[LDNS_IP6ADDRLEN];
+    size_t size = digits / 2;
+    for (size_t i = 0; i < size; i++)
+        bytes[i] = (uint8_t)(16 * g_ascii_xdigit_value(name[2 * i]) +
+                             g_ascii_xdigit_value(name[2 * i + 1]));
+    return ldns_rdf_new_frm_data(size == LDNS_IP4ADDRLEN ? LDNS_RDF_TYPE_A : LDNS_RDF_TYPE_AAAA,
+                                 size, bytes);
+}
+
+/* `seen` has the targets, and the pairs of target and port, that the response already contains. */
+static void add_endpoint(struct response *response, const ldns_rdf *address, uint16_t port,
+                         GHashTable *seen)
+{
+    const uint16_t priority = 1, weight = 1;
+    g_autofree char *name = target_of(address);
+    if (!g_hash_table_add(seen, g_strdup_printf("%s:%u", name, port))) return;
+    g_autoptr(ldns_rdf) target = ldns_dname_new_frm_str(name);
+    ldns_rr *record = add_record(response, LDNS_SECTION_ANSWER, response->owner, LDNS_RR_TYPE_SRV,
+                                 ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, priority));
+    ldns_rr_push_rdf(record, ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, weight));
+    ldns_rr_push_rdf(record, ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, port));
+    ldns_rr_push_rdf(record, ldns_rdf_clone(target));
+    if (g_hash_table_add(seen, g_strdup(name)))
+        add_record(response, LDNS_SECTION_ADDITIONAL, target, type_of(address),
+                   ldns_rdf_clone(address));
+}
+
 /* If `label` is NULL, the member's only port is used. */
-static void add_service(struct response *response, const Brood__Name *member, const char *label)
+static void add_service(struct response *response, const Brood__Name *member, const char *label,
+                        GHashTable *seen)
 {
     if (label == NULL && member->n_ports == 1) label = member->ports[0]->key;
     uint16_t port = label != NULL ? member_port(member, label) : 0;
-    g_autofree char *own = g_strconcat(member->name, ".name." ZONE, NULL);
-    g_autoptr(ldns_rdf) target = ldns_dname_new_frm_str(own);
-    if (port == 0 || target == NULL) return; /* "a..b" is a name, but not in DNS */
+    if (port == 0) return;
     struct address_set set = address_set_new();
     collect(response, &set, member->address, 0);
-    if (set.numeric->len > 0) {
-        const uint16_t priority = 1, weight = 1;
-        ldns_rr *record =
-            add_record(response, LDNS_SECTION_ANSWER, response->owner, LDNS_RR_TYPE_SRV,
-                       ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, priority));
-        ldns_rr_push_rdf(record, ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, weight));
-        ldns_rr_push_rdf(record, ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, port));
-        ldns_rr_push_rdf(record, ldns_rdf_clone(target));
-        add_addresses(response, LDNS_SECTION_ADDITIONAL, target, LDNS_RR_TYPE_ANY, set.numeric);
-    }
+    /* Clients treat each record as a server of its own, and many programs listen only on IPv4. */
+    ldns_rr_type preferred = LDNS_RR_TYPE_AAAA;
+    EACH_POINTER (const ldns_rdf, address, set.numeric)
+        if (type_of(address) == LDNS_RR_TYPE_A) preferred = LDNS_RR_TYPE_A;
+    EACH_POINTER (const ldns_rdf, address, set.numeric)
+        if (type_of(address) == preferred && !is_full(response, LDNS_SECTION_ANSWER))
+            add_endpoint(response, address, port, seen);
     address_set_clear(&set);
 }
 
@@ -235,14 +278,16 @@ static void add_members(struct response *response, const struct subject *subject
 {
     ldns_rr_type type = response->type;
     if (type == LDNS_RR_TYPE_SRV && (subject->label != NULL || !subject->has_protocol)) {
+        g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
         for (size_t i = 0; i < members->count && !is_full(response, LDNS_SECTION_ANSWER); i++)
-            add_service(response, member_at(members, i), subject->label);
+            add_service(response, member_at(members, i), subject->label, seen);
     } else if (!subject->has_protocol &&
                (type == LDNS_RR_TYPE_A || type == LDNS_RR_TYPE_AAAA || type == LDNS_RR_TYPE_ANY)) {
         struct address_set set = address_set_new();
         for (size_t i = 0; i < members->count; i++)
             collect(response, &set, member_at(members, i)->address, 0);
-        add_addresses(response, LDNS_SECTION_ANSWER, response->owner, type, set.numeric);
+        EACH_POINTER (const ldns_rdf, address, set.numeric)
+            add_address(response, address);
         address_set_clear(&set);
     }
 }
@@ -255,7 +300,7 @@ static ldns_pkt_rcode answer_subject(struct response *response, const struct sub
         return LDNS_RCODE_SERVFAIL;
     /* NXDOMAIN means that nothing exists below the name either (RFC 8020). */
     if (members.outcome == MEMBERS_FOUND || strcmp(subject->name, "name") == 0 ||
-        strcmp(subject->name, "group") == 0)
+        strcmp(subject->name, "group") == 0 || strcmp(subject->name, ADDRESS_LABEL) == 0)
         return LDNS_RCODE_NOERROR;
     if (members.outcome == MEMBERS_DENIED) return LDNS_RCODE_REFUSED;
     /* Only a current copy of all names could tell whether "shop" is the parent of some "api.shop".
@@ -274,6 +319,11 @@ static ldns_pkt_rcode answer_name(struct response *response)
         return LDNS_RCODE_NOERROR;
     }
     if (!cut_suffix(text, "." ZONE)) return LDNS_RCODE_REFUSED;
+    g_autoptr(ldns_rdf) address = read_target(text);
+    if (address != NULL) {
+        add_address(response, address);
+        return LDNS_RCODE_NOERROR;
+    }
     struct subject subject = read_subject(text);
     return answer_subject(response, &subject);
 }

@@ -286,6 +286,13 @@ static bool check_service_name(const struct manifest_entry *entry, const struct 
                                 LIMIT_NAME_SIZE);
 }
 
+static bool exposes_fixed_port(const Brood__ChildSpec *spec)
+{
+    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+        if (g_strcmp0(port->key, spec->expose) == 0) return port->value != 0;
+    return false;
+}
+
 static bool read_child(struct reading *reading, const cJSON *object, size_t position)
 {
     struct fault *fault = reading->fault;
@@ -313,6 +320,10 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     if (spec->on_demand != NULL && entry.count != COUNT_ON_DEMAND)
         return json_path_refuse_key(&path, "on_demand", fault,
                                     "'on_demand' requires 'count: on_demand'");
+    if (entry.count == COUNT_ON_DEMAND && exposes_fixed_port(spec))
+        return json_path_refuse_key(&path, "expose", fault,
+                                    "workers cannot share a fixed port: set '%s' to 0 in 'ports'",
+                                    spec->expose);
     if (entry.is_service && spec->schedule != NULL)
         return json_path_refuse_key(&path, "count", fault,
                                     "'count' and 'schedule' cannot be used together: a scheduled "

@@ -1,7 +1,9 @@
 #include "lib/model/spec/expansion.h"
+#include "lib/base/each.h"
 #include "lib/model/json/json_internal.h"
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/field_rules.h"
+#include "lib/model/spec/parameters.h"
 #include <glib.h>
 #include <string.h>
 
@@ -112,6 +114,10 @@ static bool is_defined(const struct checking *checking, const char *name, enum e
     for (size_t i = 0; all && i < spec->n_ports; i++) {
         g_autofree char *variable = expansion_port_name(spec->ports[i]->key);
         if (strcmp(variable, name) == 0) return true;
+    }
+    EACH_REPEATED (const Brood__KeyParameter, declared, spec_on_demand(spec), parameters) {
+        g_autofree char *variable = parameter_variable(declared);
+        if (strcmp(variable, name) == 0) return all;
     }
     return false;
 }

@@ -11,6 +11,7 @@
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/field_rules.h"
+#include "lib/model/spec/parameters.h"
 #include "lib/model/spec/pattern.h"
 #include "lib/model/spec/spec_helpers.h"
 #include <glib.h>
@@ -289,7 +290,16 @@ static bool check_ready(const Brood__ChildSpec *spec, const struct json_path *pa
                           .host = ready->host,
                           .arguments = ready->command,
                           .count = ready->n_command};
+    if (probe.port == NULL && (probe.http || probe.tcp)) probe.port = spec->expose;
     return check_probe(spec, &probe, &at, fault);
+}
+
+static bool check_expose(const Brood__ChildSpec *spec, const struct json_path *at,
+                         struct fault *fault)
+{
+    if (spec->expose == NULL || has_port(spec, spec->expose)) return true;
+    return json_path_refuse_key(
+        at, "expose", fault, "cannot expose '%.64s': must be a label from 'ports'", spec->expose);
 }
 
 static bool check_health(const Brood__ChildSpec *spec, const struct json_path *parent,
@@ -340,7 +350,7 @@ static bool check_runs(const Brood__ChildSpec *spec, const struct json_path *at,
 static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
                        struct fault *fault)
 {
-    return check_signals(spec, at, fault) &&
+    return check_signals(spec, at, fault) && check_expose(spec, at, fault) &&
            (spec->ready == NULL || check_ready(spec, at, fault)) &&
            (spec->health == NULL || check_health(spec, at, fault)) && check_runs(spec, at, fault);
 }
@@ -512,9 +522,10 @@ static bool check_on_demand(const Brood__ChildSpec *spec, const struct json_path
                             struct fault *fault)
 {
     if (spec->on_demand == NULL) return true;
+    struct json_path path = json_path_key(at, "on_demand");
+    if (!parameters_check_declared(spec->on_demand, &path, fault)) return false;
     const char *error = pattern_check(spec->on_demand->key_pattern);
     if (error == NULL) return true;
-    struct json_path path = json_path_key(at, "on_demand");
     return json_path_refuse_key(&path, "key_pattern", fault,
                                 "'key_pattern' is not a supported regular expression: %s", error);
 }

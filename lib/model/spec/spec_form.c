@@ -135,6 +135,18 @@ static void write_check_types(Brood__ChildSpec *spec)
     }
 }
 
+/* The proxy must not get a process before it listens. */
+static void write_exposed_check(Brood__ChildSpec *spec)
+{
+    if (spec->expose == NULL) return;
+    if (spec->ready == NULL) spec->ready = message_new(&brood__ready__descriptor);
+    Brood__Ready *ready = spec->ready;
+    if (ready->type == BROOD__READY__TYPE__NONE) MESSAGE_SET(ready, type, BROOD__READY__TYPE__TCP);
+    bool needs_port =
+        ready->type == BROOD__READY__TYPE__TCP || ready->type == BROOD__READY__TYPE__HTTP;
+    if (needs_port && ready->port == NULL) ready->port = g_strdup(spec->expose);
+}
+
 void spec_canonicalise(Brood__ChildSpec *spec)
 {
     if (spec->schedule != NULL) MESSAGE_SET(spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
@@ -148,6 +160,7 @@ void spec_canonicalise(Brood__ChildSpec *spec)
         spec->has_retries = false; /* the default of a job */
     canonicalise(&spec->base);
     write_check_types(spec);
+    write_exposed_check(spec);
 }
 
 Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *spec)

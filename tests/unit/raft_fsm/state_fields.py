@@ -27,7 +27,7 @@ NOT_STORED = {
         step.change change.deployment deployment.names deployment.policies idempotency.link
         retained_locations.claims""",
     "local to one server": """
-        state.kills tokens.index events.size_max events.first events.end
+        state.kills state.routes_index tokens.index events.size_max events.first events.end
         event.assignment event.frees_place event.of_worker node_slot.progress_ms keys.dropped""",
 }
 
@@ -110,6 +110,7 @@ RULES = {
     ),
     "state.children": each("EACH_CHILD (item, child_map_walk($, NULL))", "child_record"),
     "state.claims": TREE_INDEX,
+    "state.exposed": TREE_INDEX,
     "state.followers": TREE_INDEX,
     "state.idempotency": HASH_INDEX,
     "state.idempotency_order": queue("idempotency"),

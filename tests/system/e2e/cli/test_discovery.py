@@ -136,7 +136,7 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
 
     def services(*names):
         return sorted(
-            f"1 1 {cluster.child(name)['ports']['http']} {name}.name.brood." for name in names
+            f"1 1 {cluster.child(name)['ports']['http']} 7f000001.addr.brood." for name in names
         )
 
     for question, wanted in (
@@ -149,13 +149,14 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
         ("alias.brood", ["127.0.0.1"]),
         ("_http._tcp.web.group.brood SRV", services("web-0", "web-1")),
         ("_http._tcp.web.name.brood SRV", services("web-0", "web-1")),
-        ("outside.brood SRV", ["1 1 5432 outside.name.brood."]),
+        ("outside.brood SRV", ["1 1 5432 7f000001.addr.brood."]),
+        ("six.brood SRV", ["1 1 5432 20010db8000000000000000000000001.addr.brood."]),
     ):
         expect_equal(resolver.records(question), wanted, question)
     empty = r"NOERROR.*ANSWER: 0.*\s1\s+IN\s+SOA"
     for question, pattern in (
         ("WeB.bRood", r"flags: qr aa.*\nWeB.bRood.\s+15\s+IN\s+A"),
-        ("web.brood SRV", r"ADDITIONAL SECTION.*web-1.name.brood."),
+        ("web.brood SRV", r"ADDITIONAL SECTION.*7f000001.addr.brood."),
         ("web.brood AAAA", empty),
         ("slow.brood", empty),
         ("_tcp.web.brood", empty),
@@ -168,8 +169,8 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
         ("+header-only", "FORMERR"),
         ("many.brood SRV +noedns +ignore", r"aa tc.*rcvd: (4..|50.|51[012])\n"),
         ("many.brood SRV +noedns", f"ANSWER: {MANY},.*TCP"),
-        ("many.brood SRV +bufsize=1232", f"ANSWER: {MANY}, AUTHORITY: 0, ADDITIONAL: 1\n.*UDP"),
-        ("many.brood SRV +bufsize=4096", f"ADDITIONAL: {MANY + 1}\n.*UDP"),
+        ("many.brood SRV +bufsize=1210", f"ANSWER: {MANY}, AUTHORITY: 0, ADDITIONAL: 1\n.*UDP"),
+        ("many.brood SRV +bufsize=4096", "ADDITIONAL: 2\n.*UDP"),
     ):
         resolver.expect(question, pattern)
     narrow = Resolver(cluster, cluster.port + 54, "group:web")
@@ -321,7 +322,7 @@ def test_a_child_that_announces_its_stop_leaves_its_service_and_keeps_its_own_na
     wait_until("it has left", lambda: not resolver.records("web.brood"))
     expect("STOPPING=1" in cluster.wait_state("web-0", "stopping")["reason"], "its reason")
     expect_equal(resolver.records("web-0.brood"), ["127.0.0.1"], "its own name")
-    expect_equal(resolver.records("web-0.name.brood"), ["127.0.0.1"], "the target")
+    expect_equal(resolver.records("web-0.name.brood"), ["127.0.0.1"], "with the suffix")
     os.kill(pid, signal.SIGUSR1)
     wait_until("its successor is there", lambda: resolver.records("web.brood"))
 

@@ -44,6 +44,7 @@ ALLOWED = {
     "read operate admin": "GET blobs, GET nodes/{name}/outcome, GET rebalance/outcome, "
     "GET cluster/servers/{name}/outcome, GET nodes/{name}/data",
     "elsewhere here admin": "PUT blobs/{sha256}, POST rollback",
+    "call operate elsewhere here admin": "GET proxy/routes",
     "call operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST groups/{group}/messages,
         POST groups/{group}/call, PUT services/{name}/workers/{key},

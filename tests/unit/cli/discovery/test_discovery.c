@@ -155,7 +155,13 @@ static const struct {
     {"db.brood", LDNS_RR_TYPE_AAAA, .wanted = "NOERROR 2001:db8::7"},
     {"web.brood", LDNS_RR_TYPE_A, .wanted = "NOERROR 192.0.2.1 192.0.2.7"},
     {"_http._tcp.web.brood", LDNS_RR_TYPE_SRV,
-     .wanted = "NOERROR web-0.name.brood. web-1.name.brood. 192.0.2.1 192.0.2.7 2001:db8::7"},
+     .wanted = "NOERROR c0000201.addr.brood. c0000207.addr.brood. 192.0.2.1 192.0.2.7"},
+    {"C0000263.addr.brood", LDNS_RR_TYPE_A, .wanted = "NOERROR 192.0.2.99"},
+    {"c0000263.addr.brood", LDNS_RR_TYPE_AAAA, .wanted = "NOERROR"},
+    {"20010db8000000000000000000000007.addr.brood", LDNS_RR_TYPE_AAAA,
+     .wanted = "NOERROR 2001:db8::7"},
+    {"c00002630.addr.brood", LDNS_RR_TYPE_A, .wanted = "NXDOMAIN"},
+    {"addr.brood", LDNS_RR_TYPE_A, .wanted = "NOERROR"},
     {"gone.brood", LDNS_RR_TYPE_A, .wanted = "NOERROR"},
     {"gone.brood", LDNS_RR_TYPE_SRV, .wanted = "NOERROR"},
     {"failing.brood", LDNS_RR_TYPE_A, .wanted = "SERVFAIL"},
@@ -195,7 +201,8 @@ START_TEST(a_truncated_answer_keeps_its_members_and_changes_their_order)
 {
     for (unsigned i = 0; i < 120; i++) {
         g_autofree char *name = g_strdup_printf("many-%03u", i);
-        add(MEMBERS_OF_GROUP, "many", name, "192.0.2.1");
+        g_autofree char *address = g_strdup_printf("192.0.2.%u", i);
+        add(MEMBERS_OF_GROUP, "many", name, address);
     }
     ldns_pkt *first = ask("many.brood", LDNS_RR_TYPE_SRV, LDNS_RD, (struct dns_query){.turn = 0});
     ldns_pkt *second = ask("many.brood", LDNS_RR_TYPE_SRV, LDNS_RD, (struct dns_query){.turn = 67});
