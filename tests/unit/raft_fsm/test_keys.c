@@ -4,6 +4,7 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
@@ -428,6 +429,77 @@ START_TEST(random_removals_rollbacks_and_timers_keep_the_keys_consistent)
 }
 END_TEST
 
+/* ------------------------------------------------------------------ keys for the public */
+
+#define EXPOSED ON_DEMAND ",'ports':{'http':0},'expose':'http'"
+
+static Brood__Command *request_with_build(const char *key, const char *build)
+{
+    Brood__Command *command = worker_request(key, false);
+    Brood__StringEntry *entry = message_new(&brood__string_entry__descriptor);
+    entry->key = g_strdup("build");
+    entry->value = g_strdup(build);
+    MESSAGE_APPEND(command->worker_request, parameters, entry);
+    return command;
+}
+
+START_TEST(parameters_last_as_long_as_their_key)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'parameters':[{'name':'build'}]}"));
+    REFUSED(replace_state("a", "1"), INVALID);
+    DO(request_with_build("a", "one"));
+    bring_up(name_of("a"));
+    if (_i == 1) complete(name_of("a"));
+    DO(WEB("'remove'"));
+    finish_stops();
+    DO(WEB("'rollback'"));
+    settle();
+    REFUSED(request_with_build("a", "two"), CONFLICT);
+    DO(request_with_build("a", "one"));
+    bring_up(name_of("a"));
+
+    DO(worker_request("a", true));
+    DO(request_with_build("a", "two"));
+    REFUSED(request_with_build("a", "one"), CONFLICT);
+}
+END_TEST
+
+START_TEST(workers_do_not_change_the_routes_and_a_release_keeps_the_route_while_it_is_used)
+{
+    DO(put_settings("{'route_key':'k'}"));
+    deploy(web_with(1, EXPOSED));
+    uint64_t index = state_routes_index(state);
+    wake("a");
+    complete(name_of("a"));
+    wake("a");
+    wake("b");
+    ck_assert_uint_eq(state_routes_index(state), index);
+
+    DO(web_with(2, ON_DEMAND));
+    message_autofree Brood__Routes *during = state_routes(state, NULL);
+    ck_assert_uint_eq(during->n_workloads, 1);
+    settle();
+    message_autofree Brood__Routes *after = state_routes(state, NULL);
+    ck_assert_uint_eq(after->n_workloads, 0);
+}
+END_TEST
+
+START_TEST(every_change_of_the_routes_raises_their_index)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    DO(put_settings("{'route_key':'k'}"));
+    for (uint64_t step = 0; step < 100; step++) {
+        message_autofree Brood__Routes *before = state_routes(state, NULL);
+        uint64_t revision = state_revision(state);
+        Brood__Command *command = step % 10 == 0 ? web_with(1, EXPOSED) : random_command(random);
+        ask(at(START_MS + 100 * step, command));
+        message_autofree Brood__Routes *after = state_routes(state, NULL);
+        ck_assert(message_equal(&before->base, &after->base) ||
+                  state_routes_index(state) > revision);
+    }
+}
+END_TEST
+
 Suite *suite_keys(void)
 {
     Suite *suite = suite_create("keys");
@@ -460,6 +532,10 @@ Suite *suite_keys(void)
                         2 * SHAPES);
     tcase_add_loop_test(tests, random_removals_rollbacks_and_timers_keep_the_keys_consistent, 0,
                         10);
+    tcase_add_loop_test(tests, parameters_last_as_long_as_their_key, 0, 2);
+    tcase_add_test(tests,
+                   workers_do_not_change_the_routes_and_a_release_keeps_the_route_while_it_is_used);
+    tcase_add_loop_test(tests, every_change_of_the_routes_raises_their_index, 0, 5);
     suite_add_tcase(suite, tests);
     return suite;
 }
