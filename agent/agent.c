@@ -122,6 +122,7 @@ static Brood__AgentRegistration *agent_describe(void *data)
     registration->address = agent_address(agent);
     registration->http = g_strdup(agent_http_address(agent->http));
     registration->http_key = g_strdup(agent_http_key(agent->http));
+    registration->token_key = api_files_public_key(agent->api_files);
     registration->version = g_strdup(agent->options->version);
     MESSAGE_SET(registration, spec_level, SPEC_LEVEL);
     registration->has_containment = TRUE;
@@ -523,7 +524,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->usage = usage_open(&agent->loop, options->name, agent->supervisor);
     notify_path_remove_stale();
     agent->launch = launch_new(options->name, options->data_dir, options->ports);
-    if (options->tls != NULL) launch_keep_users_apart(agent->launch);
+    if (options->tls != NULL) launch_set_secured(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);
     agent->owner_changes = job_pool_open(&agent->loop, 1);
@@ -549,6 +550,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->http =
         agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);
     if (agent->http == NULL || !open_session(agent, error)) return false;
+    agent->api_files = api_files_open(&agent->loop, options->data_dir, options->tls, agent->session,
+                                      agent->supervisor);
     agent->outbound =
         outbound_open(&agent->loop, options, agent->session, agent->channels, agent->states, error);
     if (agent->outbound == NULL) return false;
@@ -573,6 +576,7 @@ void agent_close(struct agent *agent)
     outbound_close(agent->outbound);
     session_close(agent->session);
     certificate_renewal_close(agent->certificate);
+    api_files_close(agent->api_files);
     agent_http_close(agent->http);
     usage_close(agent->usage);
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */

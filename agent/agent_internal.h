@@ -17,6 +17,7 @@
 #include "agent/session/certificate.h"
 #include "agent/session/session.h"
 #include "agent/start/account.h"
+#include "agent/start/api_files.h"
 #include "agent/start/cleanups.h"
 #include "agent/start/launch.h"
 #include "agent/status_socket.h"
@@ -42,6 +43,7 @@ struct agent {
     bool records_stale;       /* some of them hide an exit or a removal */
     struct reports *reports;
     struct launch *launch;
+    struct api_files *api_files;
     struct cleanups *cleanups;
     struct job_pool *accounts, *owner_changes;
     GHashTable *awaited;    /* name → struct awaited_start: has not been sent to the warden */

@@ -141,6 +141,17 @@ static bool send_order(struct agent *agent, struct launch_order *order,
     return false;
 }
 
+static bool grant_api_access(struct agent *agent, const Brood__Assignment *assignment,
+                             const struct warden_start *start, struct start_failure *failure)
+{
+    g_autoptr(GError) error = NULL;
+    uid_t user = start->set_user ? start->uid : geteuid();
+    if (api_files_grant(agent->api_files, assignment, user, &error)) return true;
+    *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
+                                "cannot write the files for 'api': %s", error->message);
+    return false;
+}
+
 static bool send_start(struct agent *agent, const struct supervisor_effect *effect,
                        const struct account *account, struct start_failure *failure)
 {
@@ -150,7 +161,8 @@ static bool send_start(struct agent *agent, const struct supervisor_effect *effe
     Brood__Assignment current = *assignment;
     current.has_state = states_has_state(agent->states, assignment);
     if (!launch_prepare(agent->launch, &current, status, account, &order, failure)) return false;
-    bool started = send_order(agent, &order, assignment->spec, failure);
+    bool started = grant_api_access(agent, assignment, &order.message, failure);
+    if (started) started = send_order(agent, &order, assignment->spec, failure);
     launch_order_clear(&order);
     return started;
 }
@@ -533,6 +545,7 @@ static void carry_out_forget(struct agent *agent, const char *name, uint64_t epo
     states_forget(agent->states, name, epoch);
     launch_release(agent->launch, name);
     g_hash_table_remove(agent->worker_uses, name);
+    api_files_forget(agent->api_files, name);
     data_watch_forget(agent->data_watch, name);
     child_files_sweep_soon(agent->files);
     artifact_needs_update(agent->artifacts, name);

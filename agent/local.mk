@@ -81,6 +81,7 @@ agent_libagent_a_SOURCES = \
 	agent/session/session.c agent/session/session.h \
 	agent/session/waits.c agent/session/waits.h \
 	agent/start/account.c agent/start/account.h \
+	agent/start/api_files.c agent/start/api_files.h \
 	agent/start/cleanups.c agent/start/cleanups.h \
 	agent/start/launch.c agent/start/launch.h \
 	agent/start/notify_path.c agent/start/notify_path.h \
@@ -97,4 +98,4 @@ agent_libagent_a_SOURCES = \
 agent_libagent_a_SOURCES += agent/warden/kernel/spawn.c agent/warden/kernel/process_tag.c agent/warden/kernel/notify_bind.c
 # The agent and the runner read the kernel's files as the warden does.
 agent_libagent_a_SOURCES += agent/warden/kernel/kernel_files.c agent/warden/kernel/node_memory.c agent/warden/kernel/own_cgroup.c
-AGENT_LIBS = agent/libagent.a $(HTTPD_LIBS) $(CLIENT_LIBS) $(NETTLE_LIBS)
+AGENT_LIBS = agent/libagent.a $(HTTPD_LIBS) $(CLIENT_LIBS)

@@ -1,5 +1,6 @@
 #include "cli/api.h"
 #include "cli/command.h"
+#include "cli/server_file.h"
 #include "cli/token_lookup.h"
 #include "cli/trust.h"
 #include "lib/base/clock.h"
@@ -29,6 +30,7 @@ struct api {
     struct context context; /* the stored one that is in use; else zeroed */
     char *token_file;       /* NULL: the token is not from a file */
     struct endpoints *endpoints;
+    struct server_file *server_file; /* NULL: the addresses are not from a file */
     uv_timer_t timer;
     bool timer_fired;
     bool has_succeeded;  /* with its last request */
@@ -181,6 +183,17 @@ static struct api *open_selected(int *exit_code)
     const char *authority = command_setting(global_options.cacert, "BROOD_CACERT");
     const char *certificate = command_setting(global_options.cert, "BROOD_CERT");
     const char *key = command_setting(global_options.key, "BROOD_CERT_KEY");
+    const char *path = servers == NULL ? command_setting(NULL, "BROOD_ADDR_FILE") : NULL;
+    g_autofree char *listed = NULL;
+    if (path != NULL) {
+        g_autoptr(GError) error = NULL;
+        listed = server_file_read(path, &error);
+        if (listed == NULL) {
+            *exit_code = command_fail(EXIT_USAGE, "BROOD_ADDR_FILE: %s", error->message);
+            return NULL;
+        }
+        servers = listed;
+    }
     g_auto(cli_context) context = {0};
     if (!select_context(servers, authority, &context)) {
         *exit_code = EXIT_USAGE;
@@ -192,6 +205,7 @@ static struct api *open_selected(int *exit_code)
     if (key != NULL) target.key = (char *)key;
     struct api *api = open_target(&target, authority, exit_code);
     if (api == NULL) return NULL;
+    if (path != NULL) api->server_file = server_file_open(&api->loop, path, api->endpoints);
     api->context = context;
     context = (struct context){0};
     return api;
@@ -230,6 +244,7 @@ void api_close(struct api *api)
     if (api->context.name != NULL && api->has_succeeded && trust_refresh(api, &api->context))
         context_update(&api->context, NULL);
     context_clear(&api->context);
+    server_file_close(api->server_file);
     client_close(api->client, NULL, NULL);
     if (api->timer.data != NULL) { /* the loop was initialized */
         uv_close((uv_handle_t *)&api->timer, NULL);

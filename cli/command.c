@@ -58,6 +58,7 @@ const struct cli_option global_option_table[] = {
 const char *command_setting(const char *option, const char *variable)
 {
     const char *address = getenv("BROOD_ADDR");
+    if (address == NULL || *address == '\0') address = getenv("BROOD_ADDR_FILE");
     bool hidden = global_options.context != NULL && address != NULL && *address != '\0';
     const char *value = option != NULL || hidden ? option : getenv(variable);
     return value != NULL && *value != '\0' ? value : NULL;

@@ -11,6 +11,7 @@ cli_libcli_a_SOURCES = \
 	cli/resource.c cli/resource.h \
 	cli/rollout_request.c cli/rollout_request.h \
 	cli/secret_input.c cli/secret_input.h \
+	cli/server_file.c cli/server_file.h \
 	cli/token_lookup.c cli/token_lookup.h \
 	cli/trust.c cli/trust.h \
 	cli/commands/api.c \

@@ -78,6 +78,8 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     if (spec->channel) add(variables, PREFIX "CHANNEL_FD=%d", WARDEN_CHANNEL_FD);
     if (facts->channel_socket != NULL)
         add(variables, PREFIX "CHANNEL_SOCKET=%s", facts->channel_socket);
+    for (size_t i = 0; facts->api_variables != NULL && facts->api_variables[i] != NULL; i++)
+        add(variables, "%s", facts->api_variables[i]);
     for (size_t i = 0; i < facts->port_count; i++) {
         g_autofree char *name = expansion_port_name(facts->ports[i]->key);
         add(variables, "%s=%u", name, facts->ports[i]->value);

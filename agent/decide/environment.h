@@ -16,6 +16,7 @@ struct environment_facts {
     const char *data_dir;         /* the child's own */
     const char *channel_socket;   /* its path; NULL: the child has no channel */
     const char *artifacts;        /* their directory; NULL: no artifacts */
+    char *const *api_variables;   /* "NAME=path", NULL-terminated; NULL: the spec has no `api` */
     uint64_t revision, epoch;
     uint32_t incarnation;
     bool gets_state;                /* its channel begins with end_handoff */

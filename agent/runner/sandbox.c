@@ -169,6 +169,12 @@ static bool add_all(GArray *places, const struct exec_context *context,
     const char *socket = g_hash_table_lookup(context->variables, "BROOD_CHANNEL_SOCKET");
     g_autofree char *directory = socket != NULL ? g_path_get_dirname(socket) : NULL;
     if (directory != NULL && !add(places, directory, OWN_READ_ONLY, failure)) return false;
+    /* The agent replaces these files, so a mount of each file would keep its old content. */
+    const char *token = g_hash_table_lookup(context->variables, "BROOD_TOKEN_FILE");
+    if (token != NULL) {
+        g_autofree char *api_directory = g_path_get_dirname(token);
+        if (!add(places, api_directory, OWN_READ_ONLY, failure)) return false;
+    }
     const char *artifacts = g_hash_table_lookup(context->variables, "BROOD_ARTIFACTS");
     return artifacts == NULL || add(places, artifacts, OWN_READ_ONLY, failure);
 }

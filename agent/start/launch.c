@@ -4,6 +4,7 @@
 #include "agent/decide/restart_policy.h"
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/start/account.h"
+#include "agent/start/api_files.h"
 #include "agent/start/notify_path.h"
 #include "agent/start/port_owner.h"
 #include "lib/base/clock.h"
@@ -27,7 +28,7 @@
 
 struct launch {
     char *node, *address, *data_dir;
-    bool keeps_users_apart;
+    bool secured;
     struct port_pool *ports; /* the owners are "CHILD/LABEL" */
     struct port_owners *owners;
     GMutex mutex;       /* of `own` */
@@ -51,9 +52,9 @@ void launch_set_address(struct launch *launch, const char *address)
     launch->address = g_strdup(address);
 }
 
-void launch_keep_users_apart(struct launch *launch)
+void launch_set_secured(struct launch *launch)
 {
-    launch->keeps_users_apart = true;
+    launch->secured = true;
 }
 
 void launch_free(struct launch *launch)
@@ -193,7 +194,7 @@ struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct acc
 bool launch_needs_owner_change(const struct launch *launch, const Brood__ChildSpec *spec,
                                const struct account *account)
 {
-    if (geteuid() != 0 || launch->keeps_users_apart) return false;
+    if (geteuid() != 0 || launch->secured) return false;
     g_autofree char *path = launch_data_directory(launch, spec->name);
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
@@ -452,12 +453,14 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         folder != NULL ? g_build_filename(launch->data_dir, ARTIFACTS_DIRECTORY, folder, NULL)
                        : NULL;
     g_autofree char *channel_socket = spec->channel ? channel_socket_path(launch) : NULL;
+    g_auto(GStrv) api = api_files_variables(launch->data_dir, assignment, launch->secured);
     struct environment_facts facts = {
         .node = launch->node,
         .address = launch->address,
         .data_dir = data_dir,
         .channel_socket = channel_socket,
         .artifacts = artifacts,
+        .api_variables = api,
         .revision = assignment->revision,
         .epoch = assignment->epoch,
         .incarnation = status->incarnation,
@@ -483,7 +486,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     order->is_job = spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
     if (is_another(spec->user, account)) copy_account(start, account);
     if (!data_directory_claim_for_key(data_dir, assignment->key_index, failure)) return false;
-    bool made = (!launch->keeps_users_apart || data_directory_claim(data_dir, start, failure)) &&
+    bool made = (!launch->secured || data_directory_claim(data_dir, start, failure)) &&
                 data_directory_make(data_dir, start, failure);
     if (made) {
         order->variables = environment_variables(spec, &facts);

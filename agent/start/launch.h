@@ -19,8 +19,9 @@ struct launch *launch_new(const char *node, const char *data_dir, struct port_ra
 void launch_free(struct launch *launch);
 /* Sets BROOD_ADDRESS to a copy of `address`. Call it once, before launch_prepare. */
 void launch_set_address(struct launch *launch, const char *address);
-/* Prevents a user from inheriting another user's data directory. Call it before launch_prepare. */
-void launch_keep_users_apart(struct launch *launch);
+/* For a node with TLS: prevents a user from inheriting another user's data directory, and sets
+ * BROOD_CACERT. Call it before launch_prepare. */
+void launch_set_secured(struct launch *launch);
 
 /* Allocates the ports of a spec. A fixed port is used as given. A dynamic port keeps its number
  * from `status` if possible, and otherwise gets the number that has been free longest.
@@ -45,7 +46,7 @@ char *launch_owner_mark(const char *path);
  * may be NULL. */
 struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account);
 /* Whether the directory exists and needs an owner_change before the start. Always false after
- * launch_keep_users_apart. */
+ * launch_set_secured. */
 bool launch_needs_owner_change(const struct launch *launch, const Brood__ChildSpec *spec,
                                const struct account *account);
 

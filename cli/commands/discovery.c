@@ -53,6 +53,11 @@ static const struct cli_option dns_options[] = {
     {0},
 };
 
+static void report_ready(void)
+{
+    brood_notify("READY=1");
+}
+
 static int run_dns(const struct invocation *call)
 {
     g_autoptr(GError) error = NULL;
@@ -60,10 +65,10 @@ static int run_dns(const struct invocation *call)
     log_start("dns");
     struct view_options servers = service_begin(call->api);
     servers.max_stale_ms = (uint64_t)options.max_stale_ms;
+    servers.copied = report_ready;
     struct dns_server *server = dns_server_open(servers, listen, options.ttl_ms, &error);
     if (server != NULL) {
         g_message("serving DNS for the .brood domain on %s", listen);
-        brood_notify("READY=1");
         foreground_sleep(FOREGROUND_NO_LIMIT);
         dns_server_close(server);
     }

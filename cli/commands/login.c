@@ -36,8 +36,8 @@ static int load(const char *name, struct context *context)
 
 static void warn_if_overridden(void)
 {
-    static const char *const variables[] = {"BROOD_CONTEXT", "BROOD_ADDR", "BROOD_CACERT",
-                                            "BROOD_TOKEN", "BROOD_TOKEN_FILE"};
+    static const char *const variables[] = {"BROOD_CONTEXT", "BROOD_ADDR",  "BROOD_ADDR_FILE",
+                                            "BROOD_CACERT",  "BROOD_TOKEN", "BROOD_TOKEN_FILE"};
     for (size_t i = 0; i < G_N_ELEMENTS(variables); i++)
         if (command_setting(NULL, variables[i]) != NULL)
             fprintf(stderr, "warning: %s is set, and overrides the current context\n",

@@ -163,6 +163,9 @@ static void write_overview(void)
                           "\\fBBROOD_ADDR\\fR\n"
                           "The default for \\-\\-server\n"
                           ".TP\n"
+                          "\\fBBROOD_ADDR_FILE\\fR\n"
+                          "Without either, a file with the URL of one server on each line\n"
+                          ".TP\n"
                           "\\fBBROOD_CONTEXT\\fR\n"
                           "The default for \\-\\-context\n");
 }

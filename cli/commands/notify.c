@@ -8,6 +8,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/log/log.h"
+#include "lib/libbrood/brood.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 
@@ -49,6 +50,7 @@ struct follower {
     const char *state_name, *state_path;
     cJSON *stored;        /* the record as it is stored in the cluster; NULL: unknown */
     bool loaded;          /* the predecessor's state has been read */
+    bool is_ready;        /* it has read the problems and stored its state at least once */
     char *store_error;    /* why writes have been failing; NULL if the last one succeeded */
     bool is_blind;        /* the last attempt to read the problems failed */
     unsigned failures;    /* of deliveries, since the last success */
@@ -113,6 +115,8 @@ static void store_state(struct follower *follower)
         follower->stored = g_steal_pointer(&body);
         follower->refresh_at_ms = monotonic_ms() + REFRESH_MS;
         g_clear_pointer(&follower->store_error, g_free);
+        if (!follower->is_ready) brood_notify("READY=1");
+        follower->is_ready = true;
     } else if (follower->store_error == NULL) {
         follower->store_error = g_strdup_printf("cannot store the notification state in '%s': %s",
                                                 follower->state_name, response.error);

@@ -65,6 +65,7 @@ struct view {
     uint64_t full_until_ms;   /* make_room does not search again before this */
     uint64_t error_logged_ms; /* 0: never */
     bool outage_logged;
+    bool has_copied;
 };
 
 static void send_query(uv_timer_t *timer);
@@ -260,6 +261,10 @@ static void publish(struct watch *watch, unsigned status)
         g_clear_pointer(&view->directory, directory_free);
         if (watch->members.outcome == MEMBERS_UNKNOWN)
             g_message("copied %u names for use during an outage", watch->gathered->len);
+        if (status == 200 && !view->has_copied) {
+            view->has_copied = true;
+            if (view->options.copied != NULL) view->options.copied();
+        }
     }
     g_ptr_array_unref(watch->ready);
     watch->ready = watch->gathered;

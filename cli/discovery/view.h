@@ -19,6 +19,8 @@ struct view_options {
     /* Also keeps a copy of all names, which is refreshed less often. It answers the look-ups for
      * which no watch can be started because the servers are unavailable. */
     bool keeps_directory;
+    /* Called once, when that copy has first been read. May be NULL. */
+    void (*copied)(void);
     /* Called from the loop after each response about members, even if they have not changed. */
     void (*updated)(void *data);
     void *data;

@@ -11,6 +11,7 @@
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "lib/model/auth/child_token.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/json/json.h"
 #include "lib/model/lease_terms.h"
@@ -93,6 +94,10 @@ static bool check_registration(const char *node, const Brood__AgentRegistration 
     if (registration->http_key != NULL && strlen(registration->http_key) != KEY_DIGEST_SIZE)
         return fault_set(fault, FAULT_INVALID, "/http_key",
                          "'http_key' must be a base64-encoded SHA-256 digest");
+    if (registration->token_key != NULL &&
+        strlen(registration->token_key) != CHILD_TOKEN_KEY_LENGTH)
+        return fault_set(fault, FAULT_INVALID, "/token_key",
+                         "'token_key' must be a base64-encoded Ed25519 public key");
     if (registration->witness != NULL && !witness_check(registration->witness, "/witness", fault))
         return false;
     return weight_check(registration->weight, fault) &&

@@ -9,6 +9,7 @@
 #include "lib/base/message.h"
 #include "lib/base/proxy.h"
 #include "lib/httpd/connections.h"
+#include "lib/model/auth/child_token.h"
 #include "lib/model/auth/session_cookie.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/deployments.h"
@@ -148,6 +149,23 @@ static void identify_by_token(struct caller *caller, const struct token_record *
     name_caller(caller, token->kind, caller->rules != NULL ? "token:" : "join:", token->name);
 }
 
+/* Identifies the caller if it has the token of a child's current assignment. */
+static void identify_as_child(struct request *request)
+{
+    struct caller *caller = &request->caller;
+    const char *secret = strrchr(caller->authorization, ' ') + 1; /* it is "Bearer SECRET" */
+    g_autofree char *id = child_token_claimed_id(secret);
+    if (id == NULL) return;
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    g_autoptr(token_scope) record = state_caller_token(state, id);
+    g_autofree char *key = g_strdup(state_child_token_key(state, id));
+    shared_state_done(request->thread->plane->state);
+    if (record == NULL || key == NULL || !child_token_verify(secret, key)) return;
+    identify_by_token(caller, record);
+    name_caller(caller, caller->kind, "child:", record->token->name);
+    caller->is_child = true;
+}
+
 static uint64_t certified_ms(const struct request *request)
 {
     return (uint64_t)MAX(request->certificate.issued_s, 0) * 1000;
@@ -161,6 +179,12 @@ static bool check_credentials(const struct request *request, const struct state 
         return caller->kind != BROOD__TOKEN__KIND__NODE ||
                state_check_certificate(state, request->certificate.name, request->certificate.key,
                                        certified_ms(request), fault);
+    }
+    if (caller->is_child) {
+        g_autoptr(token_scope) current = state_caller_token(state, caller->record->token->id);
+        if (current != NULL) return true;
+        return fault_set(fault, FAULT_UNAUTHORIZED, "",
+                         "the token has ended with its child's assignment");
     }
     const struct token_record *now = state_token_by_hash(state, caller->hash);
     if (now == NULL || strcmp(now->token->id, caller->record->token->id) != 0)
@@ -457,7 +481,8 @@ static void resolve_token(struct request *request, enum wake_reason reason)
         bool bootstrapped = state_tokens_bootstrapped(state);
         if (record != NULL) identify_by_token(caller, record);
         shared_state_done(request->thread->plane->state);
-        if (record == NULL &&
+        if (record == NULL) identify_as_child(request);
+        if (caller->record == NULL &&
             (options_of(request)->tls != NULL || request->route->right == RIGHT_JOIN)) {
             learn_token(request, leads, bootstrapped);
             return;

@@ -21,6 +21,7 @@ struct caller {
     char hash[TOKEN_HASH_SIZE];  /* of its token; "": it has given none */
     struct token_record *record; /* NULL: it has no valid token */
     const Brood__Token *rules;   /* for raft_fsm/store/access.h: the token, if it is a user's */
+    bool is_child;               /* its token comes from a spec's `api` */
     bool by_local_token;         /* which no other server knows */
     char *authorization; /* the Authorization header, or what its session stands for; may be NULL */
     const char *session_key; /* NULL: it does not use a browser's session */

@@ -14,6 +14,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/stop_order.c lib/model/stop_order.h \
 	lib/model/stored_state.c lib/model/stored_state.h \
 	lib/model/auth/renewal.c lib/model/auth/renewal.h \
+	lib/model/auth/child_token.c lib/model/auth/child_token.h \
 	lib/model/auth/join_token.c lib/model/auth/join_token.h \
 	lib/model/auth/secret_sealing.c lib/model/auth/secret_sealing.h \
 	lib/model/auth/secrets.c lib/model/auth/secrets.h \
@@ -66,7 +67,7 @@ lib_model_libmodel_a_SOURCES = \
 nodist_lib_model_libmodel_a_SOURCES = $(schema_sources) lib/model/schema/field_tables.c
 # Most of the generated functions are never called: so the linker can drop them.
 %.pb-c.o: private AM_CFLAGS += -ffunction-sections -fdata-sections
-MODEL_LIBS = lib/model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) $(GNUTLS_LIBS) $(YAML_LIBS) -lm
+MODEL_LIBS = lib/model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) $(GNUTLS_LIBS) $(NETTLE_LIBS) $(YAML_LIBS) -lm
 
 schema_sources = lib/model/schema/spec.pb-c.c lib/model/schema/status.pb-c.c lib/model/schema/api.pb-c.c \
 	lib/model/schema/agent.pb-c.c lib/model/schema/storage.pb-c.c

@@ -91,11 +91,17 @@ static bool check_active(const Brood__Deployment *head, Brood__DeploymentRequest
     return true;
 }
 
-static struct release_filter filter_of(const struct state *state, const Brood__Caller *caller,
+/* For token_unref; NULL if the caller has no token. */
+static struct token_record *token_of(const struct state *state, const Brood__Caller *caller)
+{
+    if (caller == NULL || caller->token == NULL) return NULL;
+    return state_caller_token(state, caller->token);
+}
+
+/* The filter borrows from `record`, which may be NULL. */
+static struct release_filter filter_of(const struct state *state, const struct token_record *record,
                                        const Brood__DeploymentRequest *command)
 {
-    const char *id = caller != NULL ? caller->token : NULL;
-    const struct token_record *record = id != NULL ? state_token(state, id) : NULL;
     return release_filter_of(state, command, record != NULL ? record->token : NULL);
 }
 
@@ -131,8 +137,9 @@ static bool check(const struct state *state, const Brood__DeploymentRequest *com
 {
     struct fault *fault = &result->fault;
     if (!check_pace(command->pace, fault) || !author_check(command->by, fault)) return false;
-    struct release_filter filter =
-        filter_of(state, result->caller != NULL ? result->caller : state->caller, command);
+    g_autoptr(token_scope) token =
+        token_of(state, result->caller != NULL ? result->caller : state->caller);
+    struct release_filter filter = filter_of(state, token, command);
     const struct deployment *deployment =
         find_deployment(state, command->deployment, &filter, fault);
     if (deployment == NULL) return false;
@@ -217,12 +224,14 @@ static uint64_t begin_rollback(struct state *state, const Brood__DeploymentReque
                                uint64_t number, struct deployment *draft)
 {
     draft->head->by = g_strdup(command->by);
+    /* The rollback may end the token of a child that has requested it. */
+    g_autoptr(token_scope) token = token_of(state, state->caller);
     uint64_t rollback = rollback_begin(state, draft);
     if (command->kind == REQUEST(ROLLBACK)) {
         rollout_withdraw_runs(state, state_deployment(state, number));
         return rollback;
     }
-    struct release_filter filter = filter_of(state, state->caller, command);
+    struct release_filter filter = filter_of(state, token, command);
     g_autoptr(GPtrArray) later = releases_after(state, &filter, number);
     g_ptr_array_remove(later, draft);
     /* Ending one deployment may edit another, which must not invalidate the pointer to it. */

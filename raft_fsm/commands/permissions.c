@@ -4,6 +4,7 @@
 #include "raft_fsm/store/access.h"
 
 #include "lib/base/message.h"
+#include "lib/model/auth/child_token.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_privilege.h"
@@ -139,6 +140,19 @@ static bool may_change_supervisor(struct trial *trial, const char *name)
     return true;
 }
 
+/* Whoever controls a child can use its token, and must therefore have all of its rights. */
+static bool may_delegate_api(struct trial *trial, const char *name, const Brood__ApiAccess *api)
+{
+    if (api == NULL) return true;
+    message_autofree Brood__Token *given = child_token_new(name, 0, api);
+    EACH_REPEATED (const Brood__Rule, rule, given, rules) {
+        if (token_allows_scope(trial->token, rule->right, rule->scope)) continue;
+        g_autofree char *what = g_strdup_printf("%s, which 'api' gives to", rule->scope);
+        return token_lacks(trial->token, rule->right, what, name, trial->fault);
+    }
+    return true;
+}
+
 /* A new spec inherits the child's secrets and its data directory, and a rollback would hand that
  * directory back to the present user. */
 static bool may_replace(struct trial *trial, const char *name, const struct spec *present,
@@ -146,6 +160,7 @@ static bool may_replace(struct trial *trial, const char *name, const struct spec
 {
     struct subject subject = access_subject(name, present, member);
     message_autofree Brood__ChildSpec *spec = spec_unpack(present);
+    if (!may_delegate_api(trial, name, spec->api)) return false;
     const char *user = spec_privileged_field(spec) != NULL ? "root" : spec->user;
     return token_allows_user(trial->token, &subject, user) ||
            fault_set(
@@ -249,6 +264,7 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
     if (!may_follow(trial, spec, exists ? old.newest.spec : NULL))
         return blame(trial, "/placement/same_node_as");
     if (!may_delegate_calls(trial, spec)) return blame(trial, "/may_call");
+    if (!may_delegate_api(trial, spec->name, spec->api)) return blame(trial, "/api");
     /* The replicas of a service are found in the group of its name. */
     if (spec->service != NULL && state_service(trial->state, spec->name) == NULL &&
         !may_enter(trial, spec->name))
@@ -739,8 +755,8 @@ bool access_command(const struct state *state, const Brood__Command *command, st
                state_check_certificate(state, permission->node(command), caller->key,
                                        caller->certified_at, fault);
     }
-    const struct token_record *record = state_token(state, caller->token);
-    if (record == NULL || record->hash[0] == '\0')
+    g_autoptr(token_scope) record = state_caller_token(state, caller->token);
+    if (record == NULL || record->token->kind == BROOD__TOKEN__KIND__NODE)
         return fault_set(fault, FAULT_UNAUTHORIZED, "", "the token has been revoked");
     const Brood__Token *token = record->token;
     if (token->kind != BROOD__TOKEN__KIND__USER) return may_join(token, command, fault);
@@ -752,7 +768,7 @@ bool access_command(const struct state *state, const Brood__Command *command, st
 bool access_is_preview(const struct state *state, const Brood__Command *command)
 {
     if (command->caller == NULL || command->caller->token == NULL) return false;
-    const struct token_record *record = state_token(state, command->caller->token);
+    g_autoptr(token_scope) record = state_caller_token(state, command->caller->token);
     return record == NULL || !token_allows_anywhere(record->token, DEPLOY);
 }
 
@@ -760,8 +776,8 @@ bool access_is_preview(const struct state *state, const Brood__Command *command)
 bool access_dry_run(const struct state *state, const Brood__Command *command, struct fault *fault)
 {
     bool is_preview = command_permission(command)->deploys && access_is_preview(state, command);
-    const struct token_record *record =
-        is_preview ? state_token(state, command->caller->token) : NULL;
+    g_autoptr(token_scope) record =
+        is_preview ? state_caller_token(state, command->caller->token) : NULL;
     if (record == NULL || record->token->kind != BROOD__TOKEN__KIND__USER)
         return access_command(state, command, fault);
     message_autofree Brood__Token *deployer = message_copy(&record->token->base);

@@ -237,7 +237,7 @@ bool deployment_token_has_ended(const struct state *state, const struct deployme
                                 uint64_t at_ms)
 {
     if (deployment->token == NULL) return false;
-    const struct token_record *record = state_token(state, deployment->token);
+    g_autoptr(token_scope) record = state_caller_token(state, deployment->token);
     return record == NULL || (record->token->has_expires_at && at_ms >= record->token->expires_at);
 }
 

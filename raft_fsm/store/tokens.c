@@ -2,6 +2,8 @@
 
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/model/auth/child_token.h"
+#include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/state_internal.h"
 
@@ -47,6 +49,66 @@ const struct token_record *state_node_credentials(const struct state *state, con
 {
     g_autofree char *id = g_strconcat(TOKEN_NODE_PREFIX, node, NULL);
     return state_token(state, id);
+}
+
+/* The assigned child that a token's id names, or NULL. */
+static const struct child_record *find_holder(const struct state *state, const char *id)
+{
+    g_autofree char *name = child_token_holder(id);
+    const struct child_record *child = name != NULL ? state_child(state, name) : NULL;
+    return child != NULL && child->node != NULL ? child : NULL;
+}
+
+/* Whether the node was revoked or replaced after it registered. Children that are held stay
+ * assigned to such a node. */
+static bool has_lost_credentials(const struct state *state, const struct node_record *node)
+{
+    const struct token_record *credentials = state_node_credentials(state, node->name);
+    if (credentials == NULL) return false;
+    if (credentials->token->has_revoked_index)
+        return node->certified_at <= credentials->token->revoked_at;
+    return credentials->stored_ms > node->registered_ms;
+}
+
+const char *state_child_token_key(const struct state *state, const char *id)
+{
+    const struct child_record *child = find_holder(state, id);
+    if (child == NULL) return NULL;
+    const struct node_record *node = state_node(state, child->node);
+    return has_lost_credentials(state, node) ? NULL : node->registration->token_key;
+}
+
+/* After a recovery, a node's claim to run a child is believed. That must not give the node rights
+ * which the scheduler would never have placed on it. */
+static bool is_claimed_against_placement(const struct state *state,
+                                         const struct child_record *child,
+                                         const Brood__Placement *placement)
+{
+    if (child->rare->recovery == NULL || !child->rare->recovery->adopted) return false;
+    const Brood__AgentRegistration *node = state_node(state, child->node)->registration;
+    for (size_t i = 0; placement != NULL && i < placement->n_require; i++) {
+        struct constraint constraint;
+        if (!constraint_parse(placement->require[i], &constraint)) return true;
+        if (!constraint_holds(&constraint, child->node, node->labels, node->n_labels)) return true;
+    }
+    return false;
+}
+
+struct token_record *state_caller_token(const struct state *state, const char *id)
+{
+    const struct token_record *stored = state_token(state, id);
+    if (stored != NULL) return token_ref(stored);
+    if (state_child_token_key(state, id) == NULL) return NULL;
+    const struct child_record *child = find_holder(state, id);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
+    if (spec->api == NULL || is_claimed_against_placement(state, child, spec->placement))
+        return NULL;
+    message_autofree Brood__Token *token = child_token_new(child->name, child->epoch, spec->api);
+    if (strcmp(token->id, id) != 0) return NULL;
+    struct token_record *record = g_new0(struct token_record, 1);
+    g_atomic_ref_count_init(&record->references);
+    record->token = g_steal_pointer(&token);
+    return record;
 }
 
 const char *state_node_key(const struct state *state, const char *node)

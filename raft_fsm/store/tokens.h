@@ -15,10 +15,12 @@ struct token_record {
     gatomicrefcount references;
     Brood__Token *token;
     uint64_t stored_ms;         /* steady time */
-    char hash[TOKEN_HASH_SIZE]; /* "": a node's credentials */
+    char hash[TOKEN_HASH_SIZE]; /* "": a node's credentials, or a child's token */
 };
 DEFINE_RECORD_REF(token_ref, struct token_record)
 void token_unref(struct token_record *record); /* accepts NULL */
+typedef struct token_record token_scope;
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(token_scope, token_unref)
 /* The revision that created a user or join token; 0 for that of a node. */
 uint64_t token_revision(const Brood__Token *token);
 
@@ -26,6 +28,12 @@ uint64_t token_revision(const Brood__Token *token);
 const struct token_record *state_token(const struct state *state, const char *id);
 const struct token_record *state_token_by_hash(const struct state *state, const char *hash);
 const struct token_record *state_node_credentials(const struct state *state, const char *node);
+/* Returns the token with which a caller acts, for token_unref, or NULL if it has ended. This is a
+ * stored token, or the token of a child, which is derived from the child's assignment. */
+struct token_record *state_caller_token(const struct state *state, const char *id);
+/* The public key of the node that may sign the child's token with this id, borrowed until the state
+ * changes. NULL if there is none. */
+const char *state_child_token_key(const struct state *state, const char *id);
 /* The SHA-256 of the public key that is bound to the name, unless it has been revoked. */
 const char *state_node_key(const struct state *state, const char *node);
 size_t state_node_credentials_count(const struct state *state);

@@ -70,7 +70,7 @@ static const char *scope_value(const char *scope, const char *kind)
     return strncmp(scope, kind, strlen(kind)) == 0 ? scope + strlen(kind) : NULL;
 }
 
-static bool scope_is_valid(const char *scope)
+bool token_scope_is_valid(const char *scope)
 {
     const char *value;
     if ((value = scope_value(scope, "supervisor:")) != NULL) return name_is_valid(value);
@@ -111,7 +111,7 @@ static bool check_rule(const Brood__Rule *rule, size_t i, struct fault *fault)
         rule->right > BROOD__RULE__RIGHT__CALL)
         return rule_fault(fault, i, "right",
                           "must be read, operate, deploy, admin, call, metrics or backup");
-    if (rule->scope == NULL || !scope_is_valid(rule->scope))
+    if (rule->scope == NULL || !token_scope_is_valid(rule->scope))
         return rule_fault(fault, i, "scope",
                           "must be all, supervisor:NAME, group:NAME or prefix:TEXT");
     if (is_single_purpose(rule->right) && strcmp(rule->scope, "all") != 0)
@@ -235,11 +235,26 @@ bool token_allows_user(const Brood__Token *token, const struct subject *subject,
     return false;
 }
 
+/* Whether `outer` covers all that `inner` does, in every possible state. */
+static bool scope_contains(const char *outer, const char *inner)
+{
+    if (strcmp(outer, "all") == 0) return true;
+    if (scope_value(outer, "prefix:") != NULL) return g_str_has_prefix(inner, outer);
+    return strcmp(inner, outer) == 0;
+}
+
+bool token_allows_scope(const Brood__Token *token, Brood__Rule__Right right, const char *scope)
+{
+    if (token == NULL) return true;
+    EACH_REPEATED (const Brood__Rule, rule, token, rules) {
+        if (token_rule_grants(rule, right) && scope_contains(rule->scope, scope)) return true;
+    }
+    return false;
+}
+
 static bool delegates(const Brood__Rule *own, const Brood__Rule *given)
 {
-    bool within = scope_value(own->scope, "prefix:") != NULL
-                      ? g_str_has_prefix(given->scope, own->scope)
-                      : strcmp(given->scope, own->scope) == 0;
+    bool within = scope_contains(own->scope, given->scope);
     for (size_t i = 0; i < given->n_users && within; i++)
         within = has_user(own, given->users[i]);
     return within && own->right == BROOD__RULE__RIGHT__ADMIN;

@@ -22,6 +22,8 @@ bool token_kind_joins(Brood__Token__Kind kind);
 /* Validates all fields of a request for a user token or a join token. */
 bool token_request_check(const Brood__TokenRequest *request, struct fault *fault);
 bool token_check_rules(Brood__Rule *const *rules, size_t count, struct fault *fault);
+/* Whether it is "all", "supervisor:NAME", "group:NAME" or "prefix:TEXT". */
+bool token_scope_is_valid(const char *scope);
 /* Whether the rule may have `users`. Admin with scope "all" may not, because it can create any
  * token. */
 bool token_rule_takes_users(const Brood__Rule *rule);
@@ -47,6 +49,8 @@ bool token_allows(const Brood__Token *token, Brood__Rule__Right right,
                   const struct subject *subject);
 bool token_allows_all(const Brood__Token *token, Brood__Rule__Right right);
 bool token_allows_anywhere(const Brood__Token *token, Brood__Rule__Right right);
+/* Whether the token has the right for everything that `scope` covers, now or later. */
+bool token_allows_scope(const Brood__Token *token, Brood__Rule__Right right, const char *scope);
 /* Whether a single rule allows the token to deploy the subject as this user. */
 bool token_allows_user(const Brood__Token *token, const struct subject *subject, const char *user);
 /* Whether the token may create, view and revoke a token with these rules. Each rule must be covered

@@ -105,6 +105,7 @@ static bool is_defined(const struct checking *checking, const char *name, enum e
         {{"BROOD_KEY"}, all && checking->has_key},
         {{"BROOD_DUE_AT"}, all && spec->schedule != NULL},
         {{"BROOD_ARTIFACTS"}, all && spec->n_artifacts > 0},
+        {{"BROOD_ADDR_FILE", "BROOD_CACERT", "BROOD_TOKEN_FILE"}, all && spec->api != NULL},
         {{"BROOD_HANDOFF"}, all && spec->channel},
         {{"BROOD_CHANNEL_FD", "BROOD_CHANNEL_SOCKET"}, expansion == EXPANDS_ALL && spec->channel},
         {{"MAINPID", "BROOD_LATE_CLEANUP"}, expansion == EXPANDS_HOOK},

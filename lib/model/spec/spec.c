@@ -4,6 +4,7 @@
 #include "lib/model/spec/spec.h"
 #include "lib/base/address.h"
 #include "lib/base/compare.h"
+#include "lib/model/auth/child_token.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/json/json_path.h"
 #include "lib/model/limits.h"
@@ -559,6 +560,7 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
         !expansion_check(spec, spec->service != NULL, &path, fault)) {
         return false;
     }
+    if (!child_token_check_access(spec->api, &path, fault)) return false;
     size_t size = brood__child_spec__get_packed_size(spec);
     if (size > LIMIT_SPEC_BYTES) {
         return json_path_refuse(&path, fault,
