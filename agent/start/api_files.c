@@ -236,7 +236,8 @@ static void recall_tokens(struct api_files *files, const struct supervisor *supe
 
 char *api_files_public_key(const struct api_files *files)
 {
-    if (files->tls == NULL) return NULL;
+    g_autoptr(tls_credentials) credentials = tls_watch_current(files->tls);
+    if (credentials == NULL || credentials->key.pem.size == 0) return NULL;
     return g_base64_encode(files->keys.public, sizeof files->keys.public);
 }
 

@@ -2,8 +2,8 @@
 name: dns
 count: per_node
 vars:
-  servers: null  # their URLs, separated by commas
   brood: /usr/bin/brood
   listen: "127.0.0.1:53"
-command: ["${brood}", dns, --listen, "${listen}", --server, "${servers}"]
+command: ["${brood}", name, dns, --listen, "${listen}"]
+api: {read: all}
 ready: {type: notify}

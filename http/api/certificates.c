@@ -66,8 +66,10 @@ void certificates_issue_metrics(struct request *request)
     struct tls_subject subject = {.role = TLS_CLIENT, .name = TLS_METRICS_CLIENT};
     /* The certificate must not give access for longer than the token does. */
     if (request->caller.is_child) {
-        response_problem(request, FAULT_FORBIDDEN, "",
-                         "permission denied: a child's token cannot obtain a certificate");
+        struct fault fault;
+        fault_set(&fault, FAULT_FORBIDDEN, "",
+                  "permission denied: a child's token cannot obtain a certificate");
+        gate_refuse(request, &fault);
         return;
     }
     const struct token_record *record = request->caller.record;

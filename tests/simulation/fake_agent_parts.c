@@ -100,6 +100,42 @@ void data_watch_forget(struct data_watch *watch, const char *name)
     (void)watch, (void)name;
 }
 
+struct api_files *api_files_open(uv_loop_t *loop, const char *data_dir, struct tls_watch *tls,
+                                 const struct session *session, const struct supervisor *supervisor)
+{
+    (void)loop, (void)data_dir, (void)tls, (void)session, (void)supervisor;
+    return (struct api_files *)&nothing;
+}
+
+void api_files_close(struct api_files *files)
+{
+    (void)files;
+}
+
+char *api_files_public_key(const struct api_files *files)
+{
+    (void)files;
+    return NULL;
+}
+
+bool api_files_grant(struct api_files *files, const Brood__Assignment *assignment, uid_t user,
+                     GError **error)
+{
+    (void)files, (void)assignment, (void)user, (void)error;
+    return true;
+}
+
+void api_files_forget(struct api_files *files, const char *name)
+{
+    (void)files, (void)name;
+}
+
+char **api_files_variables(const char *data_dir, const Brood__Assignment *assignment, bool secured)
+{
+    (void)data_dir, (void)assignment, (void)secured;
+    return NULL;
+}
+
 struct child_files *child_files_open(struct agent *agent)
 {
     (void)agent;

@@ -115,7 +115,7 @@ def power_cut(cluster, client):
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=Nodes, servers=1, lease_ms=None, census_every=0.5)
 def test_etcd_keeps_its_quorum_and_returns_after_a_power_cut(cluster):
-    apply(cluster, "dns.yaml", servers=cluster.url(), brood=cluster.brood)
+    apply(cluster, "dns.yaml", brood=cluster.brood)
     brood(cluster, "apply", "-f", RECIPE)
     client = Client([cluster.host(node) for node in cluster.agents])
     with repeating(client.write):

@@ -25,7 +25,7 @@ def release(cluster, addition, exits=0):
 @pytest.mark.cluster(kind=Nodes, servers=1, agents=2, lease_ms=None, census_every=0.5)
 def test_the_web_stack_loses_nothing_in_releases_a_drain_and_a_power_cut(cluster):
     cluster.environment["PGPASSWORD"] = "example"
-    apply(cluster, "dns.yaml", servers=cluster.url(), brood=cluster.brood)
+    apply(cluster, "dns.yaml", brood=cluster.brood)
     release(cluster, "")
     expect_equal(cluster.child("web-0")["spec"]["stop_before"], ["db"], "what web needs")
     database = cluster.child("db")

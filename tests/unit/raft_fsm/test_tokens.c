@@ -1,5 +1,6 @@
 /* Tokens in the state, and what they let a command do at the moment when it is applied. */
 #include "lib/base/message.h"
+#include "lib/model/auth/child_token.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/commands/permissions.h"
@@ -324,6 +325,87 @@ START_TEST(a_bad_request_for_a_token_names_its_field)
 }
 END_TEST
 
+static const struct {
+    const char *fields;
+    enum fault_code code;
+} delegations[] = {
+    {WWW "'api':{'read':'supervisor:default','call':'prefix:sys-web'}", FAULT_NONE},
+    {WWW "'api':{'operate':'prefix:sys-','deploy':'prefix:sys-'}", FAULT_NONE},
+    {WWW "'api':{'read':'all'}", FAULT_FORBIDDEN},
+    {WWW "'api':{'read':'prefix:sys-','call':'prefix:sys'}", FAULT_FORBIDDEN},
+    {WWW "'api':{'operate':'supervisor:default2'}", FAULT_FORBIDDEN},
+    {WWW "'api':{'deploy':'group:sys-web'}", FAULT_FORBIDDEN},
+};
+
+static Brood__Command *job_like(const char *workload, const char *fields)
+{
+    Brood__Command *command = put_with("job", fields);
+    command->put_child->like = g_strdup(workload);
+    return command;
+}
+
+#define WEB_MANIFEST "{'children':[{'name':'web','command':['x'],%s}]}"
+
+START_TEST(a_child_gets_no_right_that_its_deployer_lacks)
+{
+    const char *fields = delegations[_i].fields;
+    enum fault_code code = delegations[_i].code;
+    DO(put_with("plain", "'user':'www'"));
+    ck_assert_int_eq(apply_code(state, by_token(ci, put_with("new", fields))), code);
+    ck_assert_int_eq(apply_code(state, by_token(ci, job_like("plain", fields))), code);
+    ck_assert_int_eq(apply_code(state, by_token(ci, apply_manifest(WEB_MANIFEST, fields))), code);
+}
+END_TEST
+
+START_TEST(a_token_cannot_control_a_child_with_more_rights)
+{
+    enum fault_code code = delegations[_i].code;
+    DO(put_with("web", delegations[_i].fields));
+    ck_assert_int_eq(apply_code(state, by_token(ci, job_like("web", "'cwd':'/'"))), code);
+    ck_assert_int_eq(apply_code(state, by_token(ci, put_with("web", "'user':'www'"))), code);
+}
+END_TEST
+
+START_TEST(a_rollback_restores_no_right_that_its_caller_lacks)
+{
+    DO(apply_manifest(WEB_MANIFEST, delegations[_i].fields));
+    DO(apply_manifest(WEB_MANIFEST, "'user':'www'"));
+    DO(by_token(ci, put_member("own", "web", false))); /* it controls the present spec */
+    Brood__Command *back = service_request("{'name':'web','kind':'rollback','revision':1}");
+    ck_assert_int_eq(apply_code(state, by_token(ci, back)), delegations[_i].code);
+}
+END_TEST
+
+#define HELPER "'api':{'deploy':'prefix:own-'}"
+
+START_TEST(a_childs_token_ends_with_its_assignment_its_rights_or_its_node)
+{
+    Brood__Command *node = register_node("n1", "agent", "boot");
+    node->register_node->registration->token_key = g_strdup("key");
+    DO(node);
+    DO(put_with("helper", HELPER));
+    DO(assign(state, "helper", "n1"));
+    const struct child_record *child = state_child(state, "helper");
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    message_autofree Brood__Token *token = child_token_new("helper", child->epoch, spec->api);
+    DO(by_token(token->id, put_name("own-1", "10.0.0.1", 1000)));
+    FORBIDDEN(by_token(token->id, put_name("other", "10.0.0.1", 1000)));
+
+    switch (_i) {
+    case 0:
+        DO(put_with("helper", HELPER ",'cwd':'/srv'"));
+        DO(by_token(token->id, put_name("own-last", "10.0.0.1", 1000))); /* while it stops */
+        DO(report(state, "helper", BROOD__CHILD_STATE__STOPPED, true));
+        if (state_child(state, "helper")->node == NULL) DO(assign(state, "helper", "n1"));
+        break;
+    case 1: DO(put_with("helper", "'api':{'deploy':'all'}")); break;
+    default: DO(revoke_token("node-n1"));
+    }
+    Brood__Command *late = by_token(token->id, put_name("own-2", "10.0.0.1", 1000));
+    ck_assert_int_eq(apply_code(state, late), FAULT_UNAUTHORIZED);
+}
+END_TEST
+
 Suite *suite_tokens(void)
 {
     Suite *suite = suite_create("tokens");
@@ -347,6 +429,14 @@ Suite *suite_tokens(void)
     tcase_add_test(tests, a_full_token_table_refuses_new_tokens_and_still_revokes);
     tcase_add_loop_test(tests, a_bad_request_for_a_token_names_its_field, 0,
                         G_N_ELEMENTS(bad_requests));
+    tcase_add_loop_test(tests, a_child_gets_no_right_that_its_deployer_lacks, 0,
+                        G_N_ELEMENTS(delegations));
+    tcase_add_loop_test(tests, a_token_cannot_control_a_child_with_more_rights, 0,
+                        G_N_ELEMENTS(delegations));
+    tcase_add_loop_test(tests, a_rollback_restores_no_right_that_its_caller_lacks, 0,
+                        G_N_ELEMENTS(delegations));
+    tcase_add_loop_test(tests, a_childs_token_ends_with_its_assignment_its_rights_or_its_node, 0,
+                        3);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -7,6 +7,7 @@ import pathlib
 import threading
 
 import pytest
+import yaml
 
 from tests.lib.harness import expect, expect_equal, wait_until
 from tests.lib.programs import Program
@@ -49,29 +50,14 @@ class Receiver:
 
 
 def example_manifest(cluster, kind, options, **secrets):
-    """An example adapted to this cluster, with the token from docs/guides/monitoring.md."""
-    name = f"notify-{kind}"
-    rights = ("--read", "all", "--deploy", f"prefix:{name}-state", "--no-programs")
-    created = cluster.run("token", "create", name, *rights)
-    expect_equal(created.returncode, 0, f"token create: {created.stderr}")
-    token = created.stdout.strip()
-    for user in ({}, {"user": "nobody"}):  # it may write a name, but no child of that name
-        spec, headers = dict(user, command=["/bin/true"]), {"Authorization": f"Bearer {token}"}
-        cluster.api("PUT", f"/v1/children/{name}-state", spec, (403,), headers=headers)
-    text = (EXAMPLES / f"{name}.yaml").read_text()
-    for variable, value in dict(secrets, NOTIFY_TOKEN=token).items():
-        text = text.replace(f"{{from_env: {variable}}}", json.dumps(value))
+    """An example with this build's program, further options, and the values of its secrets."""
+    spec = yaml.safe_load((EXAMPLES / f"notify-{kind}.yaml").read_text())
+    del spec["user"]
     path = f"{cluster.directory}:{os.path.dirname(os.path.abspath(cluster.brood))}:/usr/bin:/bin"
-    servers = ",".join(cluster.url(number) for number in cluster.numbers())
-    for old, new in (
-        ("user: nobody\nenv:\n", f"env:\n  PATH: {path}\n"),
-        ("https://10.0.0.1:4700,https://10.0.0.2:4700,https://10.0.0.3:4700", servers),
-        ("/etc/brood/ca.pem", cluster.authority.ca),
-        ("exec brood cluster notify", f"exec brood cluster notify {options}"),
-    ):
-        expect(old in text, f"{name}.yaml has no {old!r}")
-        text = text.replace(old, new)
-    return text
+    spec.setdefault("env", {})["PATH"] = path
+    spec["command"][3:3] = options.split()
+    spec["secrets"] = {name: secrets[name] for name in spec.get("secrets", {})}
+    return json.dumps(spec)
 
 
 def start_example(cluster, kind, options, **secrets):
