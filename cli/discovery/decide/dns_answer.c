@@ -209,11 +209,13 @@ static void collect(struct response *response, struct address_set *set, const ch
 
 /* ---------------------------------------------------------------- answers */
 
-/* The target of a SRV record spells out its address. A member's name would not do: it can move to
- * another node while a client still has the old port. Returns a name for g_free. */
-static char *target_of(const ldns_rdf *address)
+/* Returns the target of a SRV record, MEMBER.HEX.addr.brood., for g_free. It spells out the
+ * address, because a member can move while a client still has its old port. It also names the
+ * member, because HAProxy does not use all of the records that share a target. */
+static char *target_of(const char *member, const ldns_rdf *address)
 {
-    GString *name = g_string_new(NULL);
+    GString *name = g_string_new(member);
+    g_string_append_c(name, '.');
     for (size_t i = 0; i < ldns_rdf_size(address); i++)
         g_string_append_printf(name, "%02x", ldns_rdf_data(address)[i]);
     g_string_append(name, "." ADDRESS_LABEL "." ZONE);
@@ -221,41 +223,42 @@ static char *target_of(const ldns_rdf *address)
 }
 
 /* The reverse, for a name without the zone. Returns NULL if it is not a target. */
-static ldns_rdf *read_target(const char *name)
+static ldns_rdf *read_target(const char *text)
 {
-    size_t digits = strspn(name, "0123456789abcdef");
-    if (strcmp(name + digits, "." ADDRESS_LABEL) != 0) return NULL;
+    g_autofree char *labels = g_strdup(text);
+    if (!cut_suffix(labels, "." ADDRESS_LABEL)) return NULL;
+    const char *dot = strrchr(labels, '.');
+    const char *hex = dot != NULL ? dot + 1 : labels;
+    size_t digits = strspn(hex, "0123456789abcdef");
+    if (hex[digits] != '\0') return NULL;
     if (digits != 2 * LDNS_IP4ADDRLEN && digits != 2 * LDNS_IP6ADDRLEN) return NULL;
     uint8_t bytes[LDNS_IP6ADDRLEN];
     size_t size = digits / 2;
     for (size_t i = 0; i < size; i++)
-        bytes[i] = (uint8_t)(16 * g_ascii_xdigit_value(name[2 * i]) +
-                             g_ascii_xdigit_value(name[2 * i + 1]));
+        bytes[i] =
+            (uint8_t)(16 * g_ascii_xdigit_value(hex[2 * i]) + g_ascii_xdigit_value(hex[2 * i + 1]));
     return ldns_rdf_new_frm_data(size == LDNS_IP4ADDRLEN ? LDNS_RDF_TYPE_A : LDNS_RDF_TYPE_AAAA,
                                  size, bytes);
 }
 
-/* `seen` has the targets, and the pairs of target and port, that the response already contains. */
-static void add_endpoint(struct response *response, const ldns_rdf *address, uint16_t port,
-                         GHashTable *seen)
+static void add_endpoint(struct response *response, const char *member, const ldns_rdf *address,
+                         uint16_t port)
 {
     const uint16_t priority = 1, weight = 1;
-    g_autofree char *name = target_of(address);
-    if (!g_hash_table_add(seen, g_strdup_printf("%s:%u", name, port))) return;
+    g_autofree char *name = target_of(member, address);
     g_autoptr(ldns_rdf) target = ldns_dname_new_frm_str(name);
+    if (target == NULL) return; /* "a..b" is a name, but not in DNS */
     ldns_rr *record = add_record(response, LDNS_SECTION_ANSWER, response->owner, LDNS_RR_TYPE_SRV,
                                  ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, priority));
     ldns_rr_push_rdf(record, ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, weight));
     ldns_rr_push_rdf(record, ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, port));
     ldns_rr_push_rdf(record, ldns_rdf_clone(target));
-    if (g_hash_table_add(seen, g_strdup(name)))
-        add_record(response, LDNS_SECTION_ADDITIONAL, target, type_of(address),
-                   ldns_rdf_clone(address));
+    add_record(response, LDNS_SECTION_ADDITIONAL, target, type_of(address),
+               ldns_rdf_clone(address));
 }
 
 /* If `label` is NULL, the member's only port is used. */
-static void add_service(struct response *response, const Brood__Name *member, const char *label,
-                        GHashTable *seen)
+static void add_service(struct response *response, const Brood__Name *member, const char *label)
 {
     if (label == NULL && member->n_ports == 1) label = member->ports[0]->key;
     uint16_t port = label != NULL ? member_port(member, label) : 0;
@@ -268,7 +271,7 @@ static void add_service(struct response *response, const Brood__Name *member, co
         if (type_of(address) == LDNS_RR_TYPE_A) preferred = LDNS_RR_TYPE_A;
     EACH_POINTER (const ldns_rdf, address, set.numeric)
         if (type_of(address) == preferred && !is_full(response, LDNS_SECTION_ANSWER))
-            add_endpoint(response, address, port, seen);
+            add_endpoint(response, member->name, address, port);
     address_set_clear(&set);
 }
 
@@ -278,9 +281,8 @@ static void add_members(struct response *response, const struct subject *subject
 {
     ldns_rr_type type = response->type;
     if (type == LDNS_RR_TYPE_SRV && (subject->label != NULL || !subject->has_protocol)) {
-        g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
         for (size_t i = 0; i < members->count && !is_full(response, LDNS_SECTION_ANSWER); i++)
-            add_service(response, member_at(members, i), subject->label, seen);
+            add_service(response, member_at(members, i), subject->label);
     } else if (!subject->has_protocol &&
                (type == LDNS_RR_TYPE_A || type == LDNS_RR_TYPE_AAAA || type == LDNS_RR_TYPE_ANY)) {
         struct address_set set = address_set_new();

@@ -136,7 +136,8 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
 
     def services(*names):
         return sorted(
-            f"1 1 {cluster.child(name)['ports']['http']} 7f000001.addr.brood." for name in names
+            f"1 1 {cluster.child(name)['ports']['http']} {name}.7f000001.addr.brood."
+            for name in names
         )
 
     for question, wanted in (
@@ -149,14 +150,14 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
         ("alias.brood", ["127.0.0.1"]),
         ("_http._tcp.web.group.brood SRV", services("web-0", "web-1")),
         ("_http._tcp.web.name.brood SRV", services("web-0", "web-1")),
-        ("outside.brood SRV", ["1 1 5432 7f000001.addr.brood."]),
-        ("six.brood SRV", ["1 1 5432 20010db8000000000000000000000001.addr.brood."]),
+        ("outside.brood SRV", ["1 1 5432 outside.7f000001.addr.brood."]),
+        ("six.brood SRV", ["1 1 5432 six.20010db8000000000000000000000001.addr.brood."]),
     ):
         expect_equal(resolver.records(question), wanted, question)
     empty = r"NOERROR.*ANSWER: 0.*\s1\s+IN\s+SOA"
     for question, pattern in (
         ("WeB.bRood", r"flags: qr aa.*\nWeB.bRood.\s+15\s+IN\s+A"),
-        ("web.brood SRV", r"ADDITIONAL SECTION.*7f000001.addr.brood."),
+        ("web.brood SRV", r"ADDITIONAL SECTION.*web-1.7f000001.addr.brood."),
         ("web.brood AAAA", empty),
         ("slow.brood", empty),
         ("_tcp.web.brood", empty),
@@ -169,8 +170,8 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
         ("+header-only", "FORMERR"),
         ("many.brood SRV +noedns +ignore", r"aa tc.*rcvd: (4..|50.|51[012])\n"),
         ("many.brood SRV +noedns", f"ANSWER: {MANY},.*TCP"),
-        ("many.brood SRV +bufsize=1210", f"ANSWER: {MANY}, AUTHORITY: 0, ADDITIONAL: 1\n.*UDP"),
-        ("many.brood SRV +bufsize=4096", "ADDITIONAL: 2\n.*UDP"),
+        ("many.brood SRV +bufsize=1500", f"ANSWER: {MANY}, AUTHORITY: 0, ADDITIONAL: 1\n.*UDP"),
+        ("many.brood SRV +bufsize=4096", f"ADDITIONAL: {MANY + 1}\n.*UDP"),
     ):
         resolver.expect(question, pattern)
     narrow = Resolver(cluster, cluster.port + 54, "group:web")
@@ -325,6 +326,39 @@ def test_a_child_that_announces_its_stop_leaves_its_service_and_keeps_its_own_na
     expect_equal(resolver.records("web-0.name.brood"), ["127.0.0.1"], "with the suffix")
     os.kill(pid, signal.SIGUSR1)
     wait_until("its successor is there", lambda: resolver.records("web.brood"))
+
+
+HAPROXY = """
+global
+    stats socket ipv4@127.0.0.1:{admin}
+resolvers brood
+    nameserver local 127.0.0.1:{dns}
+    timeout resolve 100ms
+backend web
+    server-template web 8 _http._tcp.web.brood resolvers brood init-addr none
+"""
+
+
+@pytest.mark.needs("/usr/sbin/haproxy")
+@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+def test_haproxy_uses_all_replicas_that_share_an_address(cluster):
+    cluster.apply([replicas("web", 3)])
+    cluster.wait_all_running(3)
+    dns, admin = cluster.port + 53, cluster.port + 54
+    Resolver(cluster, dns)
+    config = pathlib.Path(cluster.directory, "haproxy.cfg")
+    config.write_text(HAPROXY.format(dns=dns, admin=admin), "ascii")
+
+    def count_servers():
+        with socket.create_connection(("127.0.0.1", admin)) as connection:
+            connection.sendall(b"show servers state\n")
+            return connection.makefile().read().count(" 127.0.0.1 2 ")  # 2 means running
+
+    with subprocess.Popen(["/usr/sbin/haproxy", "-q", "-f", config]) as haproxy:
+        try:
+            wait_until("HAProxy has three servers", lambda: count_servers() == 3)
+        finally:
+            haproxy.kill()
 
 
 TEMPLATE = """{{{{

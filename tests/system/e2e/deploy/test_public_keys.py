@@ -7,7 +7,7 @@ import pytest
 
 from tests.system.e2e.deploy.test_keys import deploy, output
 from tests.system.e2e.deploy.test_on_demand import call, path, wait_asleep
-from tests.system.e2e.security.test_authorization import holder
+from tests.system.e2e.security.test_authorization import as_node, holder
 
 ROUTES = "/v1/proxy/routes"
 EXPOSED = {"command": ["/bin/sleep", "1000"], "ports": {"http": 0}, "expose": "http"}
@@ -62,6 +62,12 @@ def test_routes_show_what_a_token_may_call_and_block_until_they_change(cluster):
         changed = pool.submit(cluster.request, "GET", watch, None, follower, caller, 60)
         worker = cluster.api("PUT", path("a") + "?async&visitor", status=202)["name"]
         cluster.wait_state(worker, "starting")
+        assignments = as_node(cluster, "n1")("GET", "/v1/agents/n1/assignments")["assignments"]
+        assert {each["workload"]: each["route_secret"] for each in assignments} == {
+            "room": room["secret"],
+            "other": other["secret"],
+            None: None,
+        }
         cluster.api("POST", "/v1/services/room/stop?wait")
         assert changed.result().json["workloads"] == [room | {"stopped": True}]
     cluster.api("DELETE", "/v1/children/other?wait")

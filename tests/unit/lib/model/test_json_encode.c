@@ -44,7 +44,8 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'artifacts':[],'secrets':{},'env_files':[],'directories':[],'process':null,"
         "'sandbox':null,'hooks':null,'reload':null,'stop_mode':'main','service':null,"
         "'stop_delay_ms':0,'time_limit_ms':null,'retries':null,'keep_runs':10,"
-        "'schedule':null,'on_demand':null,'may_call':[],'stop_before':[]}");
+        "'schedule':null,'on_demand':null,'may_call':[],'stop_before':[],'api':null,"
+        "'expose':null}");
     brood__child_spec__free_unpacked(spec, NULL);
 }
 END_TEST
