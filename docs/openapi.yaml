@@ -4234,6 +4234,7 @@ components:
             newest_index: {"type": "integer", "format": "int64"}
             terms: {"$ref": "#/components/schemas/LeaseTerms"}
         http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent's port."}
+        token_key: {"type": "string", "description": "With TLS: the Ed25519 public key, in base64, that verifies the tokens of its children."}
         witness: {"$ref": "#/components/schemas/Witness"}
         spec_level: {"type": "integer", "format": "int64", "minimum": 0, "description": "Which fields of a spec the agent supports. 1 adds artifacts, secrets, reloads, hooks and the sandbox. The default is 0."}
         shutting_down: {"type": "boolean", "description": "As in a report."}
@@ -4248,6 +4249,16 @@ components:
         shutting_down: {"type": "boolean", "description": "The agent is about to stop all children. The node becomes `leaving`, and its children `stopping`."}
         sequence: {"type": "integer", "format": "int64", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored."}
         states: {"type": "array", "items": {"$ref": "#/components/schemas/StateRequest"}, "description": "Applied before the statuses."}
+    ApiAccess:
+      type: "object"
+      nullable: true
+      description: "The rights of a child's own token. Each value is a scope: `all`, `supervisor:NAME`, `group:NAME` or `prefix:TEXT`."
+      additionalProperties: false
+      properties:
+        read: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `read`.", "example": "all"}
+        call: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `call`.", "example": "all"}
+        operate: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `operate`.", "example": "all"}
+        deploy: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `deploy`, without any allowed user.", "example": "all"}
     ApiIndex:
       type: "object"
       description: "Where to begin with the API."
@@ -4311,6 +4322,9 @@ components:
         due_at: {"type": "string", "format": "date-time", "nullable": true}
         key: {"type": "string", "nullable": true}
         key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With `key`: the index at which the key was created. The worker gets no files of an earlier key of the same name."}
+        parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "With `key`: the parameters that were given for it. The spec has the defaults."}
+        workload: {"type": "string", "nullable": true, "description": "With `expose` in the spec: the service or child under whose name the proxy reaches the process."}
+        route_secret: {"type": "string", "nullable": true, "description": "With `workload`: its secret, as in `GET /v1/routes`."}
         spec_digest: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies the spec. The agent returns it when it registers."}
         keeps_spec: {"type": "boolean", "nullable": true, "description": "A recovery has lost the spec of this epoch. `spec` has only the name, and the agent keeps the spec that it has."}
         adopted: {"type": "boolean", "nullable": true, "description": "The servers have learned of this epoch from the agent, and need its status."}
@@ -4419,7 +4433,7 @@ components:
         unkillable: {"type": "boolean", "description": "One of the child's processes has survived SIGKILL; see reason."}
         handoff: {"type": "string", "enum": ["asked", null], "nullable": true, "description": "Set while a planned stop waits for the process's state."}
         handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, or lost its state in its last planned stop."}
-        waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness", "dependents"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
+        waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness", "dependents", "sleep"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
         reload:
           type: "object"
           description: "The newest reload in the current epoch."
@@ -4480,6 +4494,7 @@ components:
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`.", "example": {"DB_PASSWORD": "correct horse"}}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
+        expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`."}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 5000, "description": "The time for calls to finish in a planned stop, and then again for the hand-off. 0 disables hand-offs."}
@@ -4509,6 +4524,7 @@ components:
         directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
         process: {"$ref": "#/components/schemas/ProcessSpec"}
         sandbox: {"$ref": "#/components/schemas/Sandbox"}
+        api: {"$ref": "#/components/schemas/ApiAccess"}
         hooks: {"$ref": "#/components/schemas/Hooks"}
         reload: {"$ref": "#/components/schemas/ReloadSpec"}
     ChildState:
@@ -4556,6 +4572,7 @@ components:
             state: {"type": "string"}
             reason: {"type": "string"}
             unanswered: {"type": "boolean"}
+            in_use: {"type": "boolean"}
         conflict_delivered: {"type": "integer", "format": "int64"}
         conflict:
           type: "object"
@@ -4566,6 +4583,7 @@ components:
             state: {"type": "string"}
             reason: {"type": "string"}
             unanswered: {"type": "boolean"}
+            in_use: {"type": "boolean"}
         last_failure: {"type": "string", "nullable": true, "description": "While the child is starting again: how its previous process ended."}
         stop_trouble: {"type": "string"}
         runner:
@@ -4608,7 +4626,7 @@ components:
               filled: {"type": "boolean"}
         keeps_files: {"type": "boolean"}
         awaits_dependents: {"type": "boolean", "description": "Its stop is waiting until the children that depend on it have stopped."}
-        idle: {"type": "boolean", "description": "A worker has had no message for its `idle_ms`. The agent repeats this after each further period."}
+        idle: {"type": "boolean", "description": "A worker has not been used for its `idle_ms`. The agent repeats this after each further period."}
     ChildUsage:
       type: "object"
       required: ["name", "node", "source", "at", "cpu_millis", "memory_bytes", "processes", "cpu_ms", "read_bytes", "written_bytes", "throttled_ms", "cpu_limit_millis", "memory_limit_bytes", "history"]
@@ -4991,6 +5009,14 @@ components:
         id: {"type": "integer", "format": "int64"}
         certificate: {"type": "string", "description": "The certificate chain in PEM."}
         secrets_key: {"type": "string", "description": "The contents of its `--secrets-key-file`."}
+    KeyParameter:
+      type: "object"
+      required: ["name"]
+      additionalProperties: false
+      properties:
+        name: {"type": "string", "description": "Up to 32 of `a-z0-9_`. The worker gets `BROOD_PARAM_<NAME>`. Required.", "example": "build"}
+        default: {"type": "string", "maxLength": 256, "nullable": true, "description": "Without a default, the parameter is required."}
+        pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a given value must match."}
     LeaseGrant:
       type: "object"
       required: ["duration_ms", "terms", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate"]
@@ -5094,6 +5120,7 @@ components:
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Its memory limit."}
         key: {"type": "string", "nullable": true, "description": "Of a worker: its key."}
         key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker: the index at which its key was created."}
+        parameters: {"type": "object", "additionalProperties": {"type": "string"}}
     LogLimits:
       type: "object"
       additionalProperties: false
@@ -5301,8 +5328,11 @@ components:
       description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
       additionalProperties: false
       properties:
+        auto_create: {"type": "boolean", "x-default": true, "description": "If false, calls and the proxy get 404 for an unknown key, and only a `PUT` creates it."}
+        parameters: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/KeyParameter"}, "description": "The values that can be set when a key is created."}
         key_pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a new key must match."}
-        idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker with a channel sleeps after this time without a message. 0 disables this."}
+        idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker sleeps after this time without use. 0 disables this."}
+        wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "x-default": 0, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "x-default": 100000, "description": "The limit on keys, awake or asleep."}
@@ -5572,6 +5602,30 @@ components:
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Route"}}
         next_cursor: {"type": "string", "nullable": true}
+    RouteNode:
+      type: "object"
+      required: ["name", "address", "http", "http_key"]
+      properties:
+        name: {"type": "string"}
+        address: {"type": "string", "nullable": true, "description": "Where the ports of its children are reached."}
+        http: {"type": "string", "nullable": true, "description": "The agent's HTTP address, as `HOST:PORT`."}
+        http_key: {"type": "string", "nullable": true, "description": "Identifies the TLS key of that address."}
+    RouteWorkload:
+      type: "object"
+      description: "A service, or a child without a count, that has `expose`."
+      required: ["name", "on_demand", "stopped", "secret"]
+      properties:
+        name: {"type": "string"}
+        on_demand: {"type": "boolean"}
+        stopped: {"type": "boolean", "description": "It has been stopped, so no process will start."}
+        secret: {"type": "string", "description": "The proxy and the agents that run this workload authenticate each other with it."}
+    Routes:
+      type: "object"
+      description: "What a proxy needs to find the exposed processes."
+      required: ["workloads", "nodes"]
+      properties:
+        workloads: {"type": "array", "items": {"$ref": "#/components/schemas/RouteWorkload"}}
+        nodes: {"type": "array", "items": {"$ref": "#/components/schemas/RouteNode"}, "description": "All nodes that have not left."}
     Rule:
       type: "object"
       required: ["right", "scope"]
@@ -5840,6 +5894,16 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         result: {"$ref": "#/components/schemas/Deployment"}
         plan: {"$ref": "#/components/schemas/PlanSteps"}
+    StoredApiAccess:
+      type: "object"
+      nullable: true
+      description: "The rights of a child's own token. Each value is a scope: `all`, `supervisor:NAME`, `group:NAME` or `prefix:TEXT`."
+      required: ["read", "call", "operate", "deploy"]
+      properties:
+        read: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `read`."}
+        call: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `call`."}
+        operate: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `operate`."}
+        deploy: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `deploy`, without any allowed user."}
     StoredArtifact:
       type: "object"
       description: "A file that the node fetches before it starts the child: either url and sha256, or blob, or text."
@@ -5864,7 +5928,7 @@ components:
     StoredChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
-      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "hooks", "reload"]
+      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
       properties:
         name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
         supervisor: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
@@ -5881,6 +5945,7 @@ components:
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`."}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
+        expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`."}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The time for calls to finish in a planned stop, and then again for the hand-off. 0 disables hand-offs."}
@@ -5910,6 +5975,7 @@ components:
         directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
         process: {"$ref": "#/components/schemas/StoredProcessSpec"}
         sandbox: {"$ref": "#/components/schemas/StoredSandbox"}
+        api: {"$ref": "#/components/schemas/StoredApiAccess"}
         hooks: {"$ref": "#/components/schemas/StoredHooks"}
         reload: {"$ref": "#/components/schemas/StoredReloadSpec"}
     StoredHealthCheck:
@@ -5947,6 +6013,13 @@ components:
         after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after the readiness check. A failure fails the start."}
         stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
         after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after all processes have exited, even in a crash."}
+    StoredKeyParameter:
+      type: "object"
+      required: ["name", "default", "pattern"]
+      properties:
+        name: {"type": "string", "description": "Up to 32 of `a-z0-9_`. The worker gets `BROOD_PARAM_<NAME>`. Required."}
+        default: {"type": "string", "maxLength": 256, "nullable": true, "description": "Without a default, the parameter is required."}
+        pattern: {"type": "string", "maxLength": 200, "description": "A regular expression that all of a given value must match."}
     StoredLimits:
       type: "object"
       nullable: true
@@ -5989,10 +6062,13 @@ components:
       type: "object"
       nullable: true
       description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
-      required: ["key_pattern", "idle_ms", "expire_ms", "max_running", "max_workers", "max_state_bytes"]
+      required: ["auto_create", "parameters", "key_pattern", "idle_ms", "wait_for_sleep_ms", "expire_ms", "max_running", "max_workers", "max_state_bytes"]
       properties:
+        auto_create: {"type": "boolean", "description": "If false, calls and the proxy get 404 for an unknown key, and only a `PUT` creates it."}
+        parameters: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredKeyParameter"}, "description": "The values that can be set when a key is created."}
         key_pattern: {"type": "string", "maxLength": 200, "description": "A regular expression that all of a new key must match."}
-        idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "A worker with a channel sleeps after this time without a message. 0 disables this."}
+        idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "A worker sleeps after this time without use. 0 disables this."}
+        wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "description": "The limit on keys, awake or asleep."}
@@ -6317,7 +6393,7 @@ components:
     Worker:
       type: "object"
       description: "A key of an on-demand service (docs/guides/on-demand.md). It does not include the stored state."
-      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "alarm_at", "slept_at", "create_index"]
+      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "alarm_at", "slept_at", "create_index", "parameters"]
       properties:
         key: {"type": "string"}
         service: {"type": "string"}
@@ -6332,9 +6408,15 @@ components:
         alarm_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When its alarm is due."}
         slept_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When it fell asleep; null while it is awake."}
         create_index: {"type": "integer", "format": "int64"}
+        parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
     WorkerList:
       type: "object"
       required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Worker"}}
         next_cursor: {"type": "string", "nullable": true}
+    WorkerPut:
+      type: "object"
+      additionalProperties: false
+      properties:
+        parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Values for the service's `on_demand.parameters`."}

@@ -63,7 +63,7 @@ def test_routes_show_what_a_token_may_call_and_block_until_they_change(cluster):
         worker = cluster.api("PUT", path("a") + "?async&visitor", status=202)["name"]
         cluster.wait_state(worker, "starting")
         assignments = as_node(cluster, "n1")("GET", "/v1/agents/n1/assignments")["assignments"]
-        assert {each["workload"]: each["route_secret"] for each in assignments} == {
+        assert {each.get("workload"): each.get("route_secret") for each in assignments} == {
             "room": room["secret"],
             "other": other["secret"],
             None: None,
