@@ -85,7 +85,8 @@ def crash(cluster):
 
 def crash_agent(cluster):
     pid = cluster.kill("agent-n1")
-    wait_until("the agent has exited", lambda: not process_alive(pid))
+    # Its sockets stay open until its last thread has exited.
+    wait_until("the agent has been replaced", lambda: cluster.pid("agent-n1") not in (None, pid))
 
 
 @contextlib.contextmanager
@@ -196,7 +197,8 @@ def test_a_crash_of_the_agent_restarts_only_a_process_with_an_uncommitted_state(
     with without_quorum(cluster) as server:
         call(cluster, "second", (503, 504), server=server, add=1)
         crash_agent(cluster)
-    assert call(cluster, "second", add=1) == 2
+    # A server that was paused may not yet have noticed that its link to the agent is broken.
+    assert call(cluster, "second", server=server, add=1) == 2
     assert not process_alive(pid)
 
     # The next agent gets the reply, but does not know its key.
