@@ -130,8 +130,9 @@ static void check_conventions(const cJSON *item, const char *path)
 
     if (g_strcmp0(text_of(item, "type"), "integer") == 0)
         ck_assert_msg(g_strcmp0(text_of(item, "format"), "int64") == 0, "%s is not int64", path);
-    ck_assert_msg(!g_str_has_prefix(path, "/components/schemas/") ||
-                      !g_str_has_suffix(path, "/default"),
+    bool is_default_keyword =
+        g_str_has_suffix(path, "/default") && !g_str_has_suffix(path, "/properties/default");
+    ck_assert_msg(!g_str_has_prefix(path, "/components/schemas/") || !is_default_keyword,
                   "%s: write x-default", path);
     ck_assert_msg(!g_str_has_suffix(path, "/oneOf"), "%s: write x-one-of or x-schema-with", path);
     cJSON_ArrayForEach(inner, item)
