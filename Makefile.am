@@ -56,6 +56,7 @@ include raft_fsm/local.mk
 include lib/client/local.mk
 include lib/httpd/local.mk
 include cli/discovery/local.mk
+include cli/proxy/local.mk
 include agent/warden/local.mk
 include agent/unpack/local.mk
 include agent/local.mk

@@ -8,6 +8,7 @@
 #include "lib/httpd/driver.h"
 #include "lib/httpd/listener.h"
 #include "lib/httpd/problem.h"
+#include "lib/httpd/route_message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
@@ -33,11 +34,12 @@ struct agent_http {
     bool closing;
 };
 
-/* The request in progress on a connection: `log`, `link`, or else one for PATH_DATA. */
+/* The request in progress on a connection: `log`, `link`, `proxy`, or else one for PATH_DATA. */
 struct pending {
     struct log_request *log;
     bool is_known; /* the child of `log` exists on this node */
     struct server_link *link;
+    struct proxy_link *proxy;
     struct agent_http *http;
     struct MHD_Connection *suspended; /* while it waits for child_files.h */
 };
@@ -133,15 +135,17 @@ static enum MHD_Result begin_logs(struct agent_http *http, struct MHD_Connection
 }
 
 static enum MHD_Result begin_link(struct agent_http *http, struct MHD_Connection *connection,
-                                  void **slot)
+                                  bool is_proxy, void **slot)
 {
     if (g_strcmp0(MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Upgrade"),
                   LINK_PROTOCOL) != 0)
         return respond_problem(connection, FAULT_INVALID, "",
                                "the Upgrade header must be " LINK_PROTOCOL);
-    struct server_link *link = server_link_open(&http->links, connection);
-    if (link == NULL) return MHD_NO;
-    *slot = pending_open(http, connection, (struct pending){.link = link});
+    struct pending pending = {.link = NULL};
+    if (is_proxy) pending.proxy = proxy_link_open(http->hooks.exposure, connection, wake, http);
+    else pending.link = server_link_open(&http->links, connection);
+    if (pending.proxy == NULL && pending.link == NULL) return MHD_NO;
+    *slot = pending_open(http, connection, pending);
     return MHD_YES;
 }
 
@@ -220,7 +224,8 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
             "permission denied: the Host or Origin header indicates a request from a web page");
     }
     struct tls_connection *tls = connections_find(connection)->tls;
-    if (tls == NULL || strcmp(path, "/livez") == 0) return true;
+    if (tls == NULL || strcmp(path, "/livez") == 0 || strcmp(path, ROUTE_LINK_PATH) == 0)
+        return true;
     struct tls_identity sender;
     g_autoptr(GError) error = NULL;
     if (!tls_connection_identify(tls, &sender, &error))
@@ -247,7 +252,8 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     if (pending != NULL) return continue_logs(pending, connection);
     struct fault fault;
     if (!check_sender(http, connection, path, &fault)) return respond_fault(connection, &fault);
-    if (strcmp(path, LINK_PATH) == 0) return begin_link(http, connection, slot);
+    if (strcmp(path, LINK_PATH) == 0) return begin_link(http, connection, false, slot);
+    if (strcmp(path, ROUTE_LINK_PATH) == 0) return begin_link(http, connection, true, slot);
     if (*body_size > 0) {
         *body_size = 0; /* no route accepts a body */
         return MHD_YES;
@@ -278,6 +284,7 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     g_hash_table_remove(http->requests, pending);
     if (pending->log != NULL) log_request_close(pending->log);
     else if (pending->link != NULL) server_link_free(pending->link);
+    else if (pending->proxy != NULL) proxy_link_free(pending->proxy);
     g_free(pending);
     *slot = NULL;
 }
@@ -295,6 +302,7 @@ static void on_tick(void *data)
     g_autoptr(GList) requests = g_hash_table_get_keys(http->requests);
     EACH_LINKED (const struct pending, pending, requests) {
         if (pending->log != NULL) log_request_tick(pending->log);
+        else if (pending->proxy != NULL) proxy_link_tick(pending->proxy);
     }
 }
 
@@ -395,6 +403,7 @@ void agent_http_close(struct agent_http *http)
         const struct pending *pending = link->data; /* a suspended one cannot be closed */
         if (pending->log != NULL) log_request_end(pending->log);
         else if (pending->link != NULL) server_link_end(pending->link);
+        else if (pending->proxy != NULL) proxy_link_end(pending->proxy);
         else if (pending->suspended != NULL) MHD_resume_connection(pending->suspended);
     }
     http_driver_close(http->driver);

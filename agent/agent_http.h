@@ -4,6 +4,7 @@
  *
  *     GET /v1/children/{name}/logs?stream=stdout|stderr|both&tail=100&follow&epoch=N&until=N
  *     GET /v1/messages, which upgrades the connection: see server_link.h
+ *     GET /v1/routes, likewise for a proxy, which needs no certificate: see exposure.h
  *     GET /v1/usage?name=CHILD&history=0|1
  *     GET /v1/data?instance=ID, and DELETE /v1/data?instance=ID&name=CHILD
  *     GET /metrics
@@ -15,6 +16,7 @@
 #define BROOD_AGENT_AGENT_HTTP_H
 
 #include "agent/child_files.h"
+#include "agent/exposure.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/channel.h"
 #include "agent/usage/usage.h"
@@ -34,6 +36,7 @@ struct agent_http_hooks {
     bool (*ended)(const char *name, uint64_t epoch, void *data);
     struct channels *channels;
     struct states *states;
+    struct exposed_ports *exposure;
     const struct usage *usage;
     const char *instance; /* only its servers know it, which protects the data even without TLS */
     struct child_files *files; /* none of its callbacks may follow agent_http_close */

@@ -61,6 +61,7 @@ struct agent {
     struct usage *usage;
     struct channels *channels;
     struct states *states;
+    struct exposed_ports *exposure;
     struct handoffs *handoffs;
     struct agent_http *http;
     struct status_socket *status; /* NULL if it could not be created */

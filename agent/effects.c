@@ -646,6 +646,7 @@ static void report_unwanted(struct agent *agent, const char *name, uint64_t epoc
 static void carry_out(struct agent *agent, const struct supervisor_effect *effect,
                       enum supervisor_event_kind cause)
 {
+    exposure_review(agent->exposure, effect->name);
     switch (effect->kind) {
     case EFFECT_START: carry_out_start(agent, effect); break;
     case EFFECT_STOP: carry_out_stop(agent, effect); break;
@@ -681,6 +682,7 @@ static void feed_one(struct agent *agent, const struct supervisor_event *event)
     if (!supervisor_step(agent->supervisor, clock_boot_ms(), session_date_ms(agent->session), event,
                          &agent->effects, &error))
         g_message("event ignored: %s", error->message);
+    if (event->name != NULL) exposure_review(agent->exposure, event->name);
     /* One event can cause a burst too: a lease releases all starts that have waited for it. */
     bool was_in_burst = agent->in_burst;
     if (count_first_starts(agent->effects.items) > BATCH_STARTS) agent->in_burst = true;

@@ -6,6 +6,7 @@ agent_libagent_a_SOURCES = \
 	agent/agent_internal.h \
 	agent/child_files.c agent/child_files.h \
 	agent/data_watch.c agent/data_watch.h \
+	agent/exposure.c agent/exposure.h \
 	agent/effects.c \
 	agent/idle.c \
 	agent/leave.c \

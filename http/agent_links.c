@@ -1,7 +1,7 @@
 #include "http/agent_links.h"
 #include "lib/base/handles.h"
 #include "lib/base/threads/resolver.h"
-#include "lib/tls/verify.h"
+#include "lib/tls/pinned.h"
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -107,42 +107,16 @@ static void on_upgraded(void *data)
         link_send(link->link, &((struct agent_message *)item->data)->frame);
 }
 
-/* The agent's certificate is self-signed. Its registration has the digest of its key. */
-static int verify_pinned_key(gnutls_session_t session)
-{
-    unsigned count = 0;
-    const gnutls_datum_t *chain = gnutls_certificate_get_peers(session, &count);
-    g_auto(gnutls_x509_crt_t) certificate = NULL;
-    unsigned char digest[32];
-    size_t size = sizeof digest;
-    if (chain == NULL || count == 0 || gnutls_x509_crt_init(&certificate) < 0 ||
-        gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER) < 0 ||
-        gnutls_x509_crt_get_key_id(certificate, GNUTLS_KEYID_USE_SHA256, digest, &size) < 0)
-        return GNUTLS_E_CERTIFICATE_ERROR;
-    g_autofree char *key = g_base64_encode(digest, size);
-    return g_strcmp0(key, gnutls_session_get_ptr(session)) == 0 ? 0 : GNUTLS_E_CERTIFICATE_ERROR;
-}
-
-static gnutls_session_t session_new(const struct link_identity *identity, int fd)
-{
-    gnutls_session_t session = NULL;
-    if (gnutls_init(&session, GNUTLS_CLIENT | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL) < 0 ||
-        gnutls_priority_set(session, identity->credentials->priority) < 0 ||
-        gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, identity->credentials->loaded) < 0)
-        g_error("cannot set up a TLS session: out of memory");
-    gnutls_session_set_ptr(session, identity->key);
-    gnutls_session_set_verify_function(session, verify_pinned_key);
-    gnutls_transport_set_int(session, fd);
-    return session;
-}
-
 /* Returns NULL, or why it failed. */
 static const char *connect_to(struct agent_link *link, const struct sockaddr_storage *address)
 {
     int fd = socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) return g_strerror(errno);
-    if (link->identity.credentials != NULL) link->session = session_new(&link->identity, fd);
-    link->link = link_open(link->links->loop, fd, link->session, link->identity.address,
+    const struct tls_credentials *own = link->identity.credentials;
+    if (own != NULL)
+        link->session = tls_pinned_session_new(fd, link->identity.key, own->loaded, own->priority);
+    struct link_target target = {link->identity.address, LINK_PATH};
+    link->link = link_open(link->links->loop, fd, link->session, &target,
                            &(struct link_hooks){link, on_upgraded, on_received, on_broken});
     if (link->link == NULL) return "cannot watch a socket";
     bool begun =

@@ -178,20 +178,27 @@ static void on_broken(const char *reason, void *link)
 
 /* libmicrohttpd's own support for upgrades would copy all TLS traffic through a socket pair. It
  * does not touch a suspended connection, so the link can use the session directly. */
-struct server_link *server_link_open(const struct server_links *links,
-                                     struct MHD_Connection *connection)
+struct link *link_accept(uv_loop_t *loop, struct MHD_Connection *connection,
+                         const struct link_hooks *hooks)
 {
     int fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     gnutls_session_t tls = NULL;
     if (connections_find(connection)->tls != NULL)
         tls = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
+    struct link *link = link_open(loop, fcntl(fd, F_DUPFD_CLOEXEC, 0), tls, NULL, hooks);
+    if (link != NULL) MHD_suspend_connection(connection);
+    return link;
+}
+
+struct server_link *server_link_open(const struct server_links *links,
+                                     struct MHD_Connection *connection)
+{
     g_autofree struct server_link *link = g_new(struct server_link, 1);
     *link = (struct server_link){.links = links, .connection = connection};
-    link->link = link_open(links->loop, fcntl(fd, F_DUPFD_CLOEXEC, 0), tls, NULL,
-                           &(struct link_hooks){link, NULL, on_received, on_broken});
+    link->link = link_accept(links->loop, connection,
+                             &(struct link_hooks){link, NULL, on_received, on_broken});
     if (link->link == NULL) return NULL;
     link->messages = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, message_destroy);
-    MHD_suspend_connection(connection);
     return g_steal_pointer(&link);
 }
 

@@ -4,6 +4,7 @@
 #define BROOD_AGENT_MESSAGES_SERVER_LINK_H
 
 #include "agent/messages/states.h"
+#include "lib/httpd/call_link.h"
 #include <microhttpd.h>
 
 /* Shared by all links of an agent. */
@@ -20,6 +21,11 @@ struct server_links {
     /* A connection has been resumed. */
     void (*wake)(void *data);
 };
+
+/* Opens a link on the connection of an upgrade request, and suspends the connection. Returns NULL
+ * if there is no descriptor. */
+struct link *link_accept(uv_loop_t *loop, struct MHD_Connection *connection,
+                         const struct link_hooks *hooks);
 
 struct server_link;
 /* Takes over the connection of an authorized upgrade request, and suspends it until the link ends.

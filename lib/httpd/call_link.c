@@ -146,8 +146,8 @@ bool link_is_congested(const struct link *link)
     return link->output->len > CONGESTED_BYTES;
 }
 
-struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls, const char *address,
-                       const struct link_hooks *hooks)
+struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls,
+                       const struct link_target *target, const struct link_hooks *hooks)
 {
     if (fd < 0) return NULL;
     struct link *link = g_new(struct link, 1);
@@ -166,10 +166,10 @@ struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls, const char
     setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){SILENCE_S * 1000}, sizeof(int));
     link->input = g_string_new(NULL);
     link->output = g_string_new(UPGRADE_RESPONSE);
-    if (address != NULL) {
+    if (target != NULL) {
         link->phase = tls != NULL ? LINK_HANDSHAKE : LINK_UPGRADING;
-        g_string_printf(link->output, "GET " LINK_PATH " HTTP/1.1\r\nHost: %s\r\n" UPGRADE_HEADERS,
-                        address);
+        g_string_printf(link->output, "GET %s HTTP/1.1\r\nHost: %s\r\n" UPGRADE_HEADERS,
+                        target->path, target->address);
     }
     watch(link, true);
     return link;

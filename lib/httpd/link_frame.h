@@ -23,6 +23,8 @@ enum frame_kind {
     FRAME_CANCEL,     /* the result is no longer wanted */
     FRAME_CHILD_CALL, /* a call that another child has made */
     FRAME_KEEP_AWAKE, /* a lease for a worker; the result is FRAME_DONE or FRAME_NOT_READY */
+    /* The only kind between a proxy and an agent: see route_message.h. */
+    FRAME_ROUTE,
     /* From the agent, as its last frame: the messages that have no result were not delivered. */
     FRAME_GOODBYE,
     /* Results of a message that was not delivered. */

@@ -5,6 +5,7 @@ lib_tls_libtls_a_SOURCES = \
 	lib/tls/managed.c lib/tls/managed.h \
 	lib/tls/identity.c lib/tls/identity.h \
 	lib/tls/issue.c lib/tls/issue.h \
+	lib/tls/pinned.c lib/tls/pinned.h \
 	lib/tls/verify.c lib/tls/verify.h \
 	lib/tls/watch.c lib/tls/watch.h
 TLS_LIBS = lib/tls/libtls.a $(BASE_LIBS) $(GNUTLS_LIBS)

@@ -19,11 +19,11 @@ static struct link links[NODES_MAX + 1]; /* by the number of the node */
 
 /* ---- the link */
 
-struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls, const char *address,
-                       const struct link_hooks *hooks)
+struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls,
+                       const struct link_target *target, const struct link_hooks *hooks)
 {
     const struct agent_node *node = node_of_process(loop_process(loop));
-    (void)fd, (void)tls, (void)address;
+    (void)fd, (void)tls, (void)target;
     links[node->number] = (struct link){node, *hooks};
     return &links[node->number];
 }

@@ -1,0 +1,278 @@
+#include "agent/exposure.h"
+#include "agent/messages/server_link.h"
+#include "lib/base/clock.h"
+#include "lib/base/compare.h"
+#include "lib/base/deadline.h"
+#include "lib/base/message.h"
+#include "lib/httpd/route_message.h"
+#include <string.h>
+
+/* A link needs no certificate, so its memory is bounded. */
+#define LINKS_MAX 128
+#define SUBSCRIPTIONS_MAX (2 * LIMIT_SERVICES)
+#define SUBSCRIBE_PAUSE_MS 20 /* so that a burst of subscriptions costs one search */
+
+struct exposed_ports {
+    uv_loop_t *loop;
+    const char *node;
+    const struct supervisor *supervisor;
+    void (*used)(const char *name, void *data);
+    void *data;
+    GPtrArray *links;    /* struct proxy_link, borrowed */
+    GHashTable *changed; /* the names that `timer` will review */
+    uint64_t search_ms;  /* when it will review all names; UINT64_MAX: never */
+    struct deadline timer;
+};
+
+struct proxy_link {
+    struct exposed_ports *exposure;
+    struct MHD_Connection *connection;
+    struct link *link; /* NULL: ended */
+    void (*resumed)(void *data);
+    void *data;
+    GTree *proofs;      /* not a hash table, because the peer chooses the keys */
+    GHashTable *offers; /* name → struct offer */
+    uint64_t heard_ms;
+};
+
+/* What one proxy knows about one child. */
+struct offer {
+    uint64_t fence;      /* of the process that is offered; 0: none is */
+    unsigned unreleased; /* withdrawals */
+    bool is_busy;
+};
+
+/* ------------------------------------------------------------------ offers */
+
+/* Returns the exposed port if the child takes requests, and otherwise 0. */
+static uint32_t open_port(const struct exposed_ports *exposure, const char *name)
+{
+    if (!supervisor_admits_calls(exposure->supervisor, name)) return 0;
+    const Brood__Assignment *assignment = supervisor_assignment(exposure->supervisor, name);
+    const Brood__ChildStatus *status = supervisor_status(exposure->supervisor, name);
+    if (assignment->route_secret == NULL || assignment->workload == NULL) return 0;
+    if (status_is_marked_unready(status)) return 0;
+    EACH_REPEATED (const Brood__PortEntry, port, status, ports)
+        if (g_strcmp0(port->key, assignment->spec->expose) == 0) return port->value;
+    return 0;
+}
+
+static void send_offer(struct proxy_link *link, const char *name, uint64_t fence, uint32_t port)
+{
+    const struct exposed_ports *exposure = link->exposure;
+    const Brood__Assignment *assignment = supervisor_assignment(exposure->supervisor, name);
+    const char *secret = assignment->route_secret;
+    g_autofree char *required = route_proof_new(secret, ROUTE_MESSAGE(SUBSCRIBE), exposure->node);
+    if (g_tree_lookup_node(link->proofs, required) == NULL) return;
+
+    g_autofree char *proof = route_proof_new(secret, ROUTE_MESSAGE(OFFER), exposure->node);
+    Brood__RouteMessage message = BROOD__ROUTE_MESSAGE__INIT;
+    message.kind = ROUTE_MESSAGE(OFFER);
+    message.proof = proof;
+    message.name = (char *)name;
+    message.workload = assignment->workload;
+    message.key = assignment->key;
+    MESSAGE_SET(&message, fence, fence);
+    MESSAGE_SET(&message, port, port);
+    route_message_send(link->link, &message);
+
+    struct offer *offer = g_hash_table_lookup(link->offers, name);
+    if (offer == NULL) {
+        offer = g_new0(struct offer, 1);
+        g_hash_table_insert(link->offers, g_strdup(name), offer);
+    }
+    offer->fence = fence;
+}
+
+static void review_child(struct exposed_ports *exposure, const char *name)
+{
+    uint32_t port = open_port(exposure, name);
+    const Brood__ChildStatus *status = supervisor_status(exposure->supervisor, name);
+    uint64_t fence = port != 0 ? status->epoch * 65536 + status->incarnation : 0;
+    EACH_POINTER (struct proxy_link, link, exposure->links) {
+        struct offer *offer = g_hash_table_lookup(link->offers, name);
+        if (offer != NULL && offer->fence == fence) continue;
+        if (offer != NULL && offer->fence != 0) {
+            route_message_send_name(link->link, ROUTE_MESSAGE(WITHDRAW), name);
+            offer->fence = 0;
+            offer->unreleased += 1;
+        }
+        if (fence != 0) send_offer(link, name, fence, port);
+    }
+}
+
+static void review_changes(void *data)
+{
+    struct exposed_ports *exposure = data;
+    if (clock_boot_ms() >= exposure->search_ms) {
+        exposure->search_ms = UINT64_MAX;
+        EACH_LOCAL_CHILD (view, exposure->supervisor)
+            if (view->spec != NULL && view->spec->expose != NULL)
+                review_child(exposure, view->name);
+    }
+    EACH_HASH_KEY (const char, name, exposure->changed)
+        review_child(exposure, name);
+    g_hash_table_remove_all(exposure->changed);
+    deadline_set(&exposure->timer, exposure->search_ms);
+}
+
+void exposure_review(struct exposed_ports *exposure, const char *name)
+{
+    if (exposure->links->len == 0 || g_hash_table_contains(exposure->changed, name)) return;
+    g_hash_table_add(exposure->changed, g_strdup(name));
+    deadline_set(&exposure->timer, 0);
+}
+
+bool exposure_has_requests(struct exposed_ports *exposure, const char *name)
+{
+    exposure_review(exposure, name);
+    EACH_POINTER (const struct proxy_link, link, exposure->links) {
+        const struct offer *offer = g_hash_table_lookup(link->offers, name);
+        if (offer != NULL && (offer->fence != 0 || offer->unreleased > 0)) return true;
+    }
+    return false;
+}
+
+bool exposure_is_in_use(const struct exposed_ports *exposure, const char *name)
+{
+    EACH_POINTER (const struct proxy_link, link, exposure->links) {
+        const struct offer *offer = g_hash_table_lookup(link->offers, name);
+        if (offer != NULL && offer->is_busy) return true;
+    }
+    return false;
+}
+
+/* ------------------------------------------------------------------ a proxy's messages */
+
+static void subscribe(struct proxy_link *link, const char *proof)
+{
+    struct exposed_ports *exposure = link->exposure;
+    g_tree_replace(link->proofs, g_strdup(proof), NULL);
+    exposure->search_ms = MIN(exposure->search_ms, clock_boot_ms() + SUBSCRIBE_PAUSE_MS);
+    deadline_set(&exposure->timer, MIN(exposure->timer.due_ms, exposure->search_ms));
+}
+
+/* The proxy relies on the order: an offer that is not withdrawn before the PONG is still valid. */
+static void answer_ping(struct proxy_link *link, uint64_t number)
+{
+    review_changes(link->exposure);
+    Brood__RouteMessage pong = BROOD__ROUTE_MESSAGE__INIT;
+    pong.kind = ROUTE_MESSAGE(PONG);
+    MESSAGE_SET(&pong, number, number);
+    route_message_send(link->link, &pong);
+}
+
+static void update_offer(struct proxy_link *link, const Brood__RouteMessage *message)
+{
+    struct offer *offer = g_hash_table_lookup(link->offers, message->name);
+    if (offer == NULL) return;
+    if (message->kind != ROUTE_MESSAGE(RELEASED)) {
+        offer->is_busy = message->kind == ROUTE_MESSAGE(BUSY);
+        link->exposure->used(message->name, link->exposure->data);
+    } else if (offer->unreleased > 0) {
+        offer->unreleased -= 1;
+    }
+    if (offer->fence == 0 && offer->unreleased == 0 && !offer->is_busy)
+        g_hash_table_remove(link->offers, message->name);
+}
+
+static void on_received(const struct link_frame *frame, void *data)
+{
+    struct proxy_link *link = data;
+    message_autofree Brood__RouteMessage *message = route_message_decode(frame);
+    bool is_overloaded =
+        link_is_congested(link->link) || g_tree_nnodes(link->proofs) > SUBSCRIPTIONS_MAX;
+    if (message == NULL || is_overloaded) {
+        proxy_link_end(link);
+        return;
+    }
+    link->heard_ms = clock_boot_ms();
+    switch (message->kind) {
+    case ROUTE_MESSAGE(PING): answer_ping(link, message->number); break;
+    case ROUTE_MESSAGE(SUBSCRIBE): subscribe(link, message->proof); break;
+    case ROUTE_MESSAGE(BUSY):
+    case ROUTE_MESSAGE(QUIET):
+    case ROUTE_MESSAGE(RELEASED): update_offer(link, message); break;
+    default: proxy_link_end(link);
+    }
+}
+
+/* ------------------------------------------------------------------ opening and closing */
+
+static void on_broken(const char *reason, void *link)
+{
+    (void)reason; /* the proxy logs it */
+    proxy_link_end(link);
+}
+
+struct proxy_link *proxy_link_open(struct exposed_ports *exposure,
+                                   struct MHD_Connection *connection, void (*resumed)(void *data),
+                                   void *data)
+{
+    if (exposure->links->len == LINKS_MAX) return NULL;
+    g_autofree struct proxy_link *link = g_new(struct proxy_link, 1);
+    *link = (struct proxy_link){.exposure = exposure,
+                                .connection = connection,
+                                .resumed = resumed,
+                                .data = data,
+                                .heard_ms = clock_boot_ms()};
+    struct link_hooks hooks = {.data = link, .received = on_received, .broken = on_broken};
+    link->link = link_accept(exposure->loop, connection, &hooks);
+    if (link->link == NULL) return NULL;
+    link->proofs = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    link->offers = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    g_ptr_array_add(exposure->links, link);
+    return g_steal_pointer(&link);
+}
+
+void proxy_link_tick(struct proxy_link *link)
+{
+    if (clock_boot_ms() > link->heard_ms + ROUTE_SILENCE_MS) proxy_link_end(link);
+}
+
+void proxy_link_end(struct proxy_link *link)
+{
+    if (link->link == NULL) return;
+    /* The proxy has `idle` to come back and report its streams again. */
+    EACH_HASH_KEY (const char, name, link->offers) {
+        const struct offer *offer = g_hash_table_lookup(link->offers, name);
+        if (offer->is_busy) link->exposure->used(name, link->exposure->data);
+    }
+    g_ptr_array_remove_fast(link->exposure->links, link);
+    link_close(g_steal_pointer(&link->link));
+    MHD_resume_connection(link->connection);
+    link->resumed(link->data);
+}
+
+void proxy_link_free(struct proxy_link *link)
+{
+    g_assert(link->link == NULL);
+    g_tree_unref(link->proofs);
+    g_hash_table_unref(link->offers);
+    g_free(link);
+}
+
+struct exposed_ports *exposure_open(uv_loop_t *loop, const char *node,
+                                    const struct supervisor *supervisor,
+                                    void (*used)(const char *name, void *data), void *data)
+{
+    struct exposed_ports *exposure = g_new(struct exposed_ports, 1);
+    *exposure = (struct exposed_ports){.loop = loop,
+                                       .node = node,
+                                       .supervisor = supervisor,
+                                       .used = used,
+                                       .data = data,
+                                       .search_ms = UINT64_MAX};
+    exposure->links = g_ptr_array_new();
+    exposure->changed = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    deadline_open(&exposure->timer, loop, review_changes, exposure);
+    return exposure;
+}
+
+void exposure_close(struct exposed_ports *exposure)
+{
+    g_assert(exposure->links->len == 0);
+    g_ptr_array_unref(exposure->links);
+    g_hash_table_unref(exposure->changed);
+    deadline_close_and_free(&exposure->timer);
+}
