@@ -153,6 +153,7 @@ COMMAND(agent_command)
 COMMAND(agent_reload_command)
 COMMAND(agent_status_command)
 COMMAND(agent_worker_command)
+COMMAND(proxy_command)
 COMMAND(manual_command)
 COMMAND(complete_command)
 

@@ -65,6 +65,13 @@ void foreground_sleep(int64_t limit_ms)
     foreground_await(&is_stopping, limit_ms);
 }
 
+void foreground_finish(const bool *happened, int64_t limit_ms)
+{
+    is_stopping = false;
+    foreground_await(happened, limit_ms);
+    is_stopping = true;
+}
+
 struct program_run {
     uv_process_t process;
     bool ended;

@@ -21,6 +21,8 @@ bool foreground_is_stopping(void);
 bool foreground_await(const bool *happened, int64_t limit_ms);
 /* Runs the loop until the time limit or a stop signal. */
 void foreground_sleep(int64_t limit_ms);
+/* After a stop signal: runs the loop until `*happened`, the time limit or another stop signal. */
+void foreground_finish(const bool *happened, int64_t limit_ms);
 
 struct foreground_program {
     char **command;

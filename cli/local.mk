@@ -78,6 +78,7 @@ brood_SOURCES = cli/main.c \
 	cli/commands/init.c \
 	cli/commands/join.c \
 	cli/commands/manual.c \
+	cli/commands/proxy.c \
 	cli/commands/server.c \
 	cli/commands/server_main.c cli/commands/server_main.h \
 	cli/commands/server_recover.c \
@@ -87,7 +88,7 @@ brood_SOURCES = cli/main.c \
 	cli/setup/local_address.c cli/setup/local_address.h \
 	cli/setup/host_start.c cli/setup/host_start.h
 brood_LDFLAGS = $(AM_LDFLAGS) $(SANITIZER_LDFLAGS)
-brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(HTTP_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) lib/libbrood/libbrood.a
+brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(PROXY_LIBS) $(HTTP_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) lib/libbrood/libbrood.a
 
 # The program generates its man pages and its completions from the table of commands.
 manualdir = $(mandir)/man1

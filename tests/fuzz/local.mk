@@ -103,3 +103,9 @@ tests_fuzz_fuzz_import_SOURCES = tests/fuzz/fuzz_import.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_import_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=3000
 tests_fuzz_fuzz_import_LDADD = $(IMPORT_LIBS)
 tests_fuzz_fuzz_import_DEPENDENCIES = cli/import/libimport.a lib/model/libmodel.a
+
+check_PROGRAMS += tests/fuzz/fuzz_proxy
+tests_fuzz_fuzz_proxy_SOURCES = tests/fuzz/fuzz_proxy.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_proxy_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
+tests_fuzz_fuzz_proxy_LDADD = $(PROXY_LIBS)
+tests_fuzz_fuzz_proxy_DEPENDENCIES = cli/proxy/libproxy.a lib/base/libbase.a

@@ -1,0 +1,90 @@
+/* fuzz_proxy.c — any bytes as a request to the proxy, and as a response to it. What is forwarded
+ * does not depend on how the bytes are split, and is exactly one message with the same body. */
+#include "cli/proxy/decide/forwarding.h"
+#include "tests/fuzz/fuzz.h"
+#include <string.h>
+
+#define PLAIN_REQUEST "GET / HTTP/1.1\r\nHost: web.localhost\r\n\r\n"
+
+struct message {
+    struct http_reader reader;
+    GString *body;
+    size_t used;
+};
+
+static void message_free(struct message *message)
+{
+    http_reader_clear(&message->reader);
+    g_string_free(message->body, true);
+    g_free(message);
+}
+typedef struct message Message;
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(Message, message_free)
+
+static Message *read_message(enum message_role role, const char *bytes, size_t size, size_t step, bool as_chunks)
+{
+    Message *message = g_new0(Message, 1);
+    struct http_reader *reader = &message->reader;
+    message->body = g_string_new(NULL);
+    http_reader_begin(reader, role);
+    while (message->used < size && reader->stage <= READING_BODY) {
+        const char *at = bytes + message->used;
+        size_t part = MIN(step, size - message->used);
+        if (reader->stage == READING_HEAD) message->used += http_reader_read_head(reader, at, part);
+        else message->used += http_reader_read_body(reader, at, part, as_chunks, message->body);
+    }
+    http_reader_end(reader, as_chunks, message->body);
+    return message;
+}
+
+static void check_role(enum message_role role, const char *bytes, size_t size)
+{
+    g_autoptr(Message) whole = read_message(role, bytes, size, SIZE_MAX, false);
+    g_autoptr(Message) split = read_message(role, bytes, size, 1, false);
+    g_assert(whole->reader.stage == split->reader.stage);
+    if (whole->reader.stage == READING_FAILED) return;
+    g_assert(whole->used == split->used && g_string_equal(whole->body, split->body));
+
+    g_autoptr(GString) sent = g_string_new(NULL);
+    bool as_chunks = whole->reader.framing == FRAMING_CHUNKED;
+    if (role == ROLE_REQUEST) {
+        struct destination destination;
+        if (!forwarding_read_destination(&whole->reader, "localhost", "X-User", &destination)) return;
+        forwarding_write_request(&whole->reader, &destination, "::1", size % 2 == 0, sent);
+    } else {
+        g_autoptr(Message) request = read_message(ROLE_REQUEST, PLAIN_REQUEST, strlen(PLAIN_REQUEST), SIZE_MAX, false);
+        as_chunks = forwarding_uses_chunks(&request->reader, &whole->reader);
+        forwarding_write_response(&request->reader, &whole->reader, true, sent);
+    }
+    g_autoptr(Message) encoded = read_message(role, bytes, size, 7, as_chunks);
+    g_string_append_len(sent, encoded->body->str, (gssize)encoded->body->len);
+
+    g_autoptr(Message) again = read_message(role, sent->str, sent->len, SIZE_MAX, false);
+    if (again->reader.is_too_large) return; /* the proxy adds headers */
+    g_assert(again->reader.stage == READING_DONE && again->used == sent->len);
+    g_assert(g_string_equal(whole->body, again->body));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    check_role(ROLE_REQUEST, (const char *)data, size);
+    check_role(ROLE_RESPONSE, (const char *)data, size);
+    check_role(ROLE_RESPONSE_TO_HEAD, (const char *)data, size);
+    return 0;
+}
+
+void fuzz_seed(GPtrArray *corpus)
+{
+    static const char *const seeds[] = {
+        PLAIN_REQUEST,
+        "PUT http://a:80/x?y HTTP/1.0\r\nHost: a:80\r\nX-User: b\r\nContent-Length: 2\r\n\r\nhi",
+        "POST / HTTP/1.1\r\nHost: [::1]\r\nTransfer-Encoding: chunked\r\n\r\n2;a=b\r\nhi\r\n0\r\nA: b\r\n\r\n",
+        "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade, b\r\nB:\r\nUpgrade: websocket\r\nX-Forwarded-For: ::2\r\n\r\n",
+        "HTTP/1.1 100 Continue\r\n\r\n",
+        "HTTP/1.0 200 OK\r\nContent-Type: text/plain\r\n\r\nhello",
+        "HTTP/1.1 200\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi",
+        "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n",
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(seeds); i++)
+        g_ptr_array_add(corpus, g_bytes_new_static(seeds[i], strlen(seeds[i])));
+}
