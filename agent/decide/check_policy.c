@@ -6,6 +6,10 @@
 #define NEVER UINT64_MAX
 #define FIRST_WAIT_MS 20 /* between readiness probes; grows with each probe */
 #define LAST_WAIT_MS 1000
+/* A request may be waiting, and a refused connection costs little. So the pause between TCP probes
+ * is a small part of the time that the start has taken so far. */
+#define TCP_FIRST_WAIT_MS 8
+#define TCP_WAIT_DIVISOR 32
 #define EXPLAIN_MS 3000 /* a normal start is done by then and needs no extra report */
 #define READINESS_PROBE_MS 2000
 #define READINESS_COMMAND_MS 10000 /* Java and Erlang tools take seconds to start */
@@ -85,6 +89,7 @@ static void begin_readiness(struct check *check, uint64_t started_ms, uint64_t n
     /* A new agent must first read the notifications that queued up while there was none. */
     if (started_ms + LATE_MS < now_ms) check->limit_ms = MAX(check->limit_ms, now_ms + GRACE_MS);
     check->wait_ms = FIRST_WAIT_MS;
+    check->since_ms = now_ms;
     check->explain_ms = now_ms + EXPLAIN_MS;
     if (is_probed(check)) check->next_ms = now_ms;
 }
@@ -256,6 +261,8 @@ struct check_decision check_probe_done(struct check *check, bool good, const cha
     check->failed = counts ? check->failed + 1 : 0;
     g_strlcpy(check->last, good ? "" : why, sizeof check->last);
     if (check->phase == CHECK_READINESS) {
+        if (check->means == CHECK_TCP)
+            check->wait_ms = CLAMP((now_ms - check->since_ms) / TCP_WAIT_DIVISOR, TCP_FIRST_WAIT_MS, LAST_WAIT_MS);
         check->next_ms = now_ms + check->wait_ms;
         check->wait_ms = MIN(check->wait_ms + check->wait_ms / 2, (uint64_t)LAST_WAIT_MS);
         return explain(check, now_ms);

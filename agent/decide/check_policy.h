@@ -34,6 +34,7 @@ struct check {
     uint64_t next_ms;      /* of the next probe; UINT64_MAX: none, or one is running */
     uint64_t begun_ms;     /* start of the last probe */
     uint64_t wait_ms;      /* READINESS: delay before the next probe */
+    uint64_t since_ms;     /* READINESS: when the first probe was due */
     uint64_t explain_ms;   /* READINESS: a failed probe is reported from then on */
     bool stopping;         /* HEALTH: it has sent STOPPING=1, and must exit by limit_ms */
     uint64_t limit_ms;     /* when timeout_ms ends; UINT64_MAX: never */

@@ -90,6 +90,20 @@ START_TEST(readiness_is_probed_at_once_and_then_with_backoff)
 }
 END_TEST
 
+START_TEST(an_open_port_is_noticed_soon_with_a_bounded_number_of_probes)
+{
+    await(BROOD__READY__TYPE__TCP, 60000, 1000);
+    unsigned probes = 0;
+    for (uint64_t now_ms = 1000; now_ms < 60000; now_ms = check_deadline_ms(&check)) {
+        expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
+        check_probe_done(&check, false, "port 1: refused", now_ms);
+        if (now_ms < 1500) ck_assert_uint_le(check_deadline_ms(&check) - now_ms, 15);
+        probes++;
+    }
+    ck_assert_uint_lt(probes, 250);
+}
+END_TEST
+
 START_TEST(a_readiness_timeout_reports_the_last_probe_error)
 {
     await(BROOD__READY__TYPE__TCP, 500, 1000);
@@ -350,6 +364,7 @@ Suite *suite_check_policy(void)
     tcase_add_checked_fixture(tests, set_up, NULL);
     tcase_add_test(tests, a_child_without_checks_is_left_alone);
     tcase_add_test(tests, readiness_is_probed_at_once_and_then_with_backoff);
+    tcase_add_test(tests, an_open_port_is_noticed_soon_with_a_bounded_number_of_probes);
     tcase_add_test(tests, a_readiness_timeout_reports_the_last_probe_error);
     tcase_add_test(tests, no_failure_counts_in_the_start_period_until_a_check_was_good);
     tcase_add_test(tests, notify_readiness_passes_on_ready_and_otherwise_times_out);
