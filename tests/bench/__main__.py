@@ -27,6 +27,7 @@ from tests.bench import fleet_figures  # noqa: F401
 from tests.bench import key_figures  # noqa: F401
 from tests.bench import memory_figures  # noqa: F401
 from tests.bench import nomad_figures  # noqa: F401
+from tests.bench import proxy_figures  # noqa: F401
 from tests.bench import raft_figures  # noqa: F401
 from tests.bench import rollout_figures  # noqa: F401
 from tests.bench import schedule_figures  # noqa: F401

@@ -173,7 +173,7 @@ class Bench:
         made.start()
         return made
 
-    def wrk(self, name, url, connections, script=None, **environment):
+    def wrk(self, name, url, connections, script=None, host=None, **environment):
         command = [
             "wrk",
             "-t1",
@@ -184,6 +184,7 @@ class Bench:
             "--latency",
         ]
         command += ["-s", os.path.join(HERE, script)] if script else []
+        command += ["-H", f"Host: {host}"] if host else []
         done = subprocess.run(
             command + [url],
             capture_output=True,

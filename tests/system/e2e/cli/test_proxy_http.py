@@ -1,0 +1,337 @@
+"""How brood proxy speaks HTTP. To see and control every byte, the test plays both the client and the
+program: it listens on the port of a child that only sleeps."""
+
+import contextlib
+import http.client
+import os
+import re
+import signal
+import socket
+import sys
+
+import pytest
+
+from tests.lib.harness import DEADLINE_S, wait_until
+from tests.lib.programs import Program, fetch
+
+pytestmark = pytest.mark.cluster(servers=1, agents=1, closed=True)
+
+PROXY, METRICS = ("127.0.0.1", 4780), "127.0.0.1:4781"
+CHUNKED = "Transfer-Encoding: chunked"
+UPGRADE = ("Connection: Upgrade", "Upgrade: websocket")
+OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
+SHOW_KEY = """
+import os, socket
+server = socket.create_server(("", int(os.environ["BROOD_PORT_HTTP"])))
+while True:
+    with server.accept()[0] as peer:
+        if peer.recv(9999):
+            peer.sendall(b"HTTP/1.0 200 OK\\r\\n\\r\\n" + os.environb[b"BROOD_KEY"])
+"""
+
+
+def head(*lines):
+    return "\r\n".join([*lines, "", ""]).encode()
+
+
+def request(*headers, line="GET / HTTP/1.1", host="web.localhost"):
+    return head(line, f"Host: {host}", *headers)
+
+
+def post(*headers):
+    return request(*headers, line="POST / HTTP/1.1")
+
+
+class Peer:
+    """One end of a connection."""
+
+    def __init__(self, connection):
+        connection.settimeout(DEADLINE_S)
+        self.socket, self.file = connection, connection.makefile("rb")
+        self.send, self.read = connection.sendall, self.file.read
+        self.line = self.headers = None
+
+    def read_head(self):
+        self.line = self.file.readline().decode().strip()
+        self.headers = http.client.parse_headers(self.file)
+        return self.line
+
+    def read_status(self):
+        return int(self.read_head().split()[1])
+
+    def read_chunk(self):
+        return self.read(int(self.file.readline(), 16) + 2)[:-2]
+
+    def read_body(self):
+        if self.headers["Transfer-Encoding"]:
+            return b"".join(iter(self.read_chunk, b""))
+        return self.read(int(self.headers.get("Content-Length", -1)))
+
+    def read_response(self):
+        return self.read_status(), self.read_body()
+
+    def close(self):
+        self.file.close()
+        self.socket.close()
+
+
+def visit(data, source="127.0.0.1"):
+    client = Peer(socket.create_connection(PROXY, source_address=(source, 0)))
+    client.send(data)
+    return client
+
+
+def metric(name):
+    text = fetch(METRICS, "GET", "/metrics").text
+    return float(re.search(rf"^brood_proxy_{name} (\S+)$", text, re.M).group(1))
+
+
+def deploy(cluster, name, count, *command):
+    spec = {"count": count, "command": command, "ports": {"http": 0}, "expose": "http"}
+    cluster.apply([{"name": name, **spec}])
+
+
+def start_proxy(cluster, *flags, wrapper=()):
+    proxy = Program(cluster, f"proxy-{len(cluster.programs)}", [cluster.brood, "--server", cluster.url(), "proxy"])
+    proxy.flags, proxy.wrapper = ["--metrics-listen", METRICS, *flags], wrapper
+    token = cluster.run("token", "create", proxy.name, "--call", "all").stdout.strip()
+    proxy.environment = dict(cluster.environment, BROOD_TOKEN=token)
+    cluster.programs[proxy.name] = proxy.start()
+    wait_until("the proxy serves", lambda: "serving HTTP" in proxy.log_text())
+    return proxy
+
+
+class Site:
+    """The service "web" behind a proxy."""
+
+    def __init__(self, cluster, *flags, **options):
+        deploy(cluster, "web", 1, "/bin/sleep", "600")
+        ports = wait_until("it has a port", lambda: [child["ports"]["http"] for child in cluster.children() if child["ports"]])
+        self.port = ports[0]
+        self.listen()
+        cluster.wait_all_running(1)
+        self.proxy = start_proxy(cluster, *flags, **options)
+
+    def listen(self):
+        self.listener = socket.create_server(("", self.port))
+        self.listener.settimeout(DEADLINE_S)
+
+    def accept(self):
+        """The next connection that has a request. Readiness probes send none."""
+        while True:
+            program = Peer(self.listener.accept()[0])
+            if program.read_head():
+                return program
+
+    def next_request(self, program):
+        """On a stalled machine, the pooled connection may have expired."""
+        return program if program.read_head() else self.accept()
+
+    @contextlib.contextmanager
+    def exchange(self, data, **options):
+        """Yields the client and the program, which has read the head. Leaves nothing pooled."""
+        client = visit(data, **options)
+        program = self.accept()
+        yield client, program
+        client.close()
+        with contextlib.suppress(OSError):
+            program.socket.shutdown(socket.SHUT_WR)
+            program.read()
+        program.close()
+
+
+def test_the_proxy_forwards_each_kind_of_message(cluster):
+    site = Site(cluster)
+    with site.exchange(post(CHUNKED, "Expect: 100-continue")) as (client, program):
+        program.send(head("HTTP/1.1 100 Continue"))
+        assert client.read_status() == 100
+        client.send(b"2;a=b\r\nhi\r\n")
+        assert program.read(7) == b"2\r\nhi\r\n"
+        client.send(b"0\r\nA: b\r\n\r\n")
+        assert program.read(5) == b"0\r\n\r\n"
+        program.send(head("HTTP/1.0 200 OK", "Set-Cookie: a", "Set-Cookie: b") + b"until closed")
+        program.socket.shutdown(socket.SHUT_WR)
+        assert client.read_response() == (200, b"until closed")
+        assert client.headers.get_all("Set-Cookie") == ["a", "b"]
+
+    with site.exchange(request(line="GET / HTTP/1.0")) as (client, program):
+        program.send(head("HTTP/1.1 103 Early Hints") + head("HTTP/1.1 200 OK", CHUNKED))
+        program.send(b"2\r\nok\r\n0\r\n\r\n")
+        assert (client.read_status(), client.read()) == (200, b"ok")
+
+    with site.exchange(request(line="HEAD / HTTP/1.1") + request(host="none")) as (client, program):
+        program.send(OK)
+        assert (client.read_status(), client.headers["Content-Length"]) == (200, "2")
+        assert client.read_head() == "HTTP/1.1 404 Not Found"
+
+    with site.exchange(post("Content-Length: 8000000")) as (client, program):
+        program.send(head("HTTP/1.1 413 Too Large", "Content-Length: 0"))
+        client.send(bytes(8000000))
+        assert (client.read_status(), client.read()) == (413, b"")
+
+    client = visit(b"".join(request(line=f"GET /{n}?hidden HTTP/1.1") for n in range(20)))
+    programs = []
+    for number in range(20):
+        programs.append(site.next_request(programs[-1]) if programs else site.accept())
+        assert programs[-1].line == f"GET /{number}?hidden HTTP/1.1"
+        programs[-1].send(OK)
+        assert client.read_response() == (200, b"ok")
+    assert len(set(programs)) < 20
+    assert programs[-1].read() == b""
+    wait_until("it is logged", lambda: "GET web.localhost /19 200 2B" in site.proxy.log_text())
+    assert "hidden" not in site.proxy.log_text()
+    assert metric('requests_total{code="200"}') == 23
+
+
+def test_the_proxy_trusts_neither_clients_nor_programs(cluster):
+    site = Site(cluster)
+    for data in (
+        head("GET / HTTP/1.1"),
+        request("Host: other.localhost"),
+        request(host="a b.localhost"),
+        request(line="GET http://other.localhost/ HTTP/1.1"),
+        request(line="CONNECT web.localhost:80 HTTP/1.1"),
+        request(line="GET / HTTP/2.0"),
+        request("Colour : red"),
+        request("Colour: red", " or green"),
+        request("Colour: red\nSize: 1"),
+        post("Content-Length: many"),
+        post("Content-Length: 0", "Content-Length: 0"),
+        post("Content-Length: 0", CHUNKED),
+        post("Transfer-Encoding: gzip"),
+        post(CHUNKED) + b"two\r\n",
+        post(CHUNKED) + b"1\r\ntoo long\r\n",
+    ):
+        client = visit(data)
+        assert (client.read_status(), client.read()) == (400, b"400 Bad Request\n"), data
+    assert visit(request("Cookie: " + "a" * 40000)).read_status() == 431
+
+    claims = ("X-Forwarded-For: 192.0.2.1", "X-Forwarded-Proto: https", "X-Real-IP: 192.0.2.1")
+    dropped = ("Connection: Private, Upgrade", "Private: 1", "Upgrade: other", "X_Forwarded_Port: 1")
+    common = {"Host": "web.localhost", "X-Forwarded-Host": "web.localhost", "Empty": ""}
+    for source, wanted in {
+        "127.0.0.1": {"X-Forwarded-For": "192.0.2.1, 127.0.0.1", "X-Forwarded-Proto": "https", "X-Real-IP": "192.0.2.1"},
+        "127.0.0.9": {"X-Forwarded-For": "127.0.0.9", "X-Forwarded-Proto": "http"},
+    }.items():
+        with site.exchange(request("Empty:", *claims, *dropped), source=source) as (_, program):
+            assert sorted(program.headers.items()) == sorted({**common, **wanted}.items())
+
+    # A request that was repeated would get no response here.
+    for data in (b"", head("nonsense"), head("HTTP/1.1 101 Unasked", *UPGRADE)):
+        with site.exchange(post()) as (client, program):
+            program.send(data)
+            program.close()
+            assert client.read_response() == (502, b"502 Bad Gateway\n")
+    with site.exchange(request(line="GET / HTTP/1.0")) as (client, program):
+        program.send(head("HTTP/1.1 200 OK", CHUNKED) + b"2\r\nok\r\n")
+        program.close()
+        with pytest.raises(ConnectionResetError):
+            client.read()
+    with site.exchange(request() * 2) as (client, program):
+        program.send(OK + b"surplus")
+        assert program.read() == b""
+        site.accept().send(OK)
+        assert client.read(2 * len(OK)) == 2 * OK
+
+
+def assert_back_pressure(sender, receiver):
+    """Sends until the path is full, and checks that all of it arrives."""
+    block, sent = os.urandom(1 << 20), 0
+    sender.socket.settimeout(0.2)
+    with pytest.raises(socket.timeout):
+        while sent < 200 << 20:
+            sent += sender.socket.send(block[sent % len(block):])
+    sender.socket.settimeout(DEADLINE_S)
+    for start in range(0, sent, len(block)):
+        wanted = block[: sent - start]
+        assert receiver.read(len(wanted)) == wanted
+
+
+def test_the_proxy_streams_with_back_pressure_and_stops_gracefully(cluster):
+    site = Site(cluster)
+    with site.exchange(post(f"Content-Length: {1 << 40}")) as (client, program):
+        assert_back_pressure(client, program)
+        program.send(head("HTTP/1.1 200 OK", f"Content-Length: {1 << 40}"))
+        assert client.read_status() == 200
+        assert_back_pressure(program, client)
+
+    with site.exchange(request(*UPGRADE) + b"early") as (client, program):
+        program.send(OK)
+        assert program.read() == b""
+    with site.exchange(request(*UPGRADE) + b"early") as (client, program):
+        assert program.headers["Upgrade"] == "websocket"
+        program.send(head("HTTP/1.1 101 Switching Protocols", *UPGRADE) + b"hello")
+        assert (client.read_status(), client.read(5), program.read(5)) == (101, b"hello", b"early")
+        assert_back_pressure(client, program)
+        assert_back_pressure(program, client)
+        client.socket.shutdown(socket.SHUT_WR)
+        assert program.read() == b""
+        program.send(b"bye")
+        program.close()
+        assert client.read() == b"bye"
+
+    with site.exchange(request()) as (client, program), site.exchange(request()) as (_, events):
+        events.send(head("HTTP/1.1 200 OK", "Content-Type: text/event-stream"))
+        wait_until("the stream has begun", lambda: metric("streams") == 1)
+        site.proxy.process.send_signal(signal.SIGTERM)
+        assert events.read() == b""
+        program.send(OK)
+        assert client.read_response() == (200, b"ok")
+        assert client.headers["Connection"] == "close"
+    assert site.proxy.process.wait(DEADLINE_S) == 0
+
+
+def test_the_proxy_holds_unsent_requests_and_limits_connections(cluster):
+    site = Site(cluster, wrapper=["prlimit", "--nofile=90"])
+    site.listener.close()
+    client = visit(post("Content-Length: 2") + b"hi")
+    wait_until("a connection is refused", lambda: metric("connect_failures_total") > 0)
+    silent = [visit(b"") for _ in range(100)]
+    assert silent[0].read() == b""
+    assert metric("connections") == 30
+    site.listen()
+    program = site.accept()
+    assert program.read_body() == b"hi"
+    program.send(OK)
+    assert client.read_response() == (200, b"ok")
+
+
+def test_the_proxy_times_out_everything_but_streams(cluster):
+    site = Site(cluster, "--timeout", f"{2 * cluster.slow:g}s")
+    with site.exchange(request()) as (listener, events):
+        events.send(head("HTTP/1.1 200 OK", "Content-Type: text/event-stream"))
+        assert listener.read_status() == 200
+        clients = [visit(request()), visit(post("Content-Length: 1")), visit(b"GET /")]
+        programs = [site.accept(), site.accept()]
+        site.listener.close()
+        clients.append(visit(request()))
+        assert [client.read_status() for client in clients] == [504, 408, 408, 504]
+        assert [program.read() for program in programs] == [b"", b""]
+        events.send(b"data: 1\n\n")
+        assert listener.read_chunk() == b"data: 1\n\n"
+
+
+def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
+    def ask(host, *headers):
+        client.send(request(*headers, host=host))
+        status, body = client.read_response()
+        return body.decode() if status == 200 else status
+
+    deploy(cluster, "my.notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
+    proxy = start_proxy(cluster, "--domain", "apps.test")
+    client = visit(b"")
+    assert ask("Alice.My.Notes.Apps.Test.:80") == "alice"
+    assert ask("b.c.my.notes.apps.test") == "b.c"
+    for host in ("my.notes.apps.test", ".my.notes.apps.test", "a.notes.apps.test", "a.my.notes.localhost", "[::1]"):
+        assert ask(host) == 404, host
+    assert proxy.stop() == 0
+
+    start_proxy(cluster, "--key-header", "X-User")
+    client = visit(b"")
+    assert ask("my.notes.localhost", "x-user: Bob@example.com") == "Bob@example.com"
+    assert ask("my.notes.localhost") == 404
+    assert ask("alice.my.notes.localhost") == 404
+    assert ask("alice.my.notes.localhost", "X-User: bob") == 404
+    for second in ("X-User: alice", "X_User: alice", "Connection: X-User"):
+        client = visit(b"")
+        assert ask("my.notes.localhost", "X-User: bob", second) == 400
