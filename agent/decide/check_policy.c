@@ -262,7 +262,8 @@ struct check_decision check_probe_done(struct check *check, bool good, const cha
     g_strlcpy(check->last, good ? "" : why, sizeof check->last);
     if (check->phase == CHECK_READINESS) {
         if (check->means == CHECK_TCP)
-            check->wait_ms = CLAMP((now_ms - check->since_ms) / TCP_WAIT_DIVISOR, TCP_FIRST_WAIT_MS, LAST_WAIT_MS);
+            check->wait_ms = CLAMP((now_ms - check->since_ms) / TCP_WAIT_DIVISOR, TCP_FIRST_WAIT_MS,
+                                   LAST_WAIT_MS);
         check->next_ms = now_ms + check->wait_ms;
         check->wait_ms = MIN(check->wait_ms + check->wait_ms / 2, (uint64_t)LAST_WAIT_MS);
         return explain(check, now_ms);

@@ -32,7 +32,8 @@ static uv_tcp_t listener, metrics_listener;
 static bool parse_trusted_proxy(const struct cli_option *option, const char *text, GError **error)
 {
     char address[INET6_ADDRSTRLEN];
-    if (!proxy_parse_address(text, address)) return option_invalid(option, text, "an IP address", error);
+    if (!proxy_parse_address(text, address))
+        return option_invalid(option, text, "an IP address", error);
     return option_parse_texts(option, address, error);
 }
 
@@ -50,7 +51,8 @@ static bool parse_header_name(const struct cli_option *option, const char *text,
 }
 
 static const struct cli_option proxy_options[] = {
-    {"listen", 0, OPTION_TEXT(&options.listen, "IP:PORT"), "Listen address (default: " LISTEN_DEFAULT ")"},
+    {"listen", 0, OPTION_TEXT(&options.listen, "IP:PORT"),
+     "Listen address (default: " LISTEN_DEFAULT ")"},
     {"domain", 0, OPTION(parse_domain, &options.domain, "DOMAIN"),
      "The domain that follows the service in a host name (default: " DOMAIN_DEFAULT ")"},
     {"key-header", 0, OPTION(parse_header_name, &options.key_header, "NAME"),
@@ -77,7 +79,8 @@ static uint64_t reserve_descriptors(void)
 
 static void on_connection(uv_stream_t *stream, int status)
 {
-    if (status == 0) visitors_accept(stream->data, stream, stream == (uv_stream_t *)&metrics_listener);
+    if (status == 0)
+        visitors_accept(stream->data, stream, stream == (uv_stream_t *)&metrics_listener);
 }
 
 static bool listen_on(uv_tcp_t *handle, const char *address, unsigned *port, GError **error)
@@ -122,7 +125,8 @@ static int run_proxy(const struct invocation *call)
 {
     static const char *const loopback[] = {"127.0.0.1", "::1", NULL};
     g_autoptr(GError) error = NULL;
-    if (options.timeout_ms == 0) return command_fail(EXIT_USAGE, "--timeout must be greater than 0");
+    if (options.timeout_ms == 0)
+        return command_fail(EXIT_USAGE, "--timeout must be greater than 0");
     uv_loop_t *loop = api_loop(call->api);
     log_start("proxy");
     foreground_begin(loop);
@@ -139,7 +143,9 @@ static int run_proxy(const struct invocation *call)
         .routes = routes_open(&sources),
         .domain = options.domain != NULL ? options.domain : DOMAIN_DEFAULT,
         .key_header = options.key_header,
-        .trusted_proxies = options.trusted_proxies != NULL ? (const char *const *)options.trusted_proxies : loopback,
+        .trusted_proxies = options.trusted_proxies != NULL
+                               ? (const char *const *)options.trusted_proxies
+                               : loopback,
         .timeout_ms = (uint64_t)options.timeout_ms,
         .connections_max = reserve_descriptors(),
         .has_access_log = !options.no_access_log,
@@ -162,14 +168,15 @@ const struct command proxy_command = {
     .name = "proxy",
     .summary = "Forward HTTP requests to services and workers",
     .usage = "[OPTION...]",
-    .description = "Forwards requests for SERVICE.DOMAIN to the ready replicas of a service, and\n"
-                   "requests for KEY.SERVICE.DOMAIN to the worker of that key, which is started if\n"
-                   "necessary. Only the port that a spec names in 'expose' is reachable. The token\n"
-                   "needs the right 'call'. TLS and logins belong to a proxy in front of this one.\n\n"
-                   "After SIGTERM or SIGINT, requests in progress may finish within --timeout. A\n"
-                   "second signal ends them at once.\n\n"
-                   "  brood proxy &\n"
-                   "  curl http://alice.notes.localhost:4780/",
+    .description =
+        "Forwards requests for SERVICE.DOMAIN to the ready replicas of a service, and\n"
+        "requests for KEY.SERVICE.DOMAIN to the worker of that key, which is started if\n"
+        "necessary. Only the port that a spec names in 'expose' is reachable. The token\n"
+        "needs the right 'call'. TLS and logins belong to a proxy in front of this one.\n\n"
+        "After SIGTERM or SIGINT, requests in progress may finish within --timeout. A\n"
+        "second signal ends them at once.\n\n"
+        "  brood proxy &\n"
+        "  curl http://alice.notes.localhost:4780/",
     .options = {proxy_options},
     .run = run_proxy,
 };

@@ -105,7 +105,8 @@ struct tcp_socket *tcp_socket_connect(uv_loop_t *loop, const struct sockaddr_sto
                                       uint64_t timeout_ms)
 {
     struct tcp_socket *tcp = create(loop);
-    int code = uv_tcp_connect(&tcp->connecting, &tcp->handle, (const struct sockaddr *)address, on_connected);
+    int code = uv_tcp_connect(&tcp->connecting, &tcp->handle, (const struct sockaddr *)address,
+                              on_connected);
     tcp_socket_set_timeout(tcp, code == 0 ? timeout_ms : FAILURE_DELAY_MS);
     return tcp;
 }

@@ -25,7 +25,8 @@ void upstream_pool_put(struct route *route, struct tcp_socket *upstream)
 {
     bool is_clean = !upstream->has_ended && !upstream->has_failed && upstream->input->len == 0 &&
                     upstream->pending_writes == 0;
-    if (!is_clean || route->is_withdrawn || route->idle_connections.length >= IDLE_CONNECTIONS_MAX) {
+    if (!is_clean || route->is_withdrawn ||
+        route->idle_connections.length >= IDLE_CONNECTIONS_MAX) {
         tcp_socket_close(upstream);
         return;
     }

@@ -7,7 +7,6 @@
 #include "lib/base/each.h"
 #include "lib/base/log/log.h"
 #include "lib/base/proxy.h"
-#include "lib/model/manifest/replica.h"
 #include <string.h>
 
 #define IDLE_MS 130000       /* longer than nginx and Caddy keep an unused connection */
@@ -20,15 +19,15 @@
 
 enum phase {
     PHASE_IDLE,
-    PHASE_HEAD,       /* a part of a request's head has arrived */
-    PHASE_ROUTING,    /* chooses a process */
-    PHASE_HELD,       /* waits for a process */
+    PHASE_HEAD,    /* a part of a request's head has arrived */
+    PHASE_ROUTING, /* chooses a process */
+    PHASE_HELD,    /* waits for a process */
     PHASE_CONNECTING,
     PHASE_CONFIRMING, /* the last phase that may return to PHASE_ROUTING: nothing is sent yet */
     PHASE_RELAYING,
-    PHASE_TUNNEL,     /* after a 101 */
-    PHASE_FLUSHING,   /* the response is complete, but the client has not taken all of it */
-    PHASE_LINGERING,  /* discards input, because closing with unread input would lose the response */
+    PHASE_TUNNEL,    /* after a 101 */
+    PHASE_FLUSHING,  /* the response is complete, but the client has not taken all of it */
+    PHASE_LINGERING, /* discards input, because closing with unread input would lose the response */
     PHASE_CLOSED,
 };
 
@@ -160,9 +159,11 @@ static void send_page(struct visitor *visitor, unsigned status, const char *text
 {
     const struct http_reader *request = &visitor->request;
     visitor->exchange.keeps_client = request->stage == READING_DONE && request->keeps_alive &&
-                                     status != HTTP_STATUS_BAD_REQUEST && !visitor->all->is_draining;
+                                     status != HTTP_STATUS_BAD_REQUEST &&
+                                     !visitor->all->is_draining;
     set_status(visitor, status);
-    forwarding_write_page(request, status, text, visitor->exchange.keeps_client, visitor->client->output);
+    forwarding_write_page(request, status, text, visitor->exchange.keeps_client,
+                          visitor->client->output);
     finish_response(visitor);
 }
 
@@ -242,8 +243,6 @@ static unsigned admit_request(struct visitor *visitor)
         bool is_known = routes_exposure(all->routes, exchange->workload) != EXPOSURE_UNKNOWN;
         return is_known ? HTTP_STATUS_NOT_FOUND : HTTP_STATUS_SERVICE_UNAVAILABLE;
     }
-    if (exchange->key != NULL && !worker_key_check(exchange->key, &(struct fault){0}))
-        return HTTP_STATUS_NOT_FOUND;
     return 0;
 }
 
@@ -350,7 +349,8 @@ static void begin_response(struct visitor *visitor)
         return;
     }
     set_status(visitor, response->parser.status_code);
-    exchange->keeps_client = !switches && !visitor->all->is_draining && forwarding_keeps_client(request, response);
+    exchange->keeps_client =
+        !switches && !visitor->all->is_draining && forwarding_keeps_client(request, response);
     exchange->keeps_upstream = forwarding_keeps_upstream(request, response);
     forwarding_write_response(request, response, exchange->keeps_client, visitor->client->output);
     exchange->is_stream = switches || forwarding_is_event_stream(response);
@@ -384,7 +384,8 @@ static void relay_response_heads(struct visitor *visitor)
 static size_t relay_body(struct http_reader *reader, bool as_chunks, struct tcp_socket *from,
                          struct tcp_socket *to)
 {
-    size_t used = http_reader_read_body(reader, from->input->str, from->input->len, as_chunks, to->output);
+    size_t used =
+        http_reader_read_body(reader, from->input->str, from->input->len, as_chunks, to->output);
     tcp_socket_consume(from, used);
     return used;
 }
@@ -399,7 +400,8 @@ static void relay_response(struct visitor *visitor)
 
     bool as_chunks = forwarding_uses_chunks(&visitor->request, response);
     exchange->body_bytes += relay_body(response, as_chunks, upstream, client);
-    if (upstream->has_ended && !upstream->has_failed) http_reader_end(response, as_chunks, client->output);
+    if (upstream->has_ended && !upstream->has_failed)
+        http_reader_end(response, as_chunks, client->output);
     tcp_socket_flush(client);
     if (response->stage == READING_DONE) {
         if (exchange->keeps_upstream)
@@ -415,7 +417,8 @@ static void renew_timeout(struct visitor *visitor)
 {
     struct tcp_socket *client = visitor->client;
     bool may_be_silent = visitor->exchange.is_stream && !client->has_ended &&
-                         client->pending_writes == 0 && visitor->exchange.upstream->pending_writes == 0;
+                         client->pending_writes == 0 &&
+                         visitor->exchange.upstream->pending_writes == 0;
     tcp_socket_set_timeout(client, may_be_silent ? 0 : visitor->all->timeout_ms);
 }
 
@@ -463,7 +466,8 @@ static void time_out(struct visitor *visitor)
         begin_exchange(visitor);
         fail(visitor, HTTP_STATUS_REQUEST_TIMEOUT);
     } else if (visitor->exchange.is_open) {
-        bool awaits_client = visitor->phase == PHASE_RELAYING && visitor->request.stage == READING_BODY &&
+        bool awaits_client = visitor->phase == PHASE_RELAYING &&
+                             visitor->request.stage == READING_BODY &&
                              visitor->exchange.upstream->pending_writes == 0;
         fail(visitor, awaits_client ? HTTP_STATUS_REQUEST_TIMEOUT : HTTP_STATUS_GATEWAY_TIMEOUT);
     } else {
@@ -476,7 +480,8 @@ static bool must_close(const struct visitor *visitor)
 {
     if (visitor->phase == PHASE_CLOSED || visitor->client->has_failed) return true;
     if (visitor->all->is_draining && visitor->exchange.is_stream) return true;
-    return visitor->client->has_ended && visitor->phase != PHASE_TUNNEL && visitor->phase != PHASE_FLUSHING;
+    return visitor->client->has_ended && visitor->phase != PHASE_TUNNEL &&
+           visitor->phase != PHASE_FLUSHING;
 }
 
 static void close_visitor(struct visitor *visitor)

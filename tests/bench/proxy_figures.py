@@ -113,7 +113,12 @@ def proxy_figures(bench):
     specs = [
         {"name": "fixed", "command": [fixed, assigned, "100"]},
         {"name": "sockets", "command": [sys.executable, "-c", ACCEPT_WEBSOCKETS, assigned]},
-        {"name": "files", "command": [*files, assigned], "count": "on_demand", "on_demand": {"idle_ms": 300}},
+        {
+            "name": "files",
+            "command": [*files, assigned],
+            "count": "on_demand",
+            "on_demand": {"idle_ms": 300},
+        },
     ]
     cluster = bench.cluster(agents=1, lease_ms=10000)
     port = free_port()

@@ -21,7 +21,8 @@ static void message_free(struct message *message)
 typedef struct message Message;
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(Message, message_free)
 
-static Message *read_message(enum message_role role, const char *bytes, size_t size, size_t step, bool as_chunks)
+static Message *read_message(enum message_role role, const char *bytes, size_t size, size_t step,
+                             bool as_chunks)
 {
     Message *message = g_new0(Message, 1);
     struct http_reader *reader = &message->reader;
@@ -49,10 +50,12 @@ static void check_role(enum message_role role, const char *bytes, size_t size)
     bool as_chunks = whole->reader.framing == FRAMING_CHUNKED;
     if (role == ROLE_REQUEST) {
         struct destination destination;
-        if (!forwarding_read_destination(&whole->reader, "localhost", "X-User", &destination)) return;
+        if (!forwarding_read_destination(&whole->reader, "localhost", "X-User", &destination))
+            return;
         forwarding_write_request(&whole->reader, &destination, "::1", size % 2 == 0, sent);
     } else {
-        g_autoptr(Message) request = read_message(ROLE_REQUEST, PLAIN_REQUEST, strlen(PLAIN_REQUEST), SIZE_MAX, false);
+        g_autoptr(Message) request =
+            read_message(ROLE_REQUEST, PLAIN_REQUEST, strlen(PLAIN_REQUEST), SIZE_MAX, false);
         as_chunks = forwarding_uses_chunks(&request->reader, &whole->reader);
         forwarding_write_response(&request->reader, &whole->reader, true, sent);
     }
@@ -78,8 +81,10 @@ void fuzz_seed(GPtrArray *corpus)
     static const char *const seeds[] = {
         PLAIN_REQUEST,
         "PUT http://a:80/x?y HTTP/1.0\r\nHost: a:80\r\nX-User: b\r\nContent-Length: 2\r\n\r\nhi",
-        "POST / HTTP/1.1\r\nHost: [::1]\r\nTransfer-Encoding: chunked\r\n\r\n2;a=b\r\nhi\r\n0\r\nA: b\r\n\r\n",
-        "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade, b\r\nB:\r\nUpgrade: websocket\r\nX-Forwarded-For: ::2\r\n\r\n",
+        "POST / HTTP/1.1\r\nHost: [::1]\r\nTransfer-Encoding: "
+        "chunked\r\n\r\n2;a=b\r\nhi\r\n0\r\nA: b\r\n\r\n",
+        "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade, b\r\nB:\r\nUpgrade: "
+        "websocket\r\nX-Forwarded-For: ::2\r\n\r\n",
         "HTTP/1.1 100 Continue\r\n\r\n",
         "HTTP/1.0 200 OK\r\nContent-Type: text/plain\r\n\r\nhello",
         "HTTP/1.1 200\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi",

@@ -20,7 +20,8 @@ static bool read_host(const char *host, const char *domain, char name[ADDRESS_HO
     size_t domain_size = strlen(domain);
     if (size <= domain_size) return true;
     size -= domain_size + 1;
-    if (host[size] != '.' || g_ascii_strncasecmp(host + size + 1, domain, domain_size) != 0) return true;
+    if (host[size] != '.' || g_ascii_strncasecmp(host + size + 1, domain, domain_size) != 0)
+        return true;
     for (size_t i = 0; i < size; i++)
         name[i] = g_ascii_tolower(host[i]);
     name[size] = '\0';
@@ -99,7 +100,8 @@ static bool has_unusual_body(const struct http_reader *request)
            method != HTTP_PATCH;
 }
 
-bool forwarding_keeps_upstream(const struct http_reader *request, const struct http_reader *response)
+bool forwarding_keeps_upstream(const struct http_reader *request,
+                               const struct http_reader *response)
 {
     if (request->stage != READING_DONE || request->is_websocket) return false;
     if (request->parser.method == HTTP_HEAD || has_unusual_body(request)) return false;
@@ -151,8 +153,9 @@ static bool is_copied_to_upstream(enum header_kind kind, bool is_trusted)
            kind == HEADER_CONTENT_TYPE;
 }
 
-void forwarding_write_request(const struct http_reader *request, const struct destination *destination,
-                              const char *peer, bool is_trusted, GString *output)
+void forwarding_write_request(const struct http_reader *request,
+                              const struct destination *destination, const char *peer,
+                              bool is_trusted, GString *output)
 {
     g_string_append(output, http_method_str(request->parser.method));
     g_string_append_c(output, ' ');
@@ -185,8 +188,9 @@ static void write_persistence(const struct http_reader *request, bool keeps_clie
     else if (request->parser.http_minor == 0) write_header(output, "Connection", "keep-alive");
 }
 
-void forwarding_write_response(const struct http_reader *request, const struct http_reader *response,
-                               bool keeps_client, GString *output)
+void forwarding_write_response(const struct http_reader *request,
+                               const struct http_reader *response, bool keeps_client,
+                               GString *output)
 {
     unsigned status = response->parser.status_code;
     bool forbids_length = status < 200 || status == HTTP_STATUS_NO_CONTENT;
@@ -195,7 +199,8 @@ void forwarding_write_response(const struct http_reader *request, const struct h
         if (header->kind == HEADER_CONTENT_LENGTH && forbids_length) continue;
         if (header->kind < HEADER_DROPPED) write_header(output, header->name, header->value);
     }
-    if (forwarding_uses_chunks(request, response)) write_header(output, "Transfer-Encoding", "chunked");
+    if (forwarding_uses_chunks(request, response))
+        write_header(output, "Transfer-Encoding", "chunked");
     if (status == HTTP_STATUS_SWITCHING_PROTOCOLS) write_upgrade(output);
     if (status >= 200) write_persistence(request, keeps_client, output);
     g_string_append(output, "\r\n");

@@ -8,7 +8,8 @@
 
 /* The pointers are borrowed from the request. */
 struct destination {
-    char name[ADDRESS_HOST_SIZE]; /* the host in lower case, without the domain; "": another domain */
+    char name[ADDRESS_HOST_SIZE]; /* the host in lower case, without the domain; "": another domain
+                                   */
     const char *path;             /* with the query */
     const struct header *key;     /* NULL: the key header is not configured, or was not sent */
 };
@@ -25,13 +26,16 @@ bool forwarding_is_event_stream(const struct http_reader *response);
 bool forwarding_uses_chunks(const struct http_reader *request, const struct http_reader *response);
 /* These are asked when the final response begins: may the connection carry another request? */
 bool forwarding_keeps_client(const struct http_reader *request, const struct http_reader *response);
-bool forwarding_keeps_upstream(const struct http_reader *request, const struct http_reader *response);
+bool forwarding_keeps_upstream(const struct http_reader *request,
+                               const struct http_reader *response);
 
 /* `peer` is the client's IP address. Its forwarding headers are kept only if it `is_trusted`. */
-void forwarding_write_request(const struct http_reader *request, const struct destination *destination,
-                              const char *peer, bool is_trusted, GString *output);
-void forwarding_write_response(const struct http_reader *request, const struct http_reader *response,
-                               bool keeps_client, GString *output);
+void forwarding_write_request(const struct http_reader *request,
+                              const struct destination *destination, const char *peer,
+                              bool is_trusted, GString *output);
+void forwarding_write_response(const struct http_reader *request,
+                               const struct http_reader *response, bool keeps_client,
+                               GString *output);
 /* A whole response from the proxy itself. If `text` is NULL, the body only names the status.
  * `request` may be at any stage. */
 void forwarding_write_page(const struct http_reader *request, unsigned status, const char *text,

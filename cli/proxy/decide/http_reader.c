@@ -143,7 +143,8 @@ static int on_name(http_parser *parser, const char *text, size_t size)
 static int on_value(http_parser *parser, const char *text, size_t size)
 {
     struct http_reader *reader = parser->data;
-    struct header *header = &g_array_index(reader->headers, struct header, reader->headers->len - 1);
+    struct header *header =
+        &g_array_index(reader->headers, struct header, reader->headers->len - 1);
     while (size > 0 && g_ascii_isspace(text[size - 1]))
         size--;
     header->value = text;
@@ -166,7 +167,8 @@ static bool index_headers(struct http_reader *reader)
         header->value = terminate(reader, header->value, header->value_size);
         if (!header_name_is_valid(header->name)) return false;
         header->kind = classify(header);
-        bool must_be_single = header->kind == HEADER_HOST || header->kind == HEADER_CONTENT_LENGTH ||
+        bool must_be_single = header->kind == HEADER_HOST ||
+                              header->kind == HEADER_CONTENT_LENGTH ||
                               header->kind == HEADER_TRANSFER_ENCODING;
         if (must_be_single && reader->values[header->kind] != NULL) return false;
         reader->values[header->kind] = header->value;
@@ -233,7 +235,8 @@ static bool choose_framing(struct http_reader *reader)
 
     unsigned status = reader->parser.status_code;
     if (reader->role == ROLE_RESPONSE_TO_HEAD || status < 200 || status == 204 || status == 304) {
-        /* A faulty program sends the announced body anyway, which would precede the next response. */
+        /* A faulty program sends the announced body anyway, which would precede the next response.
+         */
         if (coding != NULL || reader->remaining_bytes > 0) reader->keeps_alive = false;
         reader->framing = FRAMING_NO_BODY;
     }
@@ -258,7 +261,8 @@ static enum reading_stage parse_head(struct http_reader *reader)
 static void end_head_line(struct http_reader *reader)
 {
     size_t size = reader->head->len - reader->line_start;
-    if (!is_valid_line(reader->head->str + reader->line_start, size)) reader->stage = READING_FAILED;
+    if (!is_valid_line(reader->head->str + reader->line_start, size))
+        reader->stage = READING_FAILED;
     else if (size > 2) reader->line_start = reader->head->len;
     else if (reader->line_start > 0) reader->stage = parse_head(reader);
     else g_string_truncate(reader->head, 0); /* some clients send an empty line after a body */

@@ -1,6 +1,7 @@
 #include "cli/proxy/decide/traffic.h"
 #include <glib.h>
 #include <inttypes.h>
+#include <stdbool.h>
 
 #define PREFIX "brood_proxy_"
 #define DELAY "response_delay_seconds"
@@ -40,7 +41,8 @@ char *traffic_format(const struct traffic *traffic)
     write_metric(text, "connect_failures_total", traffic->connect_failures,
                  "Failed attempts to connect to a process.");
 
-    describe(text, "requests_total", "counter", "Requests by status; 499 if the client left first.");
+    describe(text, "requests_total", "counter",
+             "Requests by status; 499 if the client left first.");
     for (unsigned status = 0; status < TRAFFIC_STATUSES; status++)
         if (traffic->responses[status] > 0)
             g_string_append_printf(text, PREFIX "requests_total{code=\"%u\"} %" PRIu64 "\n", status,

@@ -92,7 +92,11 @@ def deploy(cluster, name, count, *command):
 
 
 def start_proxy(cluster, *flags, wrapper=()):
-    proxy = Program(cluster, f"proxy-{len(cluster.programs)}", [cluster.brood, "--server", cluster.url(), "proxy"])
+    proxy = Program(
+        cluster,
+        f"proxy-{len(cluster.programs)}",
+        [cluster.brood, "--server", cluster.url(), "proxy"],
+    )
     proxy.flags, proxy.wrapper = ["--metrics-listen", METRICS, *flags], wrapper
     token = cluster.run("token", "create", proxy.name, "--call", "all").stdout.strip()
     proxy.environment = dict(cluster.environment, BROOD_TOKEN=token)
@@ -106,7 +110,10 @@ class Site:
 
     def __init__(self, cluster, *flags, **options):
         deploy(cluster, "web", 1, "/bin/sleep", "600")
-        ports = wait_until("it has a port", lambda: [child["ports"]["http"] for child in cluster.children() if child["ports"]])
+        ports = wait_until(
+            "it has a port",
+            lambda: [child["ports"]["http"] for child in cluster.children() if child["ports"]],
+        )
         self.port = ports[0]
         self.listen()
         cluster.wait_all_running(1)
@@ -207,10 +214,19 @@ def test_the_proxy_trusts_neither_clients_nor_programs(cluster):
     assert visit(request("Cookie: " + "a" * 40000)).read_status() == 431
 
     claims = ("X-Forwarded-For: 192.0.2.1", "X-Forwarded-Proto: https", "X-Real-IP: 192.0.2.1")
-    dropped = ("Connection: Private, Upgrade", "Private: 1", "Upgrade: other", "X_Forwarded_Port: 1")
+    dropped = (
+        "Connection: Private, Upgrade",
+        "Private: 1",
+        "Upgrade: other",
+        "X_Forwarded_Port: 1",
+    )
     common = {"Host": "web.localhost", "X-Forwarded-Host": "web.localhost", "Empty": ""}
     for source, wanted in {
-        "127.0.0.1": {"X-Forwarded-For": "192.0.2.1, 127.0.0.1", "X-Forwarded-Proto": "https", "X-Real-IP": "192.0.2.1"},
+        "127.0.0.1": {
+            "X-Forwarded-For": "192.0.2.1, 127.0.0.1",
+            "X-Forwarded-Proto": "https",
+            "X-Real-IP": "192.0.2.1",
+        },
         "127.0.0.9": {"X-Forwarded-For": "127.0.0.9", "X-Forwarded-Proto": "http"},
     }.items():
         with site.exchange(request("Empty:", *claims, *dropped), source=source) as (_, program):
@@ -240,7 +256,7 @@ def assert_back_pressure(sender, receiver):
     sender.socket.settimeout(0.2)
     with pytest.raises(socket.timeout):
         while sent < 200 << 20:
-            sent += sender.socket.send(block[sent % len(block):])
+            sent += sender.socket.send(block[sent % len(block) :])
     sender.socket.settimeout(DEADLINE_S)
     for start in range(0, sent, len(block)):
         wanted = block[: sent - start]
@@ -322,7 +338,13 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
     client = visit(b"")
     assert ask("Alice.My.Notes.Apps.Test.:80") == "alice"
     assert ask("b.c.my.notes.apps.test") == "b.c"
-    for host in ("my.notes.apps.test", ".my.notes.apps.test", "a.notes.apps.test", "a.my.notes.localhost", "[::1]"):
+    for host in (
+        "my.notes.apps.test",
+        ".my.notes.apps.test",
+        "a.notes.apps.test",
+        "a.my.notes.localhost",
+        "[::1]",
+    ):
         assert ask(host) == 404, host
     assert proxy.stop() == 0
 
