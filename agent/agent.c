@@ -245,7 +245,13 @@ static bool runs_child(const char *name, uint64_t epoch, void *data)
 static bool has_calls(const char *name, void *data)
 {
     const struct agent *agent = data;
+    if (exposure_has_requests(agent->exposure, name)) return true;
     return channel_has_calls(agent->channels, name);
+}
+
+static void note_use(const char *name, void *agent)
+{
+    agent_note_use(agent, name);
 }
 
 static bool has_ended(const char *name, uint64_t epoch, void *data)
@@ -420,8 +426,10 @@ static void open_channels(struct agent *agent)
         .data = agent, .report = report_states, .date_ms = cluster_date_ms, .feed = feed_event};
     agent->channels = channels_open(&agent->loop);
     agent->states = states_open(&agent->loop, agent->channels, agent->supervisor, &hooks);
-    agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->supervisor,
-                                    feed_event, agent_declines_sleep, agent);
+    agent->exposure =
+        exposure_open(&agent->loop, agent->options->name, agent->supervisor, note_use, agent);
+    agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->exposure,
+                                    agent->supervisor, feed_event, agent_declines_sleep, agent);
 }
 
 static void open_checks(struct agent *agent)
@@ -545,6 +553,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     open_cleanups(agent);
     http_hooks.channels = agent->channels;
     http_hooks.states = agent->states;
+    http_hooks.exposure = agent->exposure;
     http_hooks.instance = store_identity(agent->store)->instance;
     http_hooks.usage = agent->usage;
     agent->http =
@@ -582,6 +591,7 @@ void agent_close(struct agent *agent)
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */
     states_close(agent->states);
     channels_close(agent->channels);
+    exposure_close(agent->exposure);
     deadline_close(&agent->timer);
     deadline_close(&agent->leave_limit);
     deadline_close(&agent->exit_soon);

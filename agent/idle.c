@@ -46,7 +46,7 @@ bool agent_keep_awake(const char *name, uint64_t epoch, void *data)
 /* Whether a request to or from the worker is in progress. */
 static bool is_in_use_now(struct agent *agent, const char *name)
 {
-    return channel_is_in_use(agent->channels, name);
+    return channel_is_in_use(agent->channels, name) || exposure_is_in_use(agent->exposure, name);
 }
 
 /* Counts the last data on the connections to the worker's ports as use. `*silences` caches the

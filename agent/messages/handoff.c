@@ -1,4 +1,5 @@
 #include "agent/messages/handoff.h"
+#include "agent/exposure.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
@@ -12,6 +13,7 @@
 struct handoffs {
     struct channels *channels;
     struct states *states;
+    struct exposed_ports *exposure;
     const struct supervisor *supervisor;
     void (*feed)(const struct supervisor_event *event, void *data);
     bool (*declines_sleep)(const char *name, void *data);
@@ -252,9 +254,12 @@ static void feed_own_answer(struct handoff_request *request, bool is_in_use)
 static void await_calls(struct handoff_request *request, uint64_t now_ms)
 {
     struct channels *channels = request->handoffs->channels;
-    bool has_calls = channel_has_calls(channels, request->name);
+    /* A proxy reports its use of a process before it releases the process. */
+    bool has_requests = exposure_has_requests(request->handoffs->exposure, request->name);
+    bool has_calls = has_requests || channel_has_calls(channels, request->name);
     bool is_busy = has_calls || states_owes_state(request->handoffs->states, request->name);
     if (must_stay_awake(request)) feed_own_answer(request, true);
+    else if (has_requests && now_ms < request->limit_ms) poll_again(request, now_ms);
     else if (!request->asks_child) feed_own_answer(request, false);
     else if (!channel_is_open(channels, request->name, request->epoch, request->incarnation))
         feed_no_response(request, CHANNEL_ENDED);
@@ -383,13 +388,14 @@ static bool gate_is_open(const char *name, void *supervisor)
 }
 
 struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struct states *states,
-                               const struct supervisor *supervisor,
+                               struct exposed_ports *exposure, const struct supervisor *supervisor,
                                void (*feed)(const struct supervisor_event *event, void *data),
                                bool (*declines_sleep)(const char *name, void *data), void *data)
 {
     struct handoffs *handoffs = g_new(struct handoffs, 1);
     *handoffs = (struct handoffs){.channels = channels,
                                   .states = states,
+                                  .exposure = exposure,
                                   .supervisor = supervisor,
                                   .feed = feed,
                                   .declines_sleep = declines_sleep,

@@ -7,13 +7,14 @@
 #include "agent/messages/states.h"
 #include <uv.h>
 
+struct exposed_ports;
 struct handoffs;
-/* Borrows `channels`, `states` and `supervisor`, from which it reads the assignments, and which
- * decides from now on whether the channels' gates are open. `feed` receives the results. It is
- * called from the loop, never from one of these functions. `declines_sleep` is asked in an idle
- * stop, once the gate is closed. */
+/* Borrows `channels`, `states`, `exposure` and `supervisor`, from which it reads the assignments,
+ * and which decides from now on whether the channels' gates are open. `feed` receives the results.
+ * It is called from the loop, never from one of these functions. `declines_sleep` is asked in an
+ * idle stop, once the gate is closed. */
 struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struct states *states,
-                               const struct supervisor *supervisor,
+                               struct exposed_ports *exposure, const struct supervisor *supervisor,
                                void (*feed)(const struct supervisor_event *event, void *data),
                                bool (*declines_sleep)(const char *name, void *data), void *data);
 /* Cancels all requests; call it before channels_close. Freed by the loop's next turn. */

@@ -325,7 +325,7 @@ static void send_query(void *data)
 {
     struct routes *routes = data;
     g_autofree char *path =
-        g_strdup_printf("/v1/routes?index=%" PRIu64 "&wait_ms=%d", routes->index, WAIT_MS);
+        g_strdup_printf("/v1/proxy/routes?index=%" PRIu64 "&wait_ms=%d", routes->index, WAIT_MS);
     struct call_request request = {.method = "GET",
                                    .server = endpoints_current(routes->options.endpoints),
                                    .path = path,

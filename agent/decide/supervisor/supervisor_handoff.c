@@ -52,9 +52,13 @@ static void follow_delivery(struct supervisor *supervisor, struct child *child)
     supervisor_add_effect(supervisor, child, EFFECT_CONFLICT_DELIVER);
 }
 
+#define PROXIED_REQUESTS_MS 30000
+
 uint64_t supervisor_calls_ms(const struct supervisor *supervisor, const struct child *child)
 {
-    bool takes_calls = supervisor->has_calls != NULL && child->assignment->spec->channel;
+    if (supervisor->has_calls == NULL) return 0;
+    if (child->assignment->route_secret != NULL) return PROXIED_REQUESTS_MS;
+    bool takes_calls = child->assignment->spec->channel;
     bool hands_off = child->assignment->handoff != 0 || child->status->handoff != NULL;
     return takes_calls && !hands_off ? LIMIT_CALL_DEFAULT_MS : 0;
 }

@@ -49,7 +49,8 @@ bool supervisor_refuse(GError **error, enum error_code code, const char *name, c
 void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child);
 /* When the child's planned stop takes its next step without an event, or NO_DEADLINE. */
 uint64_t supervisor_stop_step_ms(const struct child *child);
-/* How long its calls may take after the stop delay; 0 if a hand-off waits for them instead. */
+/* How long its calls and proxied requests may take after the stop delay; 0 if it has only calls,
+ * and a hand-off waits for them instead. */
 uint64_t supervisor_calls_ms(const struct supervisor *supervisor, const struct child *child);
 /* Whether it has calls in progress for which no hand-off waits. */
 bool supervisor_awaits_calls(const struct supervisor *supervisor, const struct child *child);
