@@ -11,8 +11,8 @@ packages_format="clang-format-19"
 packages_format_python="black"
 packages_web="chromium chromium-driver"
 packages_openapi="nodejs npm"
-# For the tests of examples/recipes.
-packages_recipes="busybox-static podman procps runc etcd-server gunicorn haproxy postgresql python3-psycopg2"
+# For the tests of examples/recipes and of the tutorials.
+packages_recipes="busybox-static podman procps runc etcd-server fossil gunicorn haproxy postgresql python3-psycopg2"
 # For `make analyze`, and for tests/coverage.
 packages_analysis="clang-tidy-19"
 packages_coverage="gcovr"

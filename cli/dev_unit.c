@@ -21,11 +21,13 @@
 
 unsigned dev_http_port(const struct dev_settings *settings, enum dev_kind kind, unsigned number)
 {
-    return settings->http_port + DEV_BLOCK * (number - 1) + (kind == DEV_SERVER ? 0 : 2);
+    static const unsigned offsets[] = {[DEV_SERVER] = 0, [DEV_AGENT] = 2, [DEV_PROXY] = 3};
+    return settings->http_port + DEV_BLOCK * (number - 1) + offsets[kind];
 }
 
 char *dev_unit_name(enum dev_kind kind, unsigned number)
 {
+    if (kind == DEV_PROXY) return g_strdup("proxy");
     return kind == DEV_SERVER ? g_strdup_printf("server-%u", number)
                               : g_strdup_printf("agent-n%u", number);
 }
@@ -80,13 +82,22 @@ static void add_agent(GPtrArray *arguments, const struct dev_settings *settings,
     add(arguments, "--warden-pid-file", g_strdup_printf("%s/warden-n%u.pid", directory, number));
 }
 
+static void add_proxy(GPtrArray *arguments, const struct dev_settings *settings, unsigned number)
+{
+    unsigned port = dev_http_port(settings, DEV_PROXY, number);
+    g_ptr_array_add(arguments, g_strdup("proxy"));
+    add(arguments, "--server", server_addresses(settings));
+    add(arguments, "--listen", g_strdup_printf("127.0.0.1:%u", port));
+}
+
 char **dev_unit_arguments(const struct dev_settings *settings, enum dev_kind kind, unsigned number,
                           const char *program)
 {
     GPtrArray *arguments = g_ptr_array_new();
     g_ptr_array_add(arguments, g_strdup(program));
     if (kind == DEV_SERVER) add_server(arguments, settings, number);
-    else add_agent(arguments, settings, number);
+    else if (kind == DEV_AGENT) add_agent(arguments, settings, number);
+    else add_proxy(arguments, settings, number);
     g_ptr_array_add(arguments, NULL);
     return (char **)g_ptr_array_free(arguments, FALSE);
 }

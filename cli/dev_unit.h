@@ -1,4 +1,4 @@
-/* dev_unit.h — one process of `brood dev`: a server, or an agent (whose process is a warden). */
+/* dev_unit.h — one process of `brood dev`: a server, an agent's warden, or the proxy. */
 #ifndef BROOD_CLI_DEV_UNIT_H
 #define BROOD_CLI_DEV_UNIT_H
 
@@ -13,17 +13,18 @@ struct dev_settings {
     const char *election_ms; /* for the servers to check; NULL: 200 */
     char *directory;         /* absolute */
     bool restarts;
+    bool has_proxy;
 };
 
-enum dev_kind { DEV_SERVER, DEV_AGENT };
+enum dev_kind { DEV_SERVER, DEV_AGENT, DEV_PROXY };
 
 /* Ports: a block of ten for each number. Server i has +0 (HTTP) and +1 (Raft) of block i, agent i
- * has +2. */
+ * has +2. The proxy has +3 of the first block. */
 #define DEV_BLOCK 10
 #define DEV_UNITS_MAX 50
 unsigned dev_http_port(const struct dev_settings *settings, enum dev_kind kind, unsigned number);
 
-/* Pure. "server-1", "agent-n2". Newly allocated. */
+/* Pure. "server-1", "agent-n2", "proxy". Newly allocated. */
 char *dev_unit_name(enum dev_kind kind, unsigned number);
 /* Pure. The arguments of `program` (argv[0]): a NULL-terminated vector for g_strfreev. */
 char **dev_unit_arguments(const struct dev_settings *settings, enum dev_kind kind, unsigned number,

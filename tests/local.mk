@@ -33,6 +33,7 @@ check-local:
 endif
 EXTRA_DIST += tests/coverage tests/lib/timeout.h tests/system/architectures/run tests/system/archive/check tests/system/fresh/boot \
 	tests/system/import/cases tests/system/openapi tests/system/proxy/nginx tests/system/shipping/run tests/system/web/axe \
+	tests/system/routing/yjs \
 	$(wildcard $(addprefix $(srcdir)/tests/,*.py */*.py system/*/*.py system/e2e/*/*.py))
 dist-hook:
 	rm -rf $(distdir)/tests/system/openapi/__pycache__

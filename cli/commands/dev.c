@@ -86,8 +86,8 @@ static void dev_move_on(struct dev *dev)
         dev_signal_all(dev, DEV_SERVER, SIGTERM);
         uv_timer_start(&dev->limit, on_limit, limit_ms, 0);
     }
-    if (dev->phase == PHASE_SERVERS_STOP &&
-        (dev->forced || dev_count_running(dev, DEV_SERVER) == 0)) {
+    unsigned remaining = dev_count_running(dev, DEV_SERVER) + dev_count_running(dev, DEV_PROXY);
+    if (dev->phase == PHASE_SERVERS_STOP && (dev->forced || remaining == 0)) {
         dev->phase = PHASE_DOWN;
         uv_stop(&dev->loop);
     }
@@ -106,6 +106,7 @@ static void dev_end(struct dev *dev, int exit_code)
     EACH_POINTER (struct unit, unit, dev->units) {
         uv_timer_stop(&unit->timer);
     }
+    dev_signal_all(dev, DEV_PROXY, SIGTERM);
     dev_signal_all(dev, DEV_AGENT, SIGTERM); /* each child has its own stop timeout */
     dev_move_on(dev);
 }
@@ -288,6 +289,7 @@ static void dev_start(struct dev *dev, const char *program)
     for (unsigned i = 1; i <= settings->agents; i++)
         dev_add_unit(dev, DEV_AGENT, i, program);
     dev_await_leftovers(dev);
+    if (settings->has_proxy) dev_add_unit(dev, DEV_PROXY, 1, program);
     for (guint i = 0; i < dev->units->len && dev->phase == PHASE_UP; i++) {
         struct unit *unit = g_ptr_array_index(dev->units, i);
         unit_start(unit);
@@ -295,6 +297,9 @@ static void dev_start(struct dev *dev, const char *program)
         printf("%-10s pid %-8d http://127.0.0.1:%-6u log %s\n", unit->name, (int)unit->pid,
                dev_http_port(settings, unit->kind, unit->number), unit->log);
     }
+    if (dev->phase == PHASE_UP && settings->has_proxy)
+        printf("workers    http://KEY.SERVICE.localhost:%u/\n",
+               dev_http_port(settings, DEV_PROXY, 1));
     if (dev->phase == PHASE_UP)
         printf("dashboard  http://127.0.0.1:%u/   (press Ctrl-C to stop the cluster)\n",
                settings->http_port);
@@ -357,7 +362,7 @@ static struct {
     int servers, agents, http_port;
     char *data_dir, *election_ms;
     int64_t lease_ms;
-    bool no_restart;
+    bool no_restart, no_proxy;
 } options = {
     .servers = 1, .agents = 1, .http_port = HTTP_PORT_DEFAULT, .lease_ms = LEASE_DEFAULT_MS};
 
@@ -374,6 +379,8 @@ static const struct cli_option dev_options[] = {
      "Election timeout of the servers; raise it on a slow machine"},
     {"no-restart", 0, OPTION_FLAG(&options.no_restart),
      "Do not restart servers and agents that exit (useful for testing failures)"},
+    {"no-proxy", 0, OPTION_FLAG(&options.no_proxy),
+     "Do not start 'brood proxy', which otherwise listens on PORT+3"},
     {0},
 };
 
@@ -393,10 +400,20 @@ static bool check_options(void)
     return true;
 }
 
+/* Credentials in the environment belong to another cluster, so the proxy must not inherit them. */
+static void forget_credentials(void)
+{
+    static const char *const names[] = {"BROOD_CACERT", "BROOD_CERT", "BROOD_CERT_KEY",
+                                        "BROOD_TOKEN", "BROOD_TOKEN_FILE"};
+    for (size_t i = 0; i < G_N_ELEMENTS(names); i++)
+        g_unsetenv(names[i]);
+}
+
 static int run_dev(const struct invocation *call)
 {
     (void)call;
     if (!check_options()) return EXIT_USAGE;
+    forget_credentials();
     g_autoptr(GError) error = NULL;
     g_autofree char *program = g_file_read_link("/proc/self/exe", &error);
     if (program == NULL)
@@ -416,7 +433,8 @@ static int run_dev(const struct invocation *call)
                                     .lease_ms = options.lease_ms,
                                     .election_ms = options.election_ms,
                                     .directory = directory,
-                                    .restarts = !options.no_restart};
+                                    .restarts = !options.no_restart,
+                                    .has_proxy = !options.no_proxy};
     int exit_code = dev_run(&settings, program);
     if (temporary && !folder_remove(directory, &error))
         return command_fail(exit_code != EXIT_DONE ? exit_code : EXIT_FAILED, "%s", error->message);

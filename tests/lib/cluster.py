@@ -435,7 +435,7 @@ class DevCluster(Cluster):
     """A cluster run by `brood dev`, which restarts a server or an agent that exits, unless
     `restart` is off. With `installed`, it runs copies of the programs, which `install` can replace.
     The first copies come from the build in $BROOD_FORMER, if that is set. --slow raises
-    short leases and election timeouts."""
+    short leases and election timeouts. With `proxy`, `brood proxy` runs at `proxy_address`."""
 
     def __init__(
         self,
@@ -448,8 +448,10 @@ class DevCluster(Cluster):
         restart=True,
         installed=False,
         election_ms=ELECTION_MS,
+        proxy=False,
     ):
         super().__init__(tools, directory, port, servers, agents)
+        self.proxy_address = f"127.0.0.1:{port + 3}" if proxy else None
         self.lease_ms, self.restart = max(lease_ms, int(3000 * self.slow)), restart
         self.timers = (
             ["--election-ms", str(max(election_ms, int(300 * self.slow)))] if election_ms else []
@@ -477,6 +479,7 @@ class DevCluster(Cluster):
                     str(self.lease_ms),
                     *self.timers,
                     *([] if self.restart else ["--no-restart"]),
+                    *([] if self.proxy_address else ["--no-proxy"]),
                 ],
             )
         ]

@@ -89,12 +89,17 @@ class ManagedCluster(Cluster):
         )
         server.expect_alive()
 
+    def agent_flags(self, number):
+        """A subclass can give the agent of a machine further options."""
+        return []
+
     def start_agent(self, number):
         agent = super().new_agent(f"n{number}")
         agent.arguments[2:] = [
             f"--config={self.home(number)}/agent.conf",
             f"--agent-pid-file={self.data}/agent-n{number}.pid",
             f"--warden-pid-file={self.data}/warden-n{number}.pid",
+            *self.agent_flags(number),
         ]
         self.programs[agent.name] = agent.start()
         self.agent_count = max(self.agent_count, number)

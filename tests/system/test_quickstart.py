@@ -20,6 +20,7 @@ def test_quickstart_starts_the_examples_once_and_stops_them(directory, network):
         expect_equal({child["state"] for child in children}, {"running"}, "the children's states")
         expect_equal({child["node"] for child in children}, {"n1", "n2", "n3"}, "their nodes")
         expect("<html" in fetch(address, "GET", "/").text.lower(), "the dashboard is not served")
+        assert fetch(f"127.0.0.1:{port + 3}", "GET", "/").status == 404, "the proxy's response"
         expect("already running" in call(*start), "a second start does not find the cluster")
     finally:
         run("./quickstart", "--stop", "--data-dir", data)

@@ -9,3 +9,8 @@ noinst_PROGRAMS += tests/system/e2e/counter
 tests_system_e2e_counter_SOURCES = tests/system/e2e/counter.c
 tests_system_e2e_counter_CFLAGS = $(tests_system_e2e_witness_CFLAGS)
 tests_system_e2e_counter_LDFLAGS =
+
+noinst_PROGRAMS += tests/system/e2e/web_worker
+tests_system_e2e_web_worker_SOURCES = tests/system/e2e/web_worker.c
+tests_system_e2e_web_worker_CFLAGS = $(tests_system_e2e_witness_CFLAGS) -pthread
+tests_system_e2e_web_worker_LDFLAGS =

@@ -215,11 +215,13 @@ PAGES = {
     "README.md": try_after_quickstart,
     "docs/tutorials/getting-started.md": try_after_quickstart,
     "docs/tutorials/workers.md": try_after_quickstart,
+    "docs/tutorials/web-workers.md": try_after_quickstart,
     "README.md#a-cluster-of-three-machines": try_three_machines,
     "docs/guides/operating.md": try_operating,
     "docs/guides/packages.md": try_growing,
 }
 MARKS = {
+    "docs/tutorials/web-workers.md": [pytest.mark.extended, pytest.mark.needs("fossil")],
     "docs/tutorials/getting-started.md": pytest.mark.manual,  # takes half a minute
     "docs/guides/packages.md": pytest.mark.extended,
 }

@@ -48,6 +48,9 @@ START_TEST(servers_and_agents_get_their_own_ports_and_files)
         "/bin/brood agent --name n4 --servers 127.0.0.1:4700,127.0.0.1:4710 --data-dir "
         "/d/agent-n4 --http 127.0.0.1:4732 --label zone=a --agent-pid-file "
         "/d/agent-n4.pid --warden-pid-file /d/warden-n4.pid");
+    expect_arguments(
+        &settings, DEV_PROXY, 1,
+        "/bin/brood proxy --server 127.0.0.1:4700,127.0.0.1:4710 --listen 127.0.0.1:4703");
     settings.servers = 1;
     settings.election_ms = "900";
     expect_arguments(&settings, DEV_SERVER, 1,
