@@ -40,6 +40,7 @@ struct offer {
     uint64_t fence;      /* of the process that is offered; 0: none is */
     unsigned unreleased; /* withdrawals */
     bool is_busy;
+    bool was_busy; /* at any time, so the proxy may have a confirmed connection */
 };
 
 /* ------------------------------------------------------------------ offers */
@@ -128,7 +129,10 @@ bool exposure_has_requests(struct exposed_ports *exposure, const char *name)
     exposure_review(exposure, name);
     EACH_POINTER (const struct proxy_link, link, exposure->links) {
         const struct offer *offer = g_hash_table_lookup(link->offers, name);
-        if (offer != NULL && (offer->fence != 0 || offer->unreleased > 0)) return true;
+        /* A proxy reports BUSY before it asks for a confirmation. A stalled proxy therefore delays
+         * only the stops of processes that it has used. */
+        if (offer == NULL || !offer->was_busy) continue;
+        if (offer->fence != 0 || offer->unreleased > 0) return true;
     }
     return false;
 }
@@ -168,6 +172,7 @@ static void update_offer(struct proxy_link *link, const Brood__RouteMessage *mes
     if (offer == NULL) return;
     if (message->kind != ROUTE_MESSAGE(RELEASED)) {
         offer->is_busy = message->kind == ROUTE_MESSAGE(BUSY);
+        if (offer->is_busy) offer->was_busy = true;
         link->exposure->used(message->name, link->exposure->data);
     } else if (offer->unreleased > 0) {
         offer->unreleased -= 1;
