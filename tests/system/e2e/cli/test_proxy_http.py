@@ -1,5 +1,5 @@
-"""How brood proxy speaks HTTP. To see and control every byte, the test plays both the client and the
-program: it listens on the port of a child that only sleeps."""
+"""How brood proxy speaks HTTP. To see and control every byte, the test plays both the client and
+the program: a child shares its listening socket with the test."""
 
 import contextlib
 import http.client
@@ -20,6 +20,14 @@ PROXY, METRICS = ("127.0.0.1", 4780), "127.0.0.1:4781"
 CHUNKED = "Transfer-Encoding: chunked"
 UPGRADE = ("Connection: Upgrade", "Upgrade: websocket")
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
+SHARE_LISTENER = """
+import os, signal, socket
+server = socket.create_server(("", int(os.environ["BROOD_PORT_HTTP"])))
+mailbox = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+mailbox.connect("\\0listener")
+socket.send_fds(mailbox, [b"."], [server.fileno()])
+signal.pause()
+"""
 SHOW_KEY = """
 import os, socket
 server = socket.create_server(("", int(os.environ["BROOD_PORT_HTTP"])))
@@ -109,19 +117,14 @@ class Site:
     """The service "web" behind a proxy."""
 
     def __init__(self, cluster, *flags, **options):
-        deploy(cluster, "web", 1, "/bin/sleep", "600")
-        ports = wait_until(
-            "it has a port",
-            lambda: [child["ports"]["http"] for child in cluster.children() if child["ports"]],
-        )
-        self.port = ports[0]
-        self.listen()
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as mailbox:
+            mailbox.bind("\0listener")
+            mailbox.settimeout(DEADLINE_S)
+            deploy(cluster, "web", 1, sys.executable, "-Sc", SHARE_LISTENER)
+            self.listener = socket.socket(fileno=socket.recv_fds(mailbox, 1, 1)[1][0])
+        self.listener.settimeout(DEADLINE_S)
         cluster.wait_all_running(1)
         self.proxy = start_proxy(cluster, *flags, **options)
-
-    def listen(self):
-        self.listener = socket.create_server(("", self.port))
-        self.listener.settimeout(DEADLINE_S)
 
     def accept(self):
         """The next connection that has a request. Readiness probes send none."""
@@ -299,13 +302,13 @@ def test_the_proxy_streams_with_back_pressure_and_stops_gracefully(cluster):
 
 def test_the_proxy_holds_unsent_requests_and_limits_connections(cluster):
     site = Site(cluster, wrapper=["prlimit", "--nofile=90"])
-    site.listener.close()
+    site.listener.shutdown(socket.SHUT_RD)
     client = visit(post("Content-Length: 2") + b"hi")
     wait_until("a connection is refused", lambda: metric("connect_failures_total") > 0)
     silent = [visit(b"") for _ in range(100)]
-    assert silent[0].read() == b""
+    assert silent[-30].read() == b""
     assert metric("connections") == 30
-    site.listen()
+    site.listener.listen()
     program = site.accept()
     assert program.read_body() == b"hi"
     program.send(OK)
@@ -319,7 +322,7 @@ def test_the_proxy_times_out_everything_but_streams(cluster):
         assert listener.read_status() == 200
         clients = [visit(request()), visit(post("Content-Length: 1")), visit(b"GET /")]
         programs = [site.accept(), site.accept()]
-        site.listener.close()
+        site.listener.shutdown(socket.SHUT_RD)
         clients.append(visit(request()))
         assert [client.read_status() for client in clients] == [504, 408, 408, 504]
         assert [program.read() for program in programs] == [b"", b""]
