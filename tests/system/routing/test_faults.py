@@ -19,9 +19,24 @@ NODES = ["n1", "n2", "n3"]
 
 
 class FewPortsCluster(ManagedCluster):
+    ports = PORTS
+
     def agent_flags(self, number):
         first = 20000 + 100 * number
-        return ["--ports", f"{first}-{first + PORTS - 1}"]
+        return ["--ports", f"{first}-{first + self.ports - 1}"]
+
+
+class OnePortCluster(FewPortsCluster):
+    ports = 1
+
+
+def start_proxy(cluster, address):
+    servers = ",".join(map(cluster.url, cluster.numbers()))
+    arguments = [cluster.brood, "proxy", "--server", servers, "--listen", address]
+    proxy = Program(cluster, f"proxy-{address.partition(':')[2]}", arguments)
+    proxy.environment = cluster.environment
+    cluster.programs[proxy.name] = proxy.start()
+    return proxy
 
 
 class Trial:
@@ -40,7 +55,7 @@ class Trial:
         )
         self.site.release()
         addresses = [f"127.0.0.1:{cluster.port + offset}" for offset in (3, 13)]
-        self.proxies = {address: self.start_proxy(address) for address in addresses}
+        self.proxies = {address: start_proxy(cluster, address) for address in addresses}
         self.visitors = []
         all_keys = itertools.cycle(self.keys)
         for number, proxy in enumerate(self.proxies):
@@ -51,15 +66,6 @@ class Trial:
             for factor in (1, 1.5, 2):
                 key = f"drowsy{number}-{int(10 * factor)}"
                 self.visitors.append((proxy, itertools.repeat(key), factor * IDLE_MS / 1000))
-
-    def start_proxy(self, address):
-        cluster = self.cluster
-        servers = ",".join(map(cluster.url, cluster.numbers()))
-        arguments = [cluster.brood, "proxy", "--server", servers, "--listen", address]
-        proxy = Program(cluster, f"proxy-{address.partition(':')[2]}", arguments)
-        proxy.environment = cluster.environment
-        cluster.programs[proxy.name] = proxy.start()
-        return proxy
 
     def brood(self, *arguments):
         done = self.cluster.run(*arguments)
@@ -94,6 +100,10 @@ class Trial:
         self.brood("node", "drain", node)
         self.brood("node", "undrain", node)
 
+    def stop_node(self):
+        assert self.cluster.programs[f"agent-{self.busy_node()}"].stop() == 0
+        self.cluster.start()
+
     def kill_workers(self):
         """Only requests for the killed workers may fail."""
         keys = self.random.sample(BUSY_KEYS, 2)
@@ -107,14 +117,13 @@ class Trial:
         unit = f"agent-{self.busy_node()}"
         pid = self.cluster.kill(unit)
         wait_until("the agent is replaced", lambda: self.cluster.pid(unit) not in (None, pid))
-        return lambda visit: True
 
     def kill_node(self):
         node = self.busy_node()
         self.cluster.kill_node(node)
         self.cluster.programs[f"agent-{node}"].end()
         self.cluster.start()
-        return lambda visit: True
+        return lambda visit: visit.status == 502
 
     def kill_leader(self):
         self.cluster.server(self.cluster.wait_leader()).end()
@@ -168,6 +177,7 @@ class Trial:
         release,
         restart,
         drain,
+        stop_node,
         kill_workers,
         kill_agent,
         kill_node,
@@ -216,3 +226,29 @@ def test_requests_reach_only_their_key_and_at_most_once(cluster, options):
     remark(
         f"{len(visits)} requests, {len(processes(visits))} processes, {PORTS * len(NODES)} ports"
     )
+
+
+@pytest.mark.cluster(kind=OnePortCluster, servers=1, agents=1)
+def test_a_stale_route_does_not_lead_to_the_next_owner_of_its_port(cluster):
+    site = Site(cluster, count="on_demand", on_demand={"auto_create": False})
+    site.release()
+    address, workers = f"127.0.0.1:{cluster.port + 3}", "/v1/services/site/workers"
+    proxy = start_proxy(cluster, address)
+
+    def pass_port(former, key):
+        cluster.api("DELETE", f"{workers}/{former}?wait")
+        cluster.api("PUT", f"{workers}/{key}", status=(200, 201))
+
+    cluster.api("PUT", f"{workers}/first", status=(200, 201))
+    site.wait_served(address, "first")
+    pass_port("first", "alice")  # the proxy learns this route, but has no connection to it
+    with site.connect(address) as connection:
+        assert site.post(connection, "nobody").status == 404
+        proxy.freeze()
+        # When the proxy continues, it finds this request before the withdrawal of the route.
+        connection.request("POST", "/", b"stale", site.headers("alice"))
+        pass_port("alice", "bob")
+        proxy.thaw()
+        response = connection.getresponse()
+        assert response.status == 404, response.read()
+    assert "stale" not in site.journal.read_text()
