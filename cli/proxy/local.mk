@@ -5,7 +5,7 @@ cli_proxy_libproxy_a_SOURCES = \
 	cli/proxy/decide/http_reader.c cli/proxy/decide/http_reader.h \
 	cli/proxy/decide/traffic.c cli/proxy/decide/traffic.h \
 	cli/proxy/node_link.c cli/proxy/node_link.h \
-	cli/proxy/routes.c cli/proxy/routes.h \
+	cli/proxy/route_table.c cli/proxy/route_table.h \
 	cli/proxy/tcp_socket.c cli/proxy/tcp_socket.h \
 	cli/proxy/upstream_pool.c cli/proxy/upstream_pool.h \
 	cli/proxy/visitors.c cli/proxy/visitors.h

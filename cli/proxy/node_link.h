@@ -1,9 +1,9 @@
-/* node_link.h — the proxy's link to one agent, and the routes that it offers. For routes.c; it also
- * implements the route_* functions of routes.h. Loop thread only. */
+/* node_link.h — the proxy's link to one agent, and the routes that it offers. For route_table.c; it
+ * also implements the route_* functions of route_table.h. Loop thread only. */
 #ifndef BROOD_PROXY_NODE_LINK_H
 #define BROOD_PROXY_NODE_LINK_H
 
-#include "cli/proxy/routes.h"
+#include "cli/proxy/route_table.h"
 #include "lib/httpd/route_message.h"
 
 /* How often node_link_tick is called. */

@@ -2,7 +2,7 @@
 #ifndef BROOD_PROXY_UPSTREAM_POOL_H
 #define BROOD_PROXY_UPSTREAM_POOL_H
 
-#include "cli/proxy/routes.h"
+#include "cli/proxy/route_table.h"
 #include "cli/proxy/tcp_socket.h"
 
 /* Takes over a connection whose response is complete. Closes it unless it is fit for reuse. */

@@ -4,7 +4,7 @@
 #define BROOD_PROXY_VISITORS_H
 
 #include "cli/proxy/decide/traffic.h"
-#include "cli/proxy/routes.h"
+#include "cli/proxy/route_table.h"
 
 /* The owner sets the first group of members, which are borrowed, and zeroes the others. */
 struct visitors {

@@ -9,7 +9,7 @@ import pytest
 
 from tests.lib.harness import assert_stays, kill_all, remark, table, wait_until
 from tests.lib.managed import ManagedCluster
-from tests.lib.programs import Program
+from tests.lib.programs import Program, send_request
 from tests.lib.visitors import Site
 
 PORTS = 24  # of each node
@@ -243,7 +243,8 @@ def test_a_stale_route_does_not_lead_to_the_next_owner_of_its_port(cluster):
     site.wait_served(address, "first")
     pass_port("first", "alice")  # the proxy learns this route, but has no connection to it
     with site.connect(address) as connection:
-        assert site.post(connection, "nobody").status == 404
+        assert send_request(connection, "GET", "/", None, site.headers("nobody")).status == 404
+        assert connection.sock is not None, "the proxy has closed the connection"
         proxy.freeze()
         # When the proxy continues, it finds this request before the withdrawal of the route.
         connection.request("POST", "/", b"stale", site.headers("alice"))

@@ -1,4 +1,4 @@
-#include "cli/proxy/routes.h"
+#include "cli/proxy/route_table.h"
 #include "cli/proxy/node_link.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"

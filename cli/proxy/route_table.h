@@ -1,10 +1,11 @@
-/* routes.h — the processes to which the proxy may send requests (docs/decisions/0083-routes.md).
+/* route_table.h — the processes to which the proxy may send requests
+ * (docs/decisions/0083-routes.md).
  *
  * The servers name the exposed workloads and the nodes. Each node's agent offers its ready
  * processes, and withdraws one before it stops it, so running processes stay reachable without the
  * servers. Loop thread only. Callbacks come from the loop, never from one of these functions. */
-#ifndef BROOD_PROXY_ROUTES_H
-#define BROOD_PROXY_ROUTES_H
+#ifndef BROOD_PROXY_ROUTE_TABLE_H
+#define BROOD_PROXY_ROUTE_TABLE_H
 
 #include "lib/client/client.h"
 #include "lib/client/endpoints.h"
