@@ -307,6 +307,7 @@ static char **warden_arguments(const char *program, GError **error)
     add(arguments, "--data-dir", options.data_dir);
     add(arguments, "--http", options.http);
     add(arguments, "--advertise", options.advertise);
+    add(arguments, "--ports", options.ports);
     add(arguments, "--tls-dir", options.tls_dir);
     if (options.tls_dir == NULL) {
         add(arguments, "--tls-ca", options.tls_ca);

@@ -237,9 +237,9 @@ def test_a_stale_route_does_not_lead_to_the_next_owner_of_its_port(cluster):
 
     def pass_port(former, key):
         cluster.api("DELETE", f"{workers}/{former}?wait")
-        cluster.api("PUT", f"{workers}/{key}", status=(200, 201))
+        assert cluster.api("PUT", f"{workers}/{key}", status=(200, 201))["ports"] == ports
 
-    cluster.api("PUT", f"{workers}/first", status=(200, 201))
+    ports = cluster.api("PUT", f"{workers}/first", status=(200, 201))["ports"]
     site.wait_served(address, "first")
     pass_port("first", "alice")  # the proxy learns this route, but has no connection to it
     with site.connect(address) as connection:
