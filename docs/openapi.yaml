@@ -4324,7 +4324,7 @@ components:
         key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With `key`: the index at which the key was created. The worker gets no files of an earlier key of the same name."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "With `key`: the parameters that were given for it. The spec has the defaults."}
         workload: {"type": "string", "nullable": true, "description": "With `expose` in the spec: the service or child under whose name the proxy reaches the process."}
-        route_secret: {"type": "string", "nullable": true, "description": "With `workload`: its secret, as in `GET /v1/routes`."}
+        route_secret: {"type": "string", "nullable": true, "description": "With `workload`: its secret, as in `GET /v1/proxy/routes`."}
         spec_digest: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies the spec. The agent returns it when it registers."}
         keeps_spec: {"type": "boolean", "nullable": true, "description": "A recovery has lost the spec of this epoch. `spec` has only the name, and the agent keeps the spec that it has."}
         adopted: {"type": "boolean", "nullable": true, "description": "The servers have learned of this epoch from the agent, and need its status."}
@@ -5014,7 +5014,7 @@ components:
       required: ["name"]
       additionalProperties: false
       properties:
-        name: {"type": "string", "description": "Up to 32 of `a-z0-9_`. The worker gets `BROOD_PARAM_<NAME>`. Required.", "example": "build"}
+        name: {"type": "string", "description": "Up to 32 of `a-z0-9_`. The worker gets `BROOD_PARAM_<NAME>`. Required."}
         default: {"type": "string", "maxLength": 256, "nullable": true, "description": "Without a default, the parameter is required."}
         pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a given value must match."}
     LeaseGrant:
