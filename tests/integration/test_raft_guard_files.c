@@ -65,6 +65,8 @@ static int end_and_restart(void (*scenario)(void), unsigned *acknowledged)
     pid_t child = fork();
     ck_assert_int_ge(child, 0);
     if (child == 0) {
+        /* With the inherited loop it could consume a wake-up that the parent still needs. */
+        ck_assert_int_eq(uv_loop_init(&files_loop), 0);
         files_open(&one, directory, 1, address, true);
         files_await_ready(&one);
         scenario();
