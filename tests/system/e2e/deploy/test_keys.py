@@ -119,7 +119,7 @@ def test_a_replacement_does_not_succeed_while_the_old_process_runs(cluster):
     os.kill(pid, signal.SIGKILL)
     wait_until("it is replaced", lambda: cluster.child("web")["pid"] not in (pid, None))
     assert cluster.api("POST", "/v1/names/web/call?timeout_ms=30000", b"null") == 2
-    os.kill(cluster.child("web")["pid"], signal.SIGKILL)
+    cluster.api("PUT", "/v1/children/web?wait", SPEC)  # so that the cluster can stop
 
 
 def test_pages_list_each_key_once_and_wake_none(cluster):
