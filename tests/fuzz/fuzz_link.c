@@ -1,7 +1,9 @@
 /* fuzz_link.c — any bytes as the frames between a server and an agent. A frame that is accepted
  * encodes to the same bytes, and is incomplete without its last byte. The check of its body accepts
  * everything that the JSON parser does. */
+#include "lib/base/message.h"
 #include "lib/httpd/link_frame.h"
+#include "lib/httpd/route_message.h"
 #include "lib/model/json/json.h"
 #include "tests/fuzz/fuzz.h"
 #include <string.h>
@@ -16,6 +18,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct link_frame frame;
     for (ssize_t used; (used = link_frame_decode(bytes, size, &frame)) > 0;
          bytes += used, size -= (size_t)used) {
+        message_free(route_message_decode(&frame));
         g_autoptr(GString) again = g_string_new(NULL);
         link_frame_append(again, &frame);
         g_assert(again->len == (size_t)used && again->len <= size &&
@@ -25,19 +28,27 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     return 0;
 }
 
+#define DIGEST "0123456789abcdef0123456789abcdef"
+
+static GBytes *offer_seed(void)
+{
+    static const char offer[] = "{\"kind\":\"offer\",\"name\":\"web-0\",\"workload\":\"web\","
+                                "\"fence\":65537,\"port\":8080,\"proof\":\"" DIGEST DIGEST "\"}";
+    struct link_frame frame = {.kind = FRAME_ROUTE, .body = {offer, strlen(offer)}};
+    GString *seed = g_string_new(NULL);
+    link_frame_append(seed, &frame);
+    return g_string_free_to_bytes(seed);
+}
+
 void fuzz_seed(GPtrArray *corpus)
 {
     static const char body[] = "{\"a\":[-1.5e3,true,null,{}],\"b\":\"\\u00e9\\n\"}";
+    g_ptr_array_add(corpus, offer_seed());
     g_ptr_array_add(corpus, g_bytes_new_static(body, strlen(body)));
     for (enum frame_kind kind = 0; kind < FRAME_KINDS; kind++) {
         GString *seed = g_string_new(NULL);
-        link_frame_append(seed, &(struct link_frame){kind,
-                                                     7,
-                                                     812,
-                                                     5000,
-                                                     "web",
-                                                     "0123456789abcdef0123456789abcdef",
-                                                     {body, strlen(body)}});
+        struct link_frame frame = {kind, 7, 812, 5000, "web", DIGEST, {body, strlen(body)}};
+        link_frame_append(seed, &frame);
         link_frame_append(seed, &(struct link_frame){.kind = kind, .id = 8});
         g_ptr_array_add(corpus, g_string_free_to_bytes(seed));
     }

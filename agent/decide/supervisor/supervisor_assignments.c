@@ -132,11 +132,17 @@ static void keep_own_spec(const struct supervisor *supervisor, Brood__Assignment
 }
 
 /* A process stays exposed until it has ended, although the servers omit its route after a recovery,
- * and while they stop it for a spec without `expose`. Borrows from the current assignment. */
-static void keep_own_route(const struct supervisor *supervisor, Brood__Assignment *assignment)
+ * and may stop it with a spec that exposes another port or none. Borrows from the current
+ * assignment, and uses `spec` as storage. */
+static void keep_own_route(const struct supervisor *supervisor, Brood__Assignment *assignment,
+                           Brood__ChildSpec *spec)
 {
     const Brood__Assignment *own = supervisor_assignment(supervisor, assignment->spec->name);
     if (own == NULL || own->epoch != assignment->epoch) return;
+    *spec = *assignment->spec;
+    spec->expose = own->spec->expose;
+    assignment->spec = spec;
+    if (assignment->route_secret != NULL) return;
     assignment->workload = own->workload;
     assignment->route_secret = own->route_secret;
 }
@@ -153,7 +159,8 @@ bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment
     Brood__Assignment overridden = *assignment;
     assignment = &overridden;
     if (assignment->keeps_spec) keep_own_spec(supervisor, &overridden);
-    if (assignment->route_secret == NULL) keep_own_route(supervisor, &overridden);
+    Brood__ChildSpec spec;
+    keep_own_route(supervisor, &overridden, &spec);
     /* An assignment made just before the leave is reported as ended, so that the child moves at
      * once. */
     if (supervisor->stops_all) override_for_leave(supervisor, &overridden);

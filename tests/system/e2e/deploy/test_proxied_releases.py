@@ -1,9 +1,11 @@
 """Releases behind the proxy that `brood dev` starts."""
 
 import itertools
+import pathlib
 
 import pytest
 
+from tests.lib.harness import wait_until
 from tests.lib.visitors import NO_KEY, Site
 
 
@@ -21,3 +23,16 @@ def test_a_release_of_a_single_replica_behind_the_proxy_fails_no_request(cluster
     assert not failed, f"{len(failed)} of {len(visits)} requests failed: {failed[:5]}"
     assert {visit.text.split()[2] for visit in visits} == {"1", "2", "3"}
     site.check()
+
+
+@pytest.mark.cluster(servers=1, agents=1, proxy=True)
+def test_a_stopping_process_keeps_the_port_that_its_own_spec_exposed(cluster):
+    ports = {"http": 0, "admin": 0}
+    site = Site(cluster, ports=ports, stop_delay_ms=600000, update={"stable_ms": 0})
+    site.release()
+    spec = cluster.child("site")["spec"]
+    cluster.api("PUT", "/v1/children/site?adopt", spec | {"expose": "admin"})
+    log = pathlib.Path(cluster.data, "agent-n1.log")
+    wait_until("the stop has begun", lambda: "stop delayed" in log.read_text())
+    assert site.visit(cluster.proxy_address).status == 200
+    cluster.api("PUT", "/v1/children/site?adopt", spec | {"stop_delay_ms": 0})
