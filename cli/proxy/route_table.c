@@ -20,6 +20,8 @@
 #define RETRY_MAX_MS 250u
 /* Wake-ups in progress, each of which has a connection to a server. Further ones wait. */
 #define WAKES_MAX 64
+/* A service whose workers do not become ready must leave some for the other services. */
+#define WORKLOAD_WAKES_MAX 48
 
 struct routes {
     struct routes_options options;
@@ -27,8 +29,9 @@ struct routes {
     Brood__Routes *listed;    /* the last response; NULL: none yet */
     GHashTable *nodes;        /* name, borrowed from `listed` → struct node_link */
     GHashTable *destinations; /* name → struct destination */
-    unsigned wakes;
-    GQueue finished; /* struct route_wait, to be called back by `idle` */
+    GPtrArray *waking;        /* struct destination, with a wake-up in progress */
+    GQueue awaiting_list;     /* struct route_wait, while `listed` is NULL */
+    GQueue finished;          /* struct route_wait, to be called back by `idle` */
     uv_idle_t idle;
     uv_timer_t tick;
 
@@ -143,7 +146,7 @@ static void on_woken(struct call_response *response, void *data)
     struct destination *destination = data;
     struct routes *routes = destination->routes;
     destination->wake = NULL;
-    routes->wakes -= 1;
+    g_ptr_array_remove_fast(routes->waking, destination);
     if (response->outcome == CLIENT_CANCELLED) return;
     if (response->status == 0 || call_failed_with(response, FAULT_NO_LEADER))
         fail_over(routes, response);
@@ -154,10 +157,20 @@ static void on_woken(struct call_response *response, void *data)
     retry_later(destination);
 }
 
+static bool may_wake(const struct destination *destination)
+{
+    const GPtrArray *waking = destination->routes->waking;
+    if (destination->wake != NULL || waking->len >= WAKES_MAX) return false;
+    unsigned of_workload = 0;
+    EACH_POINTER (const struct destination, other, waking)
+        if (strcmp(other->workload, destination->workload) == 0) of_workload += 1;
+    return of_workload < WORKLOAD_WAKES_MAX;
+}
+
 static void send_wake(struct destination *destination)
 {
     struct routes *routes = destination->routes;
-    if (destination->wake != NULL || routes->wakes >= WAKES_MAX) return;
+    if (!may_wake(destination)) return;
     g_autofree char *key = g_uri_escape_string(destination->key, NULL, FALSE);
     g_autofree char *path = g_strdup_printf("/v1/services/%s/workers/%s?visitor&timeout_ms=%d",
                                             destination->workload, key, WAIT_MS);
@@ -167,7 +180,7 @@ static void send_wake(struct destination *destination)
                                    .timeout_ms = WAIT_MS + RESPONSE_TIMEOUT_MS,
                                    .data = destination,
                                    .done = on_woken};
-    routes->wakes += 1;
+    g_ptr_array_add(routes->waking, destination);
     destination->wake = call_send(routes->options.client, &request);
 }
 
@@ -249,6 +262,12 @@ struct route *routes_acquire(struct routes *routes, const char *workload, const 
     return route;
 }
 
+void routes_await_list(struct routes *routes, struct route_wait *wait)
+{
+    g_assert(routes->listed == NULL);
+    route_wait_enqueue(wait, &routes->awaiting_list);
+}
+
 void routes_await(struct routes *routes, const char *workload, const char *key,
                   struct route_wait *wait)
 {
@@ -318,6 +337,8 @@ static void on_listed(struct call_response *response, void *data)
     update_workloads(routes, routes->listed);
     update_nodes(routes, routes->listed);
     deadline_set(&routes->next_query, clock_boot_ms() + QUERY_PAUSE_MS);
+    while (!g_queue_is_empty(&routes->awaiting_list))
+        finish_wait(g_queue_peek_head(&routes->awaiting_list), ROUTE_TRY_AGAIN, routes);
     if (former == NULL) routes->options.loaded(routes->options.data);
 }
 
@@ -360,6 +381,7 @@ struct routes *routes_open(const struct routes_options *options)
         g_error("cannot set up TLS: out of memory");
     routes->nodes = nodes_new();
     routes->destinations = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, destination_free);
+    routes->waking = g_ptr_array_new();
     client_keep_connections(options->client, WAKES_MAX + 1);
     uv_idle_init(options->loop, &routes->idle);
     routes->idle.data = routes;
@@ -376,6 +398,7 @@ void routes_close(struct routes *routes)
     if (routes->query != NULL) client_cancel(routes->query);
     g_hash_table_unref(routes->nodes);
     g_hash_table_unref(routes->destinations);
+    g_ptr_array_unref(routes->waking);
     g_hash_table_unref(routes->links.workloads);
     gnutls_certificate_free_credentials(routes->links.credentials);
     message_free(routes->listed);

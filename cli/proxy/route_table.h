@@ -71,6 +71,8 @@ struct route_wait {
     uint64_t ping;
     enum route_outcome outcome;
 };
+/* After EXPOSURE_UNKNOWN: waits until a server has responded, and ends with ROUTE_TRY_AGAIN. */
+void routes_await_list(struct routes *routes, struct route_wait *wait);
 /* After routes_acquire has returned NULL: waits for a route, and wakes the worker of `key`. */
 void routes_await(struct routes *routes, const char *workload, const char *key,
                   struct route_wait *wait);

@@ -21,7 +21,7 @@ enum phase {
     PHASE_IDLE,
     PHASE_HEAD,    /* a part of a request's head has arrived */
     PHASE_ROUTING, /* chooses a process */
-    PHASE_HELD,    /* waits for a process */
+    PHASE_HELD,    /* waits for a process, or for the first list of workloads */
     PHASE_CONNECTING,
     PHASE_CONFIRMING, /* the last phase that may return to PHASE_ROUTING: nothing is sent yet */
     PHASE_RELAYING,
@@ -36,7 +36,7 @@ struct exchange {
     bool is_open;
     uint64_t began_ms;
     struct destination destination;
-    const char *workload, *key;
+    const char *workload, *host_key; /* the parts of the host name; it may have no key */
     struct route *route;
     struct tcp_socket *upstream;
     unsigned status; /* 0 until the final response begins */
@@ -203,28 +203,16 @@ static void step_lingering(struct visitor *visitor)
 
 /* ---------------------------------------------------------------- reading a request */
 
-/* Sets the workload and the key, or returns false. Both may contain dots, so the longest exposed
- * name wins. A configured key header is the only source of keys: a front proxy sets it after a
- * login, whereas the visitor chooses the host name. */
-static bool find_workload(const struct visitors *all, struct exchange *exchange)
+/* Sets the workload, which is the name's last label, and the key that may precede it. */
+static void split_host_name(struct exchange *exchange)
 {
     char *name = exchange->destination.name;
-    enum exposure exposure = routes_exposure(all->routes, name);
+    char *dot = strrchr(name, '.');
     exchange->workload = name;
-    if (exposure == EXPOSURE_REPLICAS) return true;
-    if (all->key_header != NULL) {
-        if (exposure != EXPOSURE_WORKERS || exchange->destination.key == NULL) return false;
-        exchange->key = exchange->destination.key->value;
-        return true;
-    }
-    for (char *dot = strchr(name, '.'); dot != NULL; dot = strchr(dot + 1, '.')) {
-        if (routes_exposure(all->routes, dot + 1) != EXPOSURE_WORKERS) continue;
-        *dot = '\0';
-        exchange->key = name;
-        exchange->workload = dot + 1;
-        return true;
-    }
-    return false;
+    if (dot == NULL) return;
+    *dot = '\0';
+    exchange->host_key = name;
+    exchange->workload = dot + 1;
 }
 
 /* Returns 0, or the status with which the request is refused. */
@@ -239,10 +227,12 @@ static unsigned admit_request(struct visitor *visitor)
         return HTTP_STATUS_BAD_REQUEST;
     if (visitor->is_for_metrics)
         return strcmp(exchange->destination.path, "/metrics") == 0 ? 0 : HTTP_STATUS_NOT_FOUND;
-    if (!find_workload(all, exchange)) {
-        bool is_known = routes_exposure(all->routes, exchange->workload) != EXPOSURE_UNKNOWN;
-        return is_known ? HTTP_STATUS_NOT_FOUND : HTTP_STATUS_SERVICE_UNAVAILABLE;
-    }
+    split_host_name(exchange);
+    if (exchange->workload[0] == '\0') return HTTP_STATUS_NOT_FOUND;
+    /* A front proxy sets the key header after a login. A visitor must not get around that, either
+     * by connecting directly or by choosing a host name. */
+    if (exchange->destination.key != NULL && !visitor->is_trusted) return HTTP_STATUS_FORBIDDEN;
+    if (all->key_header != NULL && exchange->host_key != NULL) return HTTP_STATUS_NOT_FOUND;
     return 0;
 }
 
@@ -293,9 +283,22 @@ static void step_routing(struct visitor *visitor)
     struct visitors *all = visitor->all;
     struct exchange *exchange = &visitor->exchange;
     release_route(visitor);
-    exchange->route = routes_acquire(all->routes, exchange->workload, exchange->key);
+    enum exposure exposure = routes_exposure(all->routes, exchange->workload);
+    if (exposure == EXPOSURE_UNKNOWN) {
+        routes_await_list(all->routes, &visitor->wait);
+        enter(visitor, PHASE_HELD);
+        return;
+    }
+    const char *key = exchange->host_key;
+    if (exposure == EXPOSURE_WORKERS && exchange->destination.key != NULL)
+        key = exchange->destination.key->value;
+    if (exposure != (key != NULL ? EXPOSURE_WORKERS : EXPOSURE_REPLICAS)) {
+        fail(visitor, HTTP_STATUS_NOT_FOUND);
+        return;
+    }
+    exchange->route = routes_acquire(all->routes, exchange->workload, key);
     if (exchange->route == NULL) {
-        routes_await(all->routes, exchange->workload, exchange->key, &visitor->wait);
+        routes_await(all->routes, exchange->workload, key, &visitor->wait);
         enter(visitor, PHASE_HELD);
         return;
     }

@@ -298,7 +298,14 @@ static bool check_ready(const Brood__ChildSpec *spec, const struct json_path *pa
 static bool check_expose(const Brood__ChildSpec *spec, const struct json_path *at,
                          struct fault *fault)
 {
-    if (spec->expose == NULL || has_port(spec, spec->expose)) return true;
+    if (spec->expose == NULL) return true;
+    const char *workload = spec->service != NULL ? spec->service : spec->name;
+    if (strchr(workload, '.') != NULL)
+        return json_path_refuse_key(at, "expose", fault,
+                                    "'expose' requires a name without '.', because the proxy "
+                                    "would read '%.64s' as KEY.SERVICE",
+                                    workload);
+    if (has_port(spec, spec->expose)) return true;
     return json_path_refuse_key(
         at, "expose", fault, "cannot expose '%.64s': must be a label from 'ports'", spec->expose);
 }

@@ -4,6 +4,7 @@ the program: a child shares its listening socket with the test."""
 import contextlib
 import http.client
 import os
+import pathlib
 import re
 import signal
 import socket
@@ -94,9 +95,9 @@ def metric(name):
     return float(re.search(rf"^brood_proxy_{name} (\S+)$", text, re.M).group(1))
 
 
-def deploy(cluster, name, count, *command):
+def deploy(cluster, name, count, *command, **fields):
     spec = {"count": count, "command": command, "ports": {"http": 0}, "expose": "http"}
-    cluster.apply([{"name": name, **spec}])
+    cluster.apply([{"name": name, **spec, **fields}])
 
 
 def start_proxy(cluster, *flags, wrapper=()):
@@ -215,6 +216,7 @@ def test_the_proxy_trusts_neither_clients_nor_programs(cluster):
         client = visit(data)
         assert (client.read_status(), client.read()) == (400, b"400 Bad Request\n"), data
     assert visit(request("Cookie: " + "a" * 40000)).read_status() == 431
+    assert visit(request(host="key.web.localhost")).read_status() == 404
 
     claims = ("X-Forwarded-For: 192.0.2.1", "X-Forwarded-Proto: https", "X-Real-IP: 192.0.2.1")
     dropped = (
@@ -336,16 +338,16 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
         status, body = client.read_response()
         return body.decode() if status == 200 else status
 
-    deploy(cluster, "my.notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
+    deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
     proxy = start_proxy(cluster, "--domain", "apps.test")
     client = visit(b"")
-    assert ask("Alice.My.Notes.Apps.Test.:80") == "alice"
-    assert ask("b.c.my.notes.apps.test") == "b.c"
+    assert ask("Alice.Notes.Apps.Test.:80") == "alice"
+    assert ask("b.c.notes.apps.test") == "b.c"
     for host in (
-        "my.notes.apps.test",
-        ".my.notes.apps.test",
-        "a.notes.apps.test",
-        "a.my.notes.localhost",
+        "notes.apps.test",
+        ".notes.apps.test",
+        "a.other.apps.test",
+        "a.notes.localhost",
         "[::1]",
     ):
         assert ask(host) == 404, host
@@ -353,10 +355,51 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
 
     start_proxy(cluster, "--key-header", "X-User")
     client = visit(b"")
-    assert ask("my.notes.localhost", "x-user: Bob@example.com") == "Bob@example.com"
-    assert ask("my.notes.localhost") == 404
-    assert ask("alice.my.notes.localhost") == 404
-    assert ask("alice.my.notes.localhost", "X-User: bob") == 404
+    assert ask("notes.localhost", "x-user: Bob@example.com") == "Bob@example.com"
+    assert ask("notes.localhost") == 404
+    assert ask("alice.notes.localhost") == 404
+    assert ask("alice.notes.localhost", "X-User: bob") == 404
+    client = visit(b"", source="127.0.0.9")
+    assert ask("notes.localhost", "X-User: bob") == 403
     for second in ("X-User: alice", "X_User: alice", "Connection: X-User"):
         client = visit(b"")
-        assert ask("my.notes.localhost", "X-User: bob", second) == 400
+        assert ask("notes.localhost", "X-User: bob", second) == 400
+
+
+def test_the_proxy_reports_limits_and_failures_without_details(cluster):
+    def ask(name):
+        return visit(request(host=f"{name}.localhost")).read_response()
+
+    command = sys.executable, "-Sc", SHOW_KEY
+    deploy(cluster, "notes", "on_demand", *command, on_demand={"max_running": 1})
+    cluster.api("PUT", "/v1/supervisors/strict", {"max_restarts": 0}, 201)
+    deploy(cluster, "broken", "on_demand", "/bin/false", supervisor="strict")
+    start_proxy(cluster)
+    assert ask("alice.notes") == (200, b"alice")
+    assert ask("bob.notes") == (429, b"429 Too Many Requests\n")
+    assert ask("alice.broken") == (503, b"503 Service Unavailable\n")
+    assert cluster.run("stop", "notes").returncode == 0
+    assert ask("alice.notes") == (503, b"503 Service Unavailable\n")
+
+
+def test_a_proxy_child_holds_requests_and_is_not_ready_until_it_has_reached_the_api(cluster):
+    deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
+    servers = pathlib.Path(cluster.directory, "servers")
+    servers.write_text("https://127.0.0.1:1\n")
+    command = ["/usr/bin/env", f"BROOD_ADDR_FILE={servers}", os.path.abspath(cluster.brood)]
+    command += ["proxy", "--metrics-listen", METRICS]
+    spec = {"command": command, "api": {"call": "all"}, "ready": {"type": "notify"}}
+    cluster.put({"name": "proxy", **spec}, wait=None)
+    wait_until("it has failed", lambda: "cannot list" in cluster.run("logs", "proxy").stdout)
+    alice, unknown, impatient = (
+        visit(request(host=f"{name}.localhost")) for name in ("alice.notes", "none", "bob.notes")
+    )
+    wait_until("they are held", lambda: metric("held_requests") == 3)
+    impatient.close()
+    wait_until("one has left", lambda: metric("held_requests") == 2)
+    assert cluster.child("proxy")["state"] == "starting"
+
+    servers.write_text(f"{cluster.url()}\n")
+    assert alice.read_response() == (200, b"alice")
+    assert unknown.read_status() == 404
+    assert cluster.wait_state("proxy", "running")["restarts"] == 0
