@@ -18,6 +18,9 @@
 #define CONNECTIONS_MAX 32768
 /* One for the client, one for the process, and one to spare for pooled connections and agents. */
 #define DESCRIPTORS_PER_CONNECTION 3
+#define STOP_CHECK_MS 10
+#define SLOW_REQUEST_MS 250 /* a stopping proxy keeps listening while a request is older */
+#define DRAIN_MS 5000       /* the longest time for which it then refuses connections */
 
 static struct {
     char *listen, *metrics_listen, *domain, *key_header;
@@ -28,6 +31,7 @@ static struct {
 
 /* Static, because the loop may close them after the command has returned. */
 static uv_tcp_t listener, metrics_listener;
+static uv_timer_t stop_timer;
 
 static bool parse_trusted_proxy(const struct cli_option *option, const char *text, GError **error)
 {
@@ -122,6 +126,48 @@ static void serve(const char *domain, const bool *is_loaded, GError **error)
     foreground_sleep(FOREGROUND_NO_LIMIT);
 }
 
+struct stopping {
+    struct visitors *visitors;
+    uint64_t signal_ms, drain_ms; /* when the stop began, and when the listeners were closed */
+    bool is_done;
+};
+
+static void begin_draining(struct stopping *stopping)
+{
+    stopping->drain_ms = uv_now(stopping->visitors->loop);
+    HANDLES_CLOSE(NULL, NULL, &listener, &metrics_listener);
+    visitors_drain(stopping->visitors);
+}
+
+static void check_stop(uv_timer_t *timer)
+{
+    struct stopping *stopping = timer->data;
+    const struct visitors *visitors = stopping->visitors;
+    uint64_t now_ms = uv_now(visitors->loop);
+    if (visitors->is_draining) {
+        stopping->is_done =
+            visitors->traffic.connections == 0 || now_ms >= stopping->drain_ms + DRAIN_MS;
+        return;
+    }
+    uint64_t awaited_ms = MAX(stopping->signal_ms, now_ms - SLOW_REQUEST_MS);
+    bool is_overdue = now_ms >= stopping->signal_ms + visitors->timeout_ms;
+    if (is_overdue || !visitors_have_request_from(visitors, awaited_ms)) begin_draining(stopping);
+}
+
+/* A successor starts only after this process has exited, so it serves until it can exit quickly. */
+static void stop_serving(struct visitors *visitors)
+{
+    struct stopping stopping = {.visitors = visitors, .signal_ms = uv_now(visitors->loop)};
+    if (visitors->busy.length > 0) g_message("stopping after the requests in progress");
+    uv_timer_init(visitors->loop, &stop_timer);
+    stop_timer.data = &stopping;
+    uv_timer_start(&stop_timer, check_stop, 0, STOP_CHECK_MS);
+    foreground_finish(&stopping.is_done, FOREGROUND_NO_LIMIT);
+    HANDLES_CLOSE(NULL, NULL, &stop_timer);
+    if (!visitors->is_draining) begin_draining(&stopping);
+    visitors_close(visitors);
+}
+
 static int run_proxy(const struct invocation *call)
 {
     static const char *const loopback[] = {"127.0.0.1", "::1", NULL};
@@ -156,10 +202,7 @@ static int run_proxy(const struct invocation *call)
     listener.data = metrics_listener.data = &visitors;
     serve(visitors.domain, &is_loaded, &error);
 
-    HANDLES_CLOSE(NULL, NULL, &listener, &metrics_listener);
-    visitors_drain(&visitors);
-    foreground_finish(&visitors.is_drained, options.timeout_ms);
-    visitors_close(&visitors);
+    stop_serving(&visitors);
     routes_close(visitors.routes);
     foreground_end();
     return error == NULL ? EXIT_DONE : command_fail(EXIT_FAILED, "%s", error->message);

@@ -10,6 +10,8 @@
 #define RECONNECT_MAX_MS 1000
 #define UNRESPONSIVE_MS 2000 /* without a PONG, after which the node gets no new requests */
 #define FAILURE_PAUSE_MS 100
+#define TURNS_MIN 4 /* fits the smallest usual listen backlog, which is Python's 5 */
+#define REQUESTS_PER_EXTRA_TURN 4
 
 struct node_link {
     const struct node_links *links;
@@ -37,7 +39,9 @@ struct process {
     unsigned requests, streams;
     bool owes_release;
     uint64_t avoided_until_ms;
-    GQueue waits; /* struct route_wait, by ping */
+    GQueue waits;         /* struct route_wait, by ping */
+    GQueue awaiting_turn; /* struct route_wait */
+    unsigned turns;       /* requests whose connection the process may not have accepted yet */
 };
 
 static uint64_t now_ms_of(const struct node_link *link)
@@ -133,7 +137,8 @@ static bool is_responsive(const struct node_link *link)
 bool route_is_usable(const struct route *route)
 {
     const struct process *process = (const struct process *)route;
-    return is_responsive(process->link) && now_ms_of(process->link) >= process->avoided_until_ms;
+    if (now_ms_of(process->link) < process->avoided_until_ms) return false;
+    return is_responsive(process->link) || route->idle_connections.length > 0;
 }
 
 uint64_t route_fence(const struct route *route)
@@ -168,6 +173,45 @@ void route_note_failure(struct route *route)
 {
     struct process *process = (struct process *)route;
     process->avoided_until_ms = uv_now(process->links->loop) + FAILURE_PAUSE_MS;
+}
+
+/* ------------------------------------------------------------------ pacing new connections */
+
+/* The limit grows with the requests that the process has taken, so that a burst of long polls is
+ * admitted in logarithmic time. */
+static bool has_free_turn(const struct process *process)
+{
+    unsigned taken = process->requests - process->awaiting_turn.length - process->turns;
+    return process->turns < TURNS_MIN + taken / REQUESTS_PER_EXTRA_TURN;
+}
+
+static void grant_turns(struct process *process)
+{
+    bool is_usable = !process->route.is_withdrawn && route_is_usable(&process->route);
+    enum route_outcome outcome = is_usable ? ROUTE_MAY_CONNECT : ROUTE_TRY_AGAIN;
+    while (!g_queue_is_empty(&process->awaiting_turn)) {
+        if (is_usable && !has_free_turn(process)) return;
+        struct route_wait *wait = g_queue_peek_head(&process->awaiting_turn);
+        wait->has_turn = is_usable;
+        if (is_usable) process->turns += 1;
+        process->links->finish(wait, outcome, process->links->data);
+    }
+}
+
+void route_await_turn(struct route *route, struct route_wait *wait)
+{
+    struct process *process = (struct process *)route;
+    route_wait_enqueue(wait, &process->awaiting_turn);
+    grant_turns(process);
+}
+
+void route_end_turn(struct route *route, struct route_wait *wait)
+{
+    struct process *process = (struct process *)route;
+    if (!wait->has_turn) return;
+    wait->has_turn = false;
+    process->turns -= 1;
+    grant_turns(process);
 }
 
 /* ------------------------------------------------------------------ confirmations */

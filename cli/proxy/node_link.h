@@ -33,7 +33,8 @@ void node_link_update(struct node_link *link, const Brood__RouteNode *node);
 void node_link_subscribe(struct node_link *link, const Brood__RouteWorkload *workload);
 void node_link_tick(struct node_link *link);
 
-/* Whether an offered route has not failed recently, and its agent responds. */
+/* Whether an offered route has not failed recently, and either its agent responds or it has an
+ * unused connection, which needs no further confirmation. */
 bool route_is_usable(const struct route *route);
 /* The fencing token of its process. */
 uint64_t route_fence(const struct route *route);

@@ -196,7 +196,8 @@ static void advance(void *data)
     else if (workload->stopped) finish_waits(destination, ROUTE_UNAVAILABLE);
 
     if (destination->waits.length > 0) {
-        if (destination->key != NULL) send_wake(destination);
+        /* A worker that is offered is awake, even if its route is not usable now. */
+        if (destination->key != NULL && destination->offered->len == 0) send_wake(destination);
         retry_later(destination);
     } else if (destination->offered->len == 0 && destination->wake == NULL) {
         g_hash_table_remove(routes->destinations, destination->name);

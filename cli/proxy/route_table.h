@@ -55,6 +55,7 @@ void route_release(struct route *route, bool is_stream);
 void route_note_failure(struct route *route);
 
 enum route_outcome {
+    ROUTE_MAY_CONNECT,
     ROUTE_CONFIRMED,
     ROUTE_TRY_AGAIN,   /* with routes_acquire */
     ROUTE_NOT_FOUND,   /* the key is invalid or may not be created, or the workload is gone */
@@ -69,6 +70,7 @@ struct route_wait {
     GQueue *queue; /* NULL: it is not waiting */
     GList link;
     uint64_t ping;
+    bool has_turn; /* see route_await_turn */
     enum route_outcome outcome;
 };
 /* After EXPOSURE_UNKNOWN: waits until a server has responded, and ends with ROUTE_TRY_AGAIN. */
@@ -76,6 +78,11 @@ void routes_await_list(struct routes *routes, struct route_wait *wait);
 /* After routes_acquire has returned NULL: waits for a route, and wakes the worker of `key`. */
 void routes_await(struct routes *routes, const char *workload, const char *key,
                   struct route_wait *wait);
+/* Before connecting to an acquired route: waits until few of its connections are new, so that a
+ * burst does not overflow the listen backlog. Ends with ROUTE_MAY_CONNECT or ROUTE_TRY_AGAIN. */
+void route_await_turn(struct route *route, struct route_wait *wait);
+/* Lets the next request connect, if `wait` has a turn. Must be called before route_release. */
+void route_end_turn(struct route *route, struct route_wait *wait);
 /* After a new connection to an acquired route is established, and before anything is sent on it:
  * asks the agent whether the port still belongs to that process. Ends with ROUTE_CONFIRMED, or with
  * ROUTE_TRY_AGAIN if the connection must be closed. A confirmed connection can be reused. */

@@ -13,6 +13,7 @@
 #define DRAINING_IDLE_MS 250 /* for a request that is already on its way */
 #define HEAD_MS 20000
 #define CONNECT_MS 3500 /* allows for two lost SYN packets */
+#define ACCEPT_MS 25    /* after which a silent process is assumed to have accepted a connection */
 #define LINGER_MS 2000
 #define LOGGED_PATH_BYTES 1024
 #define STATUS_CLIENT_LEFT 499 /* as in nginx's log */
@@ -22,6 +23,7 @@ enum phase {
     PHASE_HEAD,    /* a part of a request's head has arrived */
     PHASE_ROUTING, /* chooses a process */
     PHASE_HELD,    /* waits for a process, or for the first list of workloads */
+    PHASE_QUEUED,  /* waits for its turn to connect */
     PHASE_CONNECTING,
     PHASE_CONFIRMING, /* the last phase that may return to PHASE_ROUTING: nothing is sent yet */
     PHASE_RELAYING,
@@ -132,7 +134,10 @@ static void release_route(struct visitor *visitor)
     struct exchange *exchange = &visitor->exchange;
     route_wait_cancel(&visitor->wait);
     g_clear_pointer(&exchange->upstream, tcp_socket_close);
-    if (exchange->route != NULL) route_release(exchange->route, exchange->is_stream);
+    if (exchange->route != NULL) {
+        route_end_turn(exchange->route, &visitor->wait);
+        route_release(exchange->route, exchange->is_stream);
+    }
     if (exchange->is_stream) visitor->all->traffic.streams--;
     exchange->route = NULL;
     exchange->is_stream = false;
@@ -162,8 +167,8 @@ static void send_page(struct visitor *visitor, unsigned status, const char *text
                                      status != HTTP_STATUS_BAD_REQUEST &&
                                      !visitor->all->is_draining;
     set_status(visitor, status);
-    forwarding_write_page(request, status, text, visitor->exchange.keeps_client,
-                          visitor->client->output);
+    visitor->exchange.body_bytes = forwarding_write_page(
+        request, status, text, visitor->exchange.keeps_client, visitor->client->output);
     finish_response(visitor);
 }
 
@@ -271,11 +276,36 @@ static void begin_relaying(struct visitor *visitor)
 {
     struct exchange *exchange = &visitor->exchange;
     bool is_head = visitor->request.parser.method == HTTP_HEAD;
-    tcp_socket_set_timeout(exchange->upstream, 0);
+    tcp_socket_set_timeout(exchange->upstream, visitor->wait.has_turn ? ACCEPT_MS : 0);
     http_reader_begin(&visitor->response, is_head ? ROLE_RESPONSE_TO_HEAD : ROLE_RESPONSE);
     forwarding_write_request(&visitor->request, &exchange->destination, visitor->peer,
                              visitor->is_trusted, exchange->upstream->output);
     enter(visitor, PHASE_RELAYING);
+}
+
+static void set_upstream(struct visitor *visitor, struct tcp_socket *upstream)
+{
+    visitor->exchange.upstream = upstream;
+    upstream->changed = advance;
+    upstream->data = visitor;
+}
+
+/* Uses a pooled connection if there is one. A new connection needs a turn. */
+static void obtain_upstream(struct visitor *visitor)
+{
+    struct route *route = visitor->exchange.route;
+    struct tcp_socket *pooled = upstream_pool_take(route);
+    if (pooled != NULL) {
+        route_end_turn(route, &visitor->wait);
+        set_upstream(visitor, pooled);
+        begin_relaying(visitor);
+    } else if (visitor->wait.has_turn) {
+        set_upstream(visitor, tcp_socket_connect(visitor->all->loop, &route->address, CONNECT_MS));
+        enter(visitor, PHASE_CONNECTING);
+    } else {
+        route_await_turn(route, &visitor->wait);
+        enter(visitor, PHASE_QUEUED);
+    }
 }
 
 static void step_routing(struct visitor *visitor)
@@ -302,15 +332,7 @@ static void step_routing(struct visitor *visitor)
         enter(visitor, PHASE_HELD);
         return;
     }
-    exchange->upstream = upstream_pool_take(exchange->route);
-    if (exchange->upstream != NULL) {
-        begin_relaying(visitor);
-    } else {
-        exchange->upstream = tcp_socket_connect(all->loop, &exchange->route->address, CONNECT_MS);
-        enter(visitor, PHASE_CONNECTING);
-    }
-    exchange->upstream->changed = advance;
-    exchange->upstream->data = visitor;
+    obtain_upstream(visitor);
 }
 
 static void step_connecting(struct visitor *visitor)
@@ -331,6 +353,7 @@ static void on_route_outcome(enum route_outcome outcome, void *data)
 {
     struct visitor *visitor = data;
     switch (outcome) {
+    case ROUTE_MAY_CONNECT: obtain_upstream(visitor); break;
     case ROUTE_CONFIRMED: begin_relaying(visitor); break;
     case ROUTE_TRY_AGAIN: enter(visitor, PHASE_ROUTING); break;
     case ROUTE_NOT_FOUND: fail(visitor, HTTP_STATUS_NOT_FOUND); break;
@@ -429,6 +452,10 @@ static void step_relaying(struct visitor *visitor)
 {
     struct tcp_socket *client = visitor->client, *upstream = visitor->exchange.upstream;
     struct http_reader *request = &visitor->request;
+    if (visitor->wait.has_turn && (upstream->input->len > 0 || upstream->has_timed_out)) {
+        tcp_socket_set_timeout(upstream, 0);
+        route_end_turn(visitor->exchange.route, &visitor->wait);
+    }
     if (upstream->pending_writes == 0)
         relay_body(request, request->framing == FRAMING_CHUNKED, client, upstream);
     if (request->stage == READING_FAILED) {
@@ -501,7 +528,6 @@ static void close_visitor(struct visitor *visitor)
     http_reader_clear(&visitor->response);
     g_free(visitor);
     all->traffic.connections--;
-    all->is_drained = all->is_draining && all->traffic.connections == 0;
 }
 
 static void step(struct visitor *visitor)
@@ -517,6 +543,7 @@ static void step(struct visitor *visitor)
     case PHASE_FLUSHING: step_flushing(visitor); break;
     case PHASE_LINGERING: step_lingering(visitor); break;
     case PHASE_HELD:
+    case PHASE_QUEUED:
     case PHASE_CLOSED: break;
     }
 }
@@ -558,10 +585,18 @@ void visitors_accept(struct visitors *visitors, uv_stream_t *listener, bool is_f
     close_visitor(g_queue_peek_head(&visitors->idle));
 }
 
+bool visitors_have_request_from(const struct visitors *visitors, uint64_t time_ms)
+{
+    EACH_LINKED (const struct visitor, visitor, visitors->busy.head) {
+        if (visitor->exchange.is_stream || visitor->phase == PHASE_LINGERING) continue;
+        return visitor->exchange.began_ms <= time_ms;
+    }
+    return false;
+}
+
 void visitors_drain(struct visitors *visitors)
 {
     visitors->is_draining = true;
-    visitors->is_drained = visitors->traffic.connections == 0;
     EACH_LINKED (struct visitor, visitor, visitors->idle.head)
         tcp_socket_set_timeout(visitor->client, DRAINING_IDLE_MS);
     g_autoptr(GList) busy = g_list_copy(visitors->busy.head);

@@ -20,11 +20,13 @@ struct visitors {
     struct traffic traffic;
     GQueue idle, busy; /* without and with a complete request head; the oldest is first */
     bool is_draining;
-    bool is_drained; /* no connection is left after visitors_drain */
 };
 
 /* Accepts one connection. If it `is_for_metrics`, it is served GET /metrics and nothing else. */
 void visitors_accept(struct visitors *visitors, uv_stream_t *listener, bool is_for_metrics);
+/* Whether a request that began at or before `time_ms` (of uv_now) is still in progress. WebSockets
+ * and event streams do not count. */
+bool visitors_have_request_from(const struct visitors *visitors, uint64_t time_ms);
 /* Closes WebSockets and event streams now, and other connections after their current request. */
 void visitors_drain(struct visitors *visitors);
 /* Closes all connections, and releases their routes. */

@@ -8,3 +8,4 @@ vars:
 command: ["${brood}", proxy, --listen, "${listen}", --domain, "${domain}"]
 api: {call: all}
 ready: {type: notify}
+shutdown: 70s  # more than --timeout plus 5s

@@ -206,8 +206,8 @@ void forwarding_write_response(const struct http_reader *request,
     g_string_append(output, "\r\n");
 }
 
-void forwarding_write_page(const struct http_reader *request, unsigned status, const char *text,
-                           bool keeps_client, GString *output)
+size_t forwarding_write_page(const struct http_reader *request, unsigned status, const char *text,
+                             bool keeps_client, GString *output)
 {
     const char *reason = http_status_str(status);
     g_autofree char *title = g_strdup_printf("%u %s\n", status, reason);
@@ -219,5 +219,7 @@ void forwarding_write_page(const struct http_reader *request, unsigned status, c
         write_header(output, "Retry-After", "1");
     write_persistence(request, keeps_client, output);
     g_string_append_printf(output, "Content-Length: %zu\r\n\r\n", strlen(text));
-    if (request->parser.method != HTTP_HEAD) g_string_append(output, text);
+    if (request->parser.method == HTTP_HEAD) return 0;
+    g_string_append(output, text);
+    return strlen(text);
 }

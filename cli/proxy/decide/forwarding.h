@@ -37,8 +37,8 @@ void forwarding_write_response(const struct http_reader *request,
                                const struct http_reader *response, bool keeps_client,
                                GString *output);
 /* A whole response from the proxy itself. If `text` is NULL, the body only names the status.
- * `request` may be at any stage. */
-void forwarding_write_page(const struct http_reader *request, unsigned status, const char *text,
-                           bool keeps_client, GString *output);
+ * `request` may be at any stage. Returns the bytes of body written. */
+size_t forwarding_write_page(const struct http_reader *request, unsigned status, const char *text,
+                             bool keeps_client, GString *output);
 
 #endif

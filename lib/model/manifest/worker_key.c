@@ -18,5 +18,11 @@ bool worker_key_check_new(const Brood__ChildSpec *spec, const char *key, struct 
         return fault_set(fault, FAULT_INVALID, "/key",
                          "the key does not match the service's on_demand.key_pattern '%s'",
                          pattern);
+    bool is_default = strcmp(pattern, brood__on_demand__key_pattern__default_value) == 0;
+    bool has_upper_case = strpbrk(key, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != NULL;
+    if (spec->expose != NULL && is_default && has_upper_case)
+        return fault_set(fault, FAULT_INVALID, "/key",
+                         "the key of an exposed service must be in lower case, because host names "
+                         "ignore case; set on_demand.key_pattern to allow other keys");
     return worker_key_check_path(spec, key, fault);
 }

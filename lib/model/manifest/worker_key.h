@@ -13,7 +13,8 @@
  * be one path segment, because brood cannot tell which arguments and variables are paths. */
 bool worker_key_check_path(const Brood__ChildSpec *spec, const char *key, struct fault *fault);
 
-/* Checks that the key may be created: as above, and against on_demand.key_pattern. */
+/* Checks that the key may be created: as above, and against on_demand.key_pattern. With the
+ * default pattern, an exposed service refuses upper case: the host name would reach another key. */
 bool worker_key_check_new(const Brood__ChildSpec *spec, const char *key, struct fault *fault);
 
 #endif

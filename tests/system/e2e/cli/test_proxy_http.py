@@ -295,10 +295,13 @@ def test_the_proxy_streams_with_back_pressure_and_stops_gracefully(cluster):
         events.send(head("HTTP/1.1 200 OK", "Content-Type: text/event-stream"))
         wait_until("the stream has begun", lambda: metric("streams") == 1)
         site.proxy.process.send_signal(signal.SIGTERM)
-        assert events.read() == b""
+        wait_until("it is stopping", lambda: "stopping after" in site.proxy.log_text())
+        with site.exchange(request()) as (late_client, late_program):
+            late_program.send(OK)
+            assert late_client.read_response() == (200, b"ok")
         program.send(OK)
         assert client.read_response() == (200, b"ok")
-        assert client.headers["Connection"] == "close"
+        assert events.read() == b""
     assert site.proxy.process.wait(DEADLINE_S) == 0
 
 
@@ -315,6 +318,21 @@ def test_the_proxy_holds_unsent_requests_and_limits_connections(cluster):
     assert program.read_body() == b"hi"
     program.send(OK)
     assert client.read_response() == (200, b"ok")
+
+
+def test_a_burst_is_served_through_a_small_backlog_and_is_not_serialized(cluster):
+    site = Site(cluster)
+    site.listener.shutdown(socket.SHUT_RD)
+    clients = [visit(request()) for _ in range(100)]
+    wait_until("they are held", lambda: metric("held_requests") == len(clients))
+    site.listener.listen(5)
+    for _ in range(80):
+        with contextlib.closing(site.accept()) as program:
+            program.send(head("HTTP/1.0 200 OK") + b"ok")
+    long_polls = [site.accept() for _ in range(20)]
+    for program in long_polls:
+        program.send(OK)
+    assert {client.read_response() for client in clients} == {(200, b"ok")}
 
 
 def test_the_proxy_times_out_everything_but_streams(cluster):
@@ -352,10 +370,14 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
     ):
         assert ask(host) == 404, host
     assert proxy.stop() == 0
+    assert "a.other.apps.test / 404 14B" in proxy.log_text()
+    assert "lower case" in cluster.run("child", "worker", "start", "notes", "PR-7").stderr
 
+    any_case = {"key_pattern": "[A-Za-z@.]+"}
+    deploy(cluster, "users", "on_demand", sys.executable, "-Sc", SHOW_KEY, on_demand=any_case)
     start_proxy(cluster, "--key-header", "X-User")
     client = visit(b"")
-    assert ask("notes.localhost", "x-user: Bob@example.com") == "Bob@example.com"
+    assert ask("users.localhost", "x-user: Bob@example.com") == "Bob@example.com"
     assert ask("notes.localhost") == 404
     assert ask("alice.notes.localhost") == 404
     assert ask("alice.notes.localhost", "X-User: bob") == 404
