@@ -429,7 +429,8 @@ static void open_channels(struct agent *agent)
     agent->exposure =
         exposure_open(&agent->loop, agent->options->name, agent->supervisor, note_use, agent);
     agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->exposure,
-                                    agent->supervisor, feed_event, agent_declines_sleep, agent);
+                                    agent->supervisor, feed_event, agent_declines_sleep,
+                                    agent_postpone_sleep, agent);
 }
 
 static void open_checks(struct agent *agent)

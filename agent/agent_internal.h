@@ -124,6 +124,8 @@ void agent_sweep_idle(void *agent);
 void agent_note_use(struct agent *agent, const char *name);
 /* agent_http_hooks.keep_awake. */
 bool agent_keep_awake(const char *name, uint64_t epoch, void *agent);
+/* Suspends the idle reports of a worker whose process has left a hand-off unanswered. */
+void agent_postpone_sleep(const char *name, void *agent);
 /* Whether the worker is in use, or has been used since it was reported as idle. */
 bool agent_declines_sleep(const char *name, void *agent);
 

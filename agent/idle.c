@@ -6,6 +6,9 @@
 #include "lib/base/clock.h"
 
 #define SWEEP_MS 250
+/* Requests wait while a hand-off times out, so a process that did not answer is rarely asked again.
+ * This is shorter than the time for which the servers report the failure. */
+#define UNANSWERED_PAUSE_MS (10 * 60 * UINT64_C(1000))
 
 struct worker_use {
     uint64_t epoch;
@@ -13,6 +16,7 @@ struct worker_use {
     uint64_t used_ms;     /* the last use other than through the channel; 0: none */
     uint64_t serves_ms;   /* since when requests can reach the process */
     uint64_t reported_ms; /* when it was last reported as idle; 0: never */
+    uint64_t retry_ms;    /* this process is not reported before then */
 };
 
 /* Creates the entry if necessary. Returns NULL if the child is not a worker of this node. */
@@ -32,6 +36,12 @@ void agent_note_use(struct agent *agent, const char *name)
 {
     struct worker_use *use = use_of(agent, name);
     if (use != NULL) use->used_ms = clock_boot_ms();
+}
+
+void agent_postpone_sleep(const char *name, void *agent)
+{
+    struct worker_use *use = use_of(agent, name);
+    if (use != NULL) use->retry_ms = clock_boot_ms() + UNANSWERED_PAUSE_MS;
 }
 
 bool agent_keep_awake(const char *name, uint64_t epoch, void *data)
@@ -95,7 +105,7 @@ static bool is_report_due(struct agent *agent, const struct supervisor_child_vie
     since_ms = MAX(since_ms, use->used_ms);
     since_ms = MAX(since_ms, use->serves_ms);
     since_ms = MAX(since_ms, use->reported_ms);
-    return idle_ms > 0 && now_ms >= since_ms + (uint64_t)idle_ms;
+    return idle_ms > 0 && now_ms >= use->retry_ms && now_ms >= since_ms + (uint64_t)idle_ms;
 }
 
 void agent_sweep_idle(void *data)
@@ -110,7 +120,10 @@ void agent_sweep_idle(void *data)
         agent_watch_idle(agent);
         bool serves = view->status->state == BROOD__CHILD_STATE__RUNNING &&
                       supervisor_admits_calls(agent->supervisor, view->name);
-        if (use->incarnation != view->incarnation) use->serves_ms = now_ms;
+        if (use->incarnation != view->incarnation) {
+            use->serves_ms = now_ms;
+            use->retry_ms = 0;
+        }
         use->incarnation = view->incarnation;
         if (!serves) use->serves_ms = now_ms + CHANNEL_RETRY_WITHIN_MS;
         else if (is_in_use_now(agent, view->name)) use->used_ms = now_ms;

@@ -17,6 +17,7 @@ struct handoffs {
     const struct supervisor *supervisor;
     void (*feed)(const struct supervisor_event *event, void *data);
     bool (*declines_sleep)(const char *name, void *data);
+    void (*timed_out)(const char *name, void *data);
     void *data;
     GPtrArray *requests;   /* struct handoff_request */
     struct deadline timer; /* at the earliest due_ms of these */
@@ -207,6 +208,8 @@ static void on_response(enum channel_outcome outcome, const struct channel_line 
 {
     struct handoff_request *request = data;
     request->call = NULL;
+    if (outcome == CHANNEL_TIMEOUT)
+        request->handoffs->timed_out(request->name, request->handoffs->data);
     if (outcome == CHANNEL_DONE) parse_response(request, line);
     else feed_no_response(request, outcome);
 }
@@ -390,7 +393,8 @@ static bool gate_is_open(const char *name, void *supervisor)
 struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struct states *states,
                                struct exposed_ports *exposure, const struct supervisor *supervisor,
                                void (*feed)(const struct supervisor_event *event, void *data),
-                               bool (*declines_sleep)(const char *name, void *data), void *data)
+                               bool (*declines_sleep)(const char *name, void *data),
+                               void (*timed_out)(const char *name, void *data), void *data)
 {
     struct handoffs *handoffs = g_new(struct handoffs, 1);
     *handoffs = (struct handoffs){.channels = channels,
@@ -399,6 +403,7 @@ struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struc
                                   .supervisor = supervisor,
                                   .feed = feed,
                                   .declines_sleep = declines_sleep,
+                                  .timed_out = timed_out,
                                   .data = data};
     handoffs->requests = g_ptr_array_new_with_free_func(handoff_request_free);
     deadline_open(&handoffs->timer, loop, on_timer, handoffs);

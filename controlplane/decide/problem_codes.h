@@ -62,8 +62,8 @@ ROW(NOTIFIER_FAILING, ERROR, NAME, "A notifier cannot deliver messages",
 ROW(WORKER_LIMIT_NEAR, WARNING, SERVICE, "A limit of an on-demand service is at least 80 % used",
     "raise the limit, delete keys, or shorten on_demand.idle or on_demand.expire")
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
-ROW(CHILD_INCIDENT, WARNING, CHILD, "A child has recently lost its state or a message",
-    "brood logs {}")
+ROW(CHILD_INCIDENT, WARNING, CHILD,
+    "A child has recently lost its state or a message, or failed to sleep", "brood logs {}")
 ROW(WORKERS_FAILED, WARNING, SERVICE, "Workers were recently put to sleep after failing",
     "fix the cause; the next request for a key tries again")
 ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",

@@ -123,6 +123,17 @@ static void cancel_stop(struct state *state, struct child_record *next, const ch
     drain_resume(state, next);
 }
 
+/* Nobody waits for the outcome of an idle stop, so its failure is reported as an incident. */
+static void cancel_failed_stop(struct state *state, struct child_record *next, const char *why)
+{
+    if (next->rare->handoff_cause == STOP_FOR(IDLE)) {
+        g_autofree char *text =
+            g_strconcat("it could not sleep, because its hand-off failed: ", why, NULL);
+        child_note_incident(state, next, text);
+    }
+    cancel_stop(state, next, "handoff_failed", why);
+}
+
 /* The agent has declined an idle stop. A move that has joined the stop needs its own request. */
 static void stay_awake(struct state *state, struct child_record *next)
 {
@@ -164,7 +175,8 @@ static void apply_response(struct state *state, struct child_record *next,
     else if (failure == NULL || is_harmless)
         handoff_finish(state, next, response->kind == RESPONSE(RESUME));
     else if (must_stop) lose_state(state, next, failure);
-    else cancel_stop(state, next, declined ? "handoff_ignored" : "handoff_failed", failure);
+    else if (declined) cancel_stop(state, next, "handoff_ignored", failure);
+    else cancel_failed_stop(state, next, failure);
     if (response->kind == RESPONSE(RESTART))
         state_note_child(state, next, "handoff_restart", "it has no state to hand over");
 }

@@ -62,13 +62,28 @@ static bool may_await_sleep(const struct step *step)
            !deployment_is_rollback(step->change->deployment);
 }
 
+/* A wait can begin only once the worker serves. Until then, a key that was woken in the previous
+ * revision must not be given the untried one. */
+static bool starts_during_trial(const struct state *state, const struct step *step,
+                                const struct child_record *worker)
+{
+    const struct exposure *trial = &step->change->trial;
+    if (!trial->uses_sleeper || trial->has_passed || step->wakes) return false;
+    if (worker->assigned->sleep_by_ms != 0 || is_stranded(state, worker)) return false;
+    bool is_starting = worker->state == BROOD__CHILD_STATE__PENDING ||
+                       worker->state == BROOD__CHILD_STATE__STARTING;
+    return is_starting && !worker_is_failing(worker, state->steady_ms);
+}
+
 /* A worker that has just fallen asleep can be chosen for the trial only once its record is
  * unloaded, later in the same command. */
 bool worker_step_awaits_sleep(const struct state *state, const struct step *step)
 {
     const struct child_record *worker =
         may_await_sleep(step) ? state_child(state, step->name) : NULL;
-    return worker != NULL && (child_is_left_to_sleep(worker) || child_is_asleep(worker));
+    if (worker == NULL) return false;
+    return child_is_left_to_sleep(worker) || child_is_asleep(worker) ||
+           starts_during_trial(state, step, worker);
 }
 
 static bool needs_restart(const struct spec *from, const struct spec *to)

@@ -119,6 +119,21 @@ static enum life_event decide_after_check(struct supervisor *supervisor, struct 
                             &(struct child_exit){.known = true, .started = true, .code = -1});
 }
 
+/* A worker sleeps after a successful exit. If it was never ready, the request that waits for it
+ * would wake it again at once, without any back-off. */
+static enum life_event decide_own_exit(struct supervisor *supervisor, struct child *child,
+                                       const struct child_exit *exit)
+{
+    bool is_worker = child->assignment->key != NULL;
+    bool was_never_ready = child_checks_readiness(child) && child->passed_ms == 0;
+    if (!is_worker || !was_never_ready || restart_is_wanted(child->assignment->spec, exit))
+        return decide_by_policy(supervisor, child, exit);
+    child->failure = BROOD__CHILD_STATUS__FAILURE__CRASH;
+    child_set_why(child, "exited before it was ready");
+    return decide_by_policy(supervisor, child,
+                            &(struct child_exit){.known = true, .started = true, .code = -1});
+}
+
 enum life_event supervisor_decide_end(struct supervisor *supervisor, struct child *child,
                                       const struct child_exit *exit)
 {
@@ -132,7 +147,7 @@ enum life_event supervisor_decide_end(struct supervisor *supervisor, struct chil
     if (exit->fenced || child->conflict) return LIFE_END_FENCED;
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
         return decide_after_check(supervisor, child);
-    if (!exit->stopped) return decide_by_policy(supervisor, child, &of_program);
+    if (!exit->stopped) return decide_own_exit(supervisor, child, &of_program);
     child_set_why(child, "stopped by the node's warden"); /* in a shutdown, without the agent */
     return decide_interrupted(supervisor, child);
 }

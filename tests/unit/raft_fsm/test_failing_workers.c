@@ -560,6 +560,20 @@ START_TEST(a_release_ends_when_its_workers_have_fallen_asleep_or_crashed)
 }
 END_TEST
 
+START_TEST(a_new_key_gets_the_previous_revision_while_the_trial_waits_for_sleep)
+{
+    wake('a');
+    wake('b');
+    DO(web_with(BAD, PATIENT));
+    wake('c');
+    ck_assert_int_eq(program_of(worker('c')->spec), 1);
+    ck_assert(is_awaited('c'));
+    report_as('c', STATE(RUNNING), true);
+    advance('c');
+    FINISH(ROLLED_BACK);
+}
+END_TEST
+
 START_TEST(a_rollback_does_not_wait_for_sleep)
 {
     deploy(web_with(1, PATIENT));
@@ -631,6 +645,7 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, a_release_waits_for_all_workers_at_once_until_the_deadline);
     tcase_add_loop_test(tests, a_waiting_release_is_tried_on_the_first_worker_that_sleeps, 0, 2);
     tcase_add_test(tests, a_release_ends_when_its_workers_have_fallen_asleep_or_crashed);
+    tcase_add_test(tests, a_new_key_gets_the_previous_revision_while_the_trial_waits_for_sleep);
     tcase_add_test(tests, a_rollback_does_not_wait_for_sleep);
     tcase_add_loop_test(tests, a_drain_waits_for_sleep_until_either_deadline, 0, 2);
     suite_add_tcase(suite, tests);

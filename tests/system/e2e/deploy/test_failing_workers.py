@@ -42,6 +42,26 @@ def test_a_worker_that_is_not_ready_stays_awake_only_while_a_request_waits(clust
         assert reply.result() == ["call", "1", 1]
 
 
+def test_a_successful_exit_before_readiness_is_a_failed_start(cluster):
+    deploy(cluster, command=["/bin/true"], channel=False, ports={"http": 0}, expose="http")
+    cluster.api("PUT", path("a") + "?async", status=202)
+    wait_until("status names it", lambda: "before it was ready" in cluster.run("status").stdout)
+
+
+def test_a_worker_that_ignores_its_handoff_is_reported_and_left_running(cluster):
+    script = '[ "$BROOD_KEY" = deaf ] && exec sleep 1000; exec /usr/bin/python3 -Sc "$0"'
+    command = ["/bin/sh", "-c", script, COUNTER]
+    deploy(cluster, command=command, handoff_timeout_ms=2000, on_demand={"idle_ms": 100})
+    name = cluster.api("PUT", path("deaf"))["name"]
+    wait_until("status names it", lambda: "could not sleep" in cluster.run("status").stdout)
+    for _ in range(2):  # each takes longer than `idle`
+        call(cluster, "other")
+        wait_asleep(cluster, 1)
+    events = [event["type"] for event in cluster.events() if event["name"] == name]
+    assert events.count("handoff_begun") == 1
+    assert cluster.api("GET", path("deaf"))["state"] == "running"
+
+
 def test_a_release_to_sleepers_is_rolled_back_only_if_it_is_at_fault(cluster, tmp_path):
     def apply(version, command):
         entry = {
