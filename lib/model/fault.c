@@ -28,6 +28,7 @@ static const struct code_facts codes[FAULT_CODES] = {
     [FAULT_UNSUPPORTED] = {"unsupported", 415, false, "The content type is not supported"},
     [FAULT_WRONG_CLUSTER] = {"wrong_cluster", 421, false, "The server belongs to another cluster"},
     [FAULT_THROTTLED] = {"throttled", 429, true, "Too many requests"},
+    [FAULT_OVERLOADED] = {"overloaded", 429, true, "The client exceeds its share of the server"},
     [FAULT_INTERNAL] = {"internal", 500, false, "Internal server error"},
     [FAULT_NO_LEADER] = {"no_leader", 503, true, "The cluster has no leader"},
     [FAULT_UNAVAILABLE] = {"unavailable", 503, true, "Temporarily unavailable"},

@@ -23,6 +23,7 @@ enum fault_code {
     FAULT_UNSUPPORTED,     /* 415 */
     FAULT_WRONG_CLUSTER,   /* 421 */
     FAULT_THROTTLED,       /* 429 */
+    FAULT_OVERLOADED,      /* 429: the client is over its share; nothing was executed */
     FAULT_INTERNAL,        /* 500 */
     FAULT_NO_LEADER,       /* 503 */
     FAULT_UNAVAILABLE,     /* 503 */
