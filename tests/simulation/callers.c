@@ -2,6 +2,7 @@
 #include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/model/manifest/replica.h"
+#include "raft_fsm/store/keys.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/network.h"
@@ -305,6 +306,18 @@ void callers_begin(moment until)
         world_in(3 * SECOND, NULL, begin_operation, NULL, NULL);
 }
 
+/* Simulated agents do not learn the servers' date. So one whose clock has fallen behind lets a
+ * worker sleep with an alarm that is overdue for the leader, which wakes it after a back-off. */
+static bool is_postponed_by_clock_skew(const char *name)
+{
+    const struct server *leader = servers_leader();
+    const struct key_record *sleeper = state_sleeper(server_state(leader), name);
+    int64_t date_us = (int64_t)machine_boot_us(&leader->machine) + leader->machine.wall_us;
+    uint64_t date_ms = (uint64_t)date_us / 1000;
+    bool clocks_differ = date_ms > earliest_date_ms() + 60000;
+    return clocks_differ && sleeper != NULL && sleeper->wake_at_ms > date_ms;
+}
+
 char *callers_unsettled(void)
 {
     if (callers.unfinished > 0)
@@ -312,6 +325,7 @@ char *callers_unsettled(void)
     for (unsigned i = 0; i < COUNTERS; i++) {
         const char *name = callers.counters[i].name;
         uint64_t at_ms = version_get(version_committed(name))->alarm_at_ms;
+        if (is_postponed_by_clock_skew(name)) continue;
         /* It is later only if a clock has been set back. */
         if (at_ms != 0 && at_ms <= earliest_date_ms() + ALARM_WITHIN_MS)
             return g_strdup_printf("the alarm of %s has not fired", name);

@@ -368,7 +368,7 @@ while True:
 def test_tcp_readiness_requires_that_the_child_owns_the_port(cluster):
     """A server that somebody forgot to stop answers for no child; nor does what it has at one
     address keep a child from another."""
-    forgotten = socket.create_server(("127.0.0.1", 0))
+    forgotten = socket.create_server(("127.0.0.1", 0), backlog=1024)  # it accepts no probe
     port = forgotten.getsockname()[1]
     # Only a cgroup finds it in another session.
     server = LATE_SERVER if cluster.has_cgroups() else LATE_SERVER.replace("os.setsid()", "")
