@@ -595,6 +595,8 @@ static void on_tick(uv_timer_t *timer)
     read_events(loop); /* every node that has registered must have a lease before they are judged */
     lock_leases(loop);
     leases_tick(loop->leases, clock_boot_ms());
+    uint64_t stall_ms = server_status_http_stall_ms(loop->status);
+    leases_excuse_stall(loop->leases, stall_ms, clock_boot_ms());
     shared_state_unlock(loop->state);
     bool settled = era_watch_tick(&loop->era, state, loop->leases, clock_boot_ms());
     if (loop->nodes_in_flight == 0) {

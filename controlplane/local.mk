@@ -62,6 +62,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/verdict/drain_verdict.c \
 	controlplane/decide/verdict/judges.h \
 	controlplane/decide/verdict/verdict.c controlplane/decide/verdict/verdict.h \
+	controlplane/decide/fair_share.c controlplane/decide/fair_share.h \
 	controlplane/decide/waiters.c controlplane/decide/waiters.h \
 	controlplane/decide/witness_reports.c controlplane/decide/witness_reports.h \
 	controlplane/peers/peer_connection.c \

@@ -6,6 +6,7 @@
 #include <pthread.h>
 
 struct status_board {
+    _Atomic uint64_t http_heartbeats_ms[HTTP_THREADS_MAX];
     pthread_mutex_t mutex;
     struct server_status status;
     uint64_t contact_at_ms, held_until_ms; /* of clock_boot_ms; 0: never */
@@ -152,4 +153,21 @@ void server_status_set_moves_held(struct status_board *board, uint64_t until_ms)
     pthread_mutex_lock(&board->mutex);
     board->held_until_ms = until_ms;
     pthread_mutex_unlock(&board->mutex);
+}
+
+void server_status_set_http_heartbeat(struct status_board *board, unsigned thread, uint64_t now_ms)
+{
+    g_assert(thread < HTTP_THREADS_MAX);
+    board->http_heartbeats_ms[thread] = now_ms;
+}
+
+uint64_t server_status_http_stall_ms(struct status_board *board)
+{
+    uint64_t now_ms = clock_boot_ms();
+    uint64_t earliest_ms = now_ms;
+    for (unsigned thread = 0; thread < HTTP_THREADS_MAX; thread++) {
+        uint64_t at_ms = board->http_heartbeats_ms[thread];
+        if (at_ms != 0) earliest_ms = MIN(earliest_ms, at_ms);
+    }
+    return now_ms - earliest_ms;
 }

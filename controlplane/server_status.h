@@ -52,6 +52,8 @@ struct server_peer {
     char refusal[256];       /* why it and this server refuse each other; "": they do not */
 };
 
+#define HTTP_THREADS_MAX 64
+
 struct status_board;
 
 /* A consistent copy. Any thread. */
@@ -60,6 +62,8 @@ void server_status_get(struct status_board *board, struct server_status *status)
 size_t server_status_peers(struct status_board *board, struct server_peer *peers, size_t size_max);
 /* Whether that peer is `reachable`. Any thread. */
 bool server_status_reaches(struct status_board *board, uint64_t id);
+/* The age of the oldest heartbeat of the HTTP threads; 0 if there is none. Any thread. */
+uint64_t server_status_http_stall_ms(struct status_board *board);
 /* Why writes are refused on a full disk, as a sentence. */
 void server_status_describe_disk(const struct disk_state *disk, char *text, size_t text_size);
 
@@ -77,6 +81,8 @@ void server_status_publish(struct status_board *board, const struct raft_node *n
 void server_status_fail(struct status_board *board, const char *why);
 void server_status_set_disk(struct status_board *board, const struct disk_state *disk);
 void server_status_set_backups(struct status_board *board, const struct backup_status *backups);
+/* `now_ms`: of clock_boot_ms. */
+void server_status_set_http_heartbeat(struct status_board *board, unsigned thread, uint64_t now_ms);
 /* `until_ms`: of clock_boot_ms; 0: moves are not held. */
 void server_status_set_moves_held(struct status_board *board, uint64_t until_ms);
 

@@ -38,6 +38,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->options.trusted_proxies =
         (const char *const *)g_strdupv((char **)options->trusted_proxies);
     server->agent_facts = agent_facts_new();
+    server->overloads = overloads_new();
     server->refusal_counts = refusal_counts_new();
     server->foreign_agents = foreign_agents_new();
     server->plane = plane;
@@ -89,6 +90,7 @@ void http_server_free(struct http_server *server)
     blob_store_free(server->blobs);
     g_free(server->threads);
     agent_facts_free(server->agent_facts);
+    overloads_free(server->overloads);
     refusal_counts_free(server->refusal_counts);
     foreign_agents_free(server->foreign_agents);
     g_strfreev((char **)server->options.hosts);

@@ -4,6 +4,7 @@
 
 #include "http/agent_links.h"
 #include "http/forward.h"
+#include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/threads/background.h"
 #include "lib/model/limits.h"
@@ -18,6 +19,7 @@
 #define DESCRIPTORS_KEPT 256u                /* for the log, snapshots and other servers */
 #define CONNECTION_BYTES ((size_t)16 * 1024) /* wiped after each request */
 #define TICK_MS 2000
+#define HEARTBEAT_MS 250
 #define CLOSE_MS 10000 /* for the calls in progress */
 #define CLOSE_POLL_MS 10
 #define EVENTS_AT_ONCE 256
@@ -28,12 +30,8 @@ static void on_wait_timer(uv_timer_t *timer);
 
 static void wake(GPtrArray *woken, enum wake_reason reason)
 {
-    EACH_POINTER (struct waiter, waiter, woken) {
-        struct request *request = waiter->data;
-        void (*then)(struct request *, enum wake_reason) = request->woken;
-        request->woken = NULL;
-        then(request, reason);
-    }
+    EACH_POINTER (struct waiter, waiter, woken)
+        request_wake(waiter->data, reason);
     g_ptr_array_set_size(woken, 0);
 }
 
@@ -155,6 +153,7 @@ static void on_tick(void *data)
 {
     struct http_thread *thread = data;
     metrics_set_waiting(&thread->metrics, thread->suspended_count);
+    admission_tick(thread);
     gate_review(thread); /* tokens expire, and children leave scopes */
     if (thread == thread->server->threads) {
         agent_facts_tick(thread->server->agent_facts, thread);
@@ -188,14 +187,8 @@ static void catch_up(struct http_thread *thread)
 static void finish_operations(struct pending_operation *first)
 {
     for (struct pending_operation *pending = first, *next = NULL; pending != NULL; pending = next) {
-        struct request *request = pending->request;
         next = pending->next;
-        if (request != NULL) {
-            request->pending = NULL;
-            pending->finished(request, &pending->operation);
-        }
-        apply_result_clear(&pending->operation.result);
-        g_free(pending);
+        request_finish_operation(pending);
     }
 }
 
@@ -260,6 +253,12 @@ static bool only_lingers(void *data)
     return thread->lingering_count > 0 && thread->suspended_count == thread->open_count;
 }
 
+static void on_evicted(void *data, const char *client)
+{
+    const struct http_thread *thread = data;
+    overloads_add(thread->server->overloads, client, "idle connections", clock_boot_ms());
+}
+
 static struct http_driver *open_driver(struct http_thread *thread, int listen_fd, GError **error)
 {
     struct http_driver_options options = {
@@ -274,10 +273,18 @@ static struct http_driver *open_driver(struct http_thread *thread, int listen_fd
         .on_disconnect = request_disconnected,
         .on_tick = on_tick,
         .on_target = request_open,
+        .on_evicted = on_evicted,
         .before_run = before_run,
         .only_lingers = only_lingers,
     };
     return http_driver_open(&thread->loop, &options, error);
+}
+
+/* Tells the leader's loop that lease renewals are being read. */
+static void on_heartbeat(uv_timer_t *timer)
+{
+    const struct http_thread *thread = timer->data;
+    server_status_set_http_heartbeat(thread->plane->status, thread->number, clock_boot_ms());
 }
 
 static void *thread_main(void *data)
@@ -285,7 +292,12 @@ static void *thread_main(void *data)
     struct http_thread *thread = data;
     thread->links = agent_links_open(&thread->loop, thread->server->options.tls);
     thread->backlogs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    admission_open(thread);
+    uv_timer_init(&thread->loop, &thread->heartbeat);
+    thread->heartbeat.data = thread;
+    uv_timer_start(&thread->heartbeat, on_heartbeat, 0, HEARTBEAT_MS);
     uv_run(&thread->loop, UV_RUN_DEFAULT);
+    admission_clear(thread);
     g_hash_table_unref(thread->backlogs);
     return NULL;
 }
@@ -348,6 +360,7 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
                       int listen_fd, GError **error)
 {
     thread->server = server;
+    thread->number = number;
     thread->plane = server->plane;
     thread->connections_max = connections_max(server->options.threads);
     g_snprintf(thread->request_prefix, sizeof thread->request_prefix, "%" G_GINT64_MODIFIER "x-%u-",

@@ -10,6 +10,7 @@
 #include "http/auth/foreign_agents.h"
 #include "http/http_server.h"
 #include "http/metrics.h"
+#include "http/overloads.h"
 #include "http/refusal_counts.h"
 #include "http/request.h"
 #include "lib/client/client.h"
@@ -23,6 +24,7 @@ struct pending_operation {
     struct http_thread *thread;
     struct request *request; /* NULL: nobody waits for it any more */
     void (*finished)(struct request *request, struct operation *operation);
+    bool is_back;                   /* in its thread, where its request now owns it */
     struct pending_operation *next; /* in the queue of those that are done */
 };
 
@@ -30,14 +32,17 @@ struct http_thread {
     struct http_server *server;
     struct controlplane *plane;
 
+    unsigned number; /* from 0 */
     GThread *thread; /* NULL: it does not run */
     uv_loop_t loop;
     uv_timer_t wait_timer; /* the next waiter that is due */
+    uv_timer_t heartbeat;
     uv_async_t async;
     struct http_driver *driver; /* NULL: it has been closed */
     struct client *client;
     struct agent_links *links;
     unsigned connections_max;
+    struct admission admission;
 
     struct waiters *waiters;
     uint64_t events_position;         /* in the ring: up to where waiters have been notified */
@@ -77,6 +82,7 @@ struct http_server {
     struct controlplane *plane;
     uint64_t opened_ms; /* since 1970 */
     struct agent_facts *agent_facts;
+    struct overloads *overloads;
     struct refusal_counts *refusal_counts;
     struct foreign_agents *foreign_agents;
     struct blob_store *blobs;

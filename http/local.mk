@@ -8,6 +8,7 @@ http_libhttp_a_SOURCES = \
 	http/http_thread.c http/http_thread.h \
 	http/metrics.c http/metrics.h \
 	http/reading.c http/reading.h \
+	http/admission.c http/admission.h http/overloads.c http/overloads.h \
 	http/refusal_counts.c http/refusal_counts.h \
 	http/render.c http/render.h \
 	http/request.c http/request.h \

@@ -562,6 +562,9 @@ void metrics_get(struct request *request)
                  "Proposals waiting for the server's event loop.",
                  proposals_waiting(request->thread->plane->proposals));
     append_responses(out, request->thread->server);
+    append_head(out, OVERLOADS_METRIC, "counter",
+                "Requests refused and connections closed because a client exceeded its share.");
+    overloads_append_metric(request->thread->server->overloads, out);
     append_audit(out, request->thread->server->audit);
     append_durations(out, request->thread->server);
     response_text(request, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8",

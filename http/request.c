@@ -53,7 +53,9 @@ void *request_open(void *cls, const char *uri, struct MHD_Connection *connection
     memcpy(request->parsed, uri, size);
     memcpy(request->raw, uri, size);
     request->waiter.data = request;
-    connections_find(connection)->request = request;
+    struct http_connection *known = connections_find(connection);
+    known->request = request;
+    known->is_provisional = true;
     request->next = thread->requests;
     if (request->next != NULL) request->next->previous = request;
     thread->requests = request;
@@ -314,6 +316,7 @@ enum MHD_Result request_handle(void *cls, struct MHD_Connection *connection, con
 
     if (!request->examined) { /* the headers are complete */
         if (request->id[0] == '\0') examine(request, method);
+        if (request->response == NULL) admission_enter(request);
         request->refused = request->response != NULL;
         request->examined = request->refused || request->caller.admitted;
         if (!request->examined) request_suspend(request); /* this call comes again */
@@ -331,7 +334,10 @@ enum MHD_Result request_handle(void *cls, struct MHD_Connection *connection, con
         request->begun = true;
         request->sink(request, NULL, 0);
     }
-    if (!request->begun && !request->refused) request_dispatch(request);
+    if (!request->begun && !request->refused) {
+        request->begun = true;
+        admission_run(request, request_dispatch);
+    }
     if (request->response != NULL) return queue(request);
     if (may_linger(request)) set_suspended(request, true, true);
     else request_suspend(request);
@@ -497,6 +503,7 @@ void request_respond(struct request *request, unsigned status, struct MHD_Respon
         response_fault(request, denial);
         return;
     }
+    admission_cancel(request);
     request->status = status;
     request->response = response;
     request_resume(request);
@@ -519,14 +526,60 @@ void request_resume(struct request *request)
 
 /* ------------------------------------------------------------------ waiting */
 
+static void call_woken(struct request *request)
+{
+    void (*woken)(struct request *, enum wake_reason) = request->woken;
+    request->woken = NULL;
+    woken(request, request->wake_reason);
+}
+
+/* Whether the request's further steps go through the queue. Those of a message are cheap, and a
+ * stream does its work in its reader. */
+static bool has_costly_steps(const struct request *request)
+{
+    if (!request->begun || !request->caller.admitted || request->status != 0) return false;
+    return !request->route->delivers && !route_can_follow(request->route);
+}
+
+void request_wake(struct request *request, enum wake_reason reason)
+{
+    request->wake_reason = reason;
+    if (has_costly_steps(request)) admission_run(request, call_woken);
+    else call_woken(request);
+}
+
 void request_wait(struct request *request,
                   void (*woken)(struct request *request, enum wake_reason reason))
 {
     g_assert(woken != NULL);
+    /* The new wait replaces one that has fired but is still queued. */
+    if (!request->streaming && request->ticket.run == call_woken) admission_cancel(request);
     request->woken = woken;
     request->waited = true;
     waiters_add(request->thread->waiters, &request->waiter);
     http_thread_arm_waiters(request->thread);
+}
+
+static void free_operation(struct pending_operation *pending)
+{
+    apply_result_clear(&pending->operation.result);
+    g_free(pending);
+}
+
+static void call_finished(struct request *request)
+{
+    struct pending_operation *pending = g_steal_pointer(&request->pending);
+    pending->finished(request, &pending->operation);
+    free_operation(pending);
+}
+
+void request_finish_operation(struct pending_operation *pending)
+{
+    struct request *request = pending->request;
+    pending->is_back = true;
+    if (request == NULL) free_operation(pending);
+    else if (has_costly_steps(request)) admission_run(request, call_finished);
+    else call_finished(request);
 }
 
 /* In the control plane's loop. */
@@ -538,8 +591,7 @@ static void operation_done(struct operation *operation)
     g_mutex_lock(&thread->mutex);
     if (thread->closed) {
         g_mutex_unlock(&thread->mutex);
-        apply_result_clear(&operation->result);
-        g_free(pending);
+        free_operation(pending);
         return;
     }
     pending->next = NULL;
@@ -638,6 +690,7 @@ static void finish_write(struct request *request, struct apply_result *result)
 static void on_applied(struct request *request, struct operation *operation)
 {
     enum fault_code code = operation->result.fault.code;
+    admission_hold(request, SHARE_WRITES, 0);
     gate_audit(request, code == FAULT_NONE ? "done" : fault_code_name(code),
                operation->result.revision);
     finish_write(request, &operation->result);
@@ -699,6 +752,19 @@ static void try_write(struct request *request, const Brood__Command *command)
     apply_result_clear(&result);
 }
 
+static unsigned write_units(const Brood__Command *command)
+{
+    switch (command->kind_case) {
+    case BROOD__COMMAND__KIND_PUT_CHILD:
+    case BROOD__COMMAND__KIND_CHILD_REQUEST:
+    case BROOD__COMMAND__KIND_WORKER_REQUEST:
+    case BROOD__COMMAND__KIND_PUT_MEMBER:
+    case BROOD__COMMAND__KIND_PUT_NAME:
+    case BROOD__COMMAND__KIND_DELETE_NAME: return 1;
+    default: return SHARE_BULK_WRITE;
+    }
+}
+
 void request_write(struct request *request, Brood__Command *command, write_done done)
 {
     g_assert(request->route->where == ON_LEADER && request->route->right != RIGHT_READ);
@@ -720,6 +786,7 @@ void request_write(struct request *request, Brood__Command *command, write_done 
     if (request->dry_run) {
         try_write(request, command);
     } else {
+        admission_hold(request, SHARE_WRITES, write_units(command));
         proposals_submit(request->thread->plane->proposals,
                          request_start_operation(request, on_applied), command);
     }
@@ -736,10 +803,10 @@ void request_stop_waiting(struct request *request)
 {
     waiters_remove(request->thread->waiters, &request->waiter);
     request->woken = NULL;
-    if (request->pending != NULL) {
-        request->pending->request = NULL;
-        request->pending = NULL;
-    }
+    if (!request->streaming) admission_cancel(request);
+    struct pending_operation *pending = g_steal_pointer(&request->pending);
+    if (pending != NULL && pending->is_back) free_operation(pending);
+    else if (pending != NULL) pending->request = NULL;
     request_cancel_call(request);
     if (request->cancel != NULL) {
         void (*cancel)(struct request *) = request->cancel;
@@ -777,14 +844,15 @@ bool request_disconnected(void *data)
     request->disconnected = true;
     if (request->streaming) {
         request_resume(request);
-    } else if ((request->call != NULL && request->method == HTTP_GET) || request->cancel != NULL) {
+        return true;
+    }
+    if (admission_drop(request)) return true;
+    if ((request->call != NULL && request->method == HTTP_GET) || request->cancel != NULL) {
         request_stop_waiting(request);
         response_problem(request, FAULT_UNAVAILABLE, "", "the client has disconnected");
     } else if (request->woken != NULL) {
-        void (*woken)(struct request *, enum wake_reason) = request->woken;
         waiters_remove(request->thread->waiters, &request->waiter);
-        request->woken = NULL;
-        woken(request, WAKE_TIME);
+        request_wake(request, WAKE_TIME);
     }
     return true;
 }
@@ -809,6 +877,7 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
     request_clear_data(request);
     if (request->response != NULL) MHD_destroy_response(request->response);
     if (request->body != NULL) g_string_free(request->body, TRUE);
+    admission_leave(request);
     gate_leave(request);
     g_free(request->owned_name);
     selection_free(request->about);

@@ -7,6 +7,7 @@
 
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/waiters.h"
+#include "http/admission.h"
 #include "http/auth/gate.h"
 #include "http/routes.h"
 #include "http/target.h"
@@ -81,6 +82,8 @@ struct request {
     bool disconnected; /* a stream ends when its content reader is called next */
     struct waiter waiter;
     void (*woken)(struct request *request, enum wake_reason reason);
+    enum wake_reason wake_reason; /* for `woken`, while that call is queued */
+    struct admission_ticket ticket;
     struct pending_operation *pending;
     write_done written;
     struct client_call *call;                /* a forwarded request, or a proxied stream */
@@ -166,6 +169,11 @@ uint64_t request_revision(struct request *request);
 /* Waits for `request->waiter.interest` (with .after and .deadline_ms set), then calls `woken`. */
 void request_wait(struct request *request,
                   void (*woken)(struct request *request, enum wake_reason reason));
+
+/* For the thread: the request's waiter has fired. Calls `woken` in the client's turn. */
+void request_wake(struct request *request, enum wake_reason reason);
+/* For the thread: the operation has come back. Takes ownership of it, and calls its `finished`. */
+void request_finish_operation(struct pending_operation *pending);
 
 /* Requests a barrier or a lease from the control plane. `finished` is called in this thread, and
  * the operation is cleared when it returns. */

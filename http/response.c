@@ -109,8 +109,10 @@ void response_empty(struct request *request, unsigned status)
 
 void response_text(struct request *request, unsigned status, const char *type, char *text)
 {
+    size_t size = strlen(text);
+    admission_hold_response(request, size);
     finish(request, status, type,
-           MHD_create_response_from_buffer_with_free_callback(strlen(text), text, g_free));
+           MHD_create_response_from_buffer_with_free_callback(size, text, g_free));
 }
 
 void response_json(struct request *request, unsigned status, char *text)
@@ -179,8 +181,9 @@ void response_stream(struct request *request, const char *type, size_t block_siz
                      MHD_ContentReaderCallback reader)
 {
     request->streaming = request->waited = true;
-    struct MHD_Response *response =
-        MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, block_size, reader, request, NULL);
+    request->ticket.reader = reader;
+    struct MHD_Response *response = MHD_create_response_from_callback(
+        MHD_SIZE_UNKNOWN, block_size, admission_read_stream, request, NULL);
     /* Otherwise nginx holds the stream back until a buffer is full. */
     MHD_add_response_header(response, "X-Accel-Buffering", "no");
     finish(request, MHD_HTTP_OK, type, response);

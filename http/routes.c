@@ -359,3 +359,8 @@ const char *const *routes_common_parameters(const struct route *route)
     }
     g_assert_not_reached();
 }
+
+bool route_can_follow(const struct route *route)
+{
+    return g_strv_contains(route->parameters, "follow");
+}

@@ -101,6 +101,9 @@ enum route_match routes_find(enum http_method method, const struct target *targe
                              const struct route **route, const char *arguments[TARGET_ARGUMENTS],
                              char allow[64]);
 
+/* Whether its response is a stream that ?follow keeps open. */
+bool route_can_follow(const struct route *route);
+
 /* The parameters that follow from the route's `where` and `interest`; ends with NULL. */
 const char *const *routes_common_parameters(const struct route *route);
 

@@ -71,6 +71,7 @@ void server_problems_find(struct problem_list *list, const struct server_facts *
          facts->credentials},
         {PROBLEM_BACKUP_FAILED, "cannot write a backup to --snapshot-dir: ", facts->backup},
         {PROBLEM_BACKUP_FAILED, "cannot delete old backups: ", facts->pruning},
+        {PROBLEM_CLIENT_OVERLOAD, "is limiting ", facts->overloads},
         {PROBLEM_FOREIGN_AGENTS, "", facts->foreign_agent},
         {PROBLEM_FOREIGN_AGENTS_UNVERIFIED, "", facts->unverified_foreign_agent},
         {PROBLEM_LEASE_OPTION_IGNORED, "", facts->ignored_lease},

@@ -24,6 +24,7 @@ struct server_facts {
     struct certificate_facts certificate;
     const char *failure, *disk, *condition, *credentials, *ignored_lease;
     const char *backup, *pruning, *newest_foreign_backup;
+    const char *overloads; /* the clients that it has recently refused */
     const char *foreign_agent, *unverified_foreign_agent;
 };
 void server_problems_find(struct problem_list *list, const struct server_facts *facts);

@@ -463,17 +463,23 @@ bool leases_may_have_heard(const struct leases *leases, const char *node, uint64
     return within_ms > 0 && now_ms < lease->alive_ms + (uint64_t)within_ms;
 }
 
-void leases_tick(struct leases *leases, uint64_t now_ms)
+void leases_excuse_stall(struct leases *leases, uint64_t stall_ms, uint64_t now_ms)
 {
-    bool jumped = leases->ticked_ms != 0 && now_ms > leases->ticked_ms + JUMP_MS;
-    leases->ticked_ms = now_ms;
-    for (guint i = 0; jumped && i < leases->items->len; i++) {
+    if (stall_ms <= JUMP_MS) return;
+    for (guint i = 0; i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
         if (lease->over) continue;
         restart(lease, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
         lease->assumed = true;
         watch_staleness(leases, lease);
     }
+}
+
+void leases_tick(struct leases *leases, uint64_t now_ms)
+{
+    if (leases->ticked_ms != 0 && now_ms > leases->ticked_ms)
+        leases_excuse_stall(leases, now_ms - leases->ticked_ms, now_ms);
+    leases->ticked_ms = now_ms;
 }
 
 void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data)

@@ -159,6 +159,8 @@ typedef void (*lease_visitor)(const char *node, uint64_t session, enum lease_sta
  * (the process was paused, or the machine slept), every lease counts as granted now, because
  * renewals may be waiting unread. Waiting for a commit is not such a gap, and extends no lease. */
 void leases_tick(struct leases *leases, uint64_t now_ms);
+/* The same for a thread that receives renewals, and has read none for the last `stall_ms`. */
+void leases_excuse_stall(struct leases *leases, uint64_t stall_ms, uint64_t now_ms);
 /* Visits every lease at `now_ms`. It is a tick too. */
 void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data);
 /* True only if every lease ran at the last leases_each and still runs, and no node has

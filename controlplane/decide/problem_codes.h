@@ -134,6 +134,8 @@ ROW(FOREIGN_AGENTS, ERROR, SERVER, "An agent of another cluster is refused",
     "if this cluster was created by mistake, mount the servers' data directories and restart the "
     "servers; otherwise run 'brood agent status' on that node")
 /* Only a warning, because anybody can send such a request. */
+ROW(CLIENT_OVERLOAD, WARNING, SERVER, "A client exceeds its share of a server",
+    "fix or stop the client, or revoke its token with 'brood token rm'")
 ROW(FOREIGN_AGENTS_UNVERIFIED, WARNING, SERVER, "An unauthenticated agent names another cluster",
     "if the node is yours, check that the servers have their data directories")
 ROW(TOKENS_EXPIRING, WARNING, TOKEN, "Tokens expire soon",

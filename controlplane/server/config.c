@@ -1,4 +1,5 @@
 #include "controlplane/server/config.h"
+#include "controlplane/server_status.h"
 #include "lib/base/address.h"
 #include "lib/base/error.h"
 #include "lib/base/proxy.h"
@@ -199,5 +200,5 @@ bool config_check(struct config *config, GError **error)
            check_range("snapshot-threshold", config->snapshot_threshold, 64, 1000000, error) &&
            check_range("snapshot-trailing", config->snapshot_trailing, 16, 1000000, error) &&
            check_range("keep", config->keep, 1, 100000, error) &&
-           check_range("http-threads", config->http_threads, 1, 64, error);
+           check_range("http-threads", config->http_threads, 1, HTTP_THREADS_MAX, error);
 }

@@ -488,7 +488,8 @@ static bool admit(struct delivery *delivery, struct fault *fault)
         backlog = g_new0(unsigned, 1);
         g_hash_table_insert(thread->backlogs, g_strdup(name), backlog);
     }
-    bool is_crowded = thread->deliveries >= thread->connections_max / 2;
+    /* About half of the requests that one client may have open. */
+    bool is_crowded = thread->deliveries >= thread->connections_max / 12;
     if (*backlog >= (is_crowded ? BACKLOG_CROWDED_MAX : BACKLOG_MAX))
         return fault_set(fault, FAULT_THROTTLED, "", "too many messages to '%s' are in progress",
                          name);

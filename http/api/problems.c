@@ -25,6 +25,7 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
     g_autofree char *foreign = foreign_agents_describe(agents, true, clock_boot_ms());
     g_autofree char *unverified = foreign_agents_describe(agents, false, clock_boot_ms());
     g_autofree char *ignored_lease = controlplane_describe_ignored_lease(thread->plane, state);
+    g_autofree char *overloads = overloads_describe(thread->server->overloads, clock_boot_ms());
     char disk[200] = "";
     if (status->disk.level != DISK_ENOUGH)
         server_status_describe_disk(&status->disk, disk, sizeof disk);
@@ -50,6 +51,7 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
         .backup = status->backups.error,
         .pruning = status->backups.prune_error,
         .newest_foreign_backup = status->backups.found.newest_foreign,
+        .overloads = overloads,
         .foreign_agent = foreign,
         .unverified_foreign_agent = unverified};
     server_problems_find(list, &facts);

@@ -82,6 +82,7 @@ void snapshot_get(struct request *request)
     download->file = snapshot_file_new(snapshot, &origin);
     download->piece = g_byte_array_sized_new(PIECE_BYTES * 2);
     request_set_data(request, download, free_download);
+    admission_hold_response(request, UINT64_MAX); /* it keeps a whole version of the state alive */
     response_stream(request, "application/octet-stream", PIECE_BYTES, read_snapshot);
     MHD_add_response_header(request->response, MHD_HTTP_HEADER_CONTENT_DISPOSITION,
                             "attachment; filename=\"brood.snapshot\"");

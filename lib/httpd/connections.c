@@ -70,7 +70,7 @@ bool connections_init(struct connections *connections)
 
 void connections_clear(struct connections *connections)
 {
-    g_assert(connections->count == 0);
+    g_assert(connections->all.length == 0);
     if (connections->hang_ups >= 0) close(connections->hang_ups);
 }
 
@@ -83,23 +83,73 @@ struct http_connection *connections_add(struct connections *connections,
     struct epoll_event hang_up = {.events = EPOLLRDHUP, .data.ptr = connection};
     if (epoll_ctl(connections->hang_ups, EPOLL_CTL_ADD, descriptor_of(handle), &hang_up) != 0)
         shutdown(descriptor_of(handle), SHUT_RDWR); /* unwatched, it might stay for ever */
-    connections->count += 1;
+    connection->link.data = connection;
+    g_queue_push_head_link(&connections->all, &connection->link);
     return connection;
 }
 
 void connections_remove(struct connections *connections, struct http_connection *connection)
 {
     epoll_ctl(connections->hang_ups, EPOLL_CTL_DEL, descriptor_of(connection->handle), NULL);
-    connections->count -= 1;
+    g_queue_unlink(&connections->all, &connection->link);
+    if (connection->is_evicted) connections->evicted -= 1;
     tls_connection_close(connection->tls);
     g_free(connection);
 }
 
+struct candidate {
+    struct http_connection *connection;
+    const char *client;
+    unsigned rank; /* how many newer candidates its client has */
+};
+
+static int compare_ranks(const void *a, const void *b)
+{
+    const struct candidate *first = a, *second = b;
+    return (first->rank > second->rank) - (first->rank < second->rank);
+}
+
+/* Returns the connections that may be evicted, with the best choice last. */
+static GArray *find_candidates(const struct connections *connections)
+{
+    GArray *candidates = g_array_new(false, false, sizeof(struct candidate));
+    g_autoptr(GHashTable) counts = g_hash_table_new(g_str_hash, g_str_equal);
+    for (const GList *link = connections->all.head; link != NULL; link = link->next) {
+        struct http_connection *connection = link->data;
+        if (connection->is_reserved || connection->is_evicted) continue;
+        if (connection->request != NULL && !connection->is_provisional) continue;
+        struct candidate candidate = {.connection = connection, .client = connection->client};
+        if (*candidate.client == '\0') candidate.client = connections_address(connection->handle);
+        candidate.rank = GPOINTER_TO_UINT(g_hash_table_lookup(counts, candidate.client));
+        g_hash_table_insert(counts, (char *)candidate.client, GUINT_TO_POINTER(candidate.rank + 1));
+        g_array_append_val(candidates, candidate);
+    }
+    g_array_sort(candidates, compare_ranks); /* stable */
+    return candidates;
+}
+
+void connections_evict(struct connections *connections, unsigned count_max,
+                       void (*on_evicted)(void *data, const char *client), void *data)
+{
+    /* Evicting many at once spreads the cost of the search. */
+    unsigned batch = MAX(count_max / 32, 1);
+    if (connections->all.length - connections->evicted + batch < count_max) return;
+    g_autoptr(GArray) candidates = find_candidates(connections);
+    unsigned count = MIN(batch, candidates->len / 2); /* the newest may be about to authenticate */
+    for (unsigned i = candidates->len - count; i < candidates->len; i++) {
+        const struct candidate *candidate = &g_array_index(candidates, struct candidate, i);
+        candidate->connection->is_evicted = true;
+        connections->evicted += 1;
+        shutdown(descriptor_of(candidate->connection->handle), SHUT_RDWR);
+        if (on_evicted != NULL) on_evicted(data, candidate->client);
+    }
+}
+
 void connections_sweep(struct connections *connections, bool (*on_disconnect)(void *request))
 {
-    if (connections->count == 0) return;
-    g_autofree struct epoll_event *events = g_new(struct epoll_event, connections->count);
-    int count = epoll_wait(connections->hang_ups, events, (int)connections->count, 0);
+    if (connections->all.length == 0) return;
+    g_autofree struct epoll_event *events = g_new(struct epoll_event, connections->all.length);
+    int count = epoll_wait(connections->hang_ups, events, (int)connections->all.length, 0);
 
     for (int i = 0; i < count; i++) {
         const struct http_connection *connection = events[i].data.ptr;

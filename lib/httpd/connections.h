@@ -17,6 +17,13 @@ struct http_connection {
     char address[INET6_ADDRSTRLEN]; /* the client's; "" until it is needed */
     struct tls_connection *tls;     /* NULL: plain HTTP */
     void *request; /* the one in progress, set and cleared by the driver's user; NULL: none */
+
+    /* For connections_evict. The driver's user may set the first three. */
+    char client[80];     /* who has last used it; "": its address */
+    bool is_reserved;    /* it is never evicted */
+    bool is_provisional; /* it may be evicted although it has a request */
+    bool is_evicted;
+    GList link;
 };
 
 struct http_connection *connections_find(struct MHD_Connection *handle);
@@ -30,8 +37,9 @@ bool connections_is_disconnected(struct MHD_Connection *handle);
 /* ---- for the driver */
 
 struct connections {
-    int hang_ups; /* an epoll descriptor with all of them */
-    unsigned count;
+    int hang_ups;     /* an epoll descriptor with all of them */
+    GQueue all;       /* the newest first */
+    unsigned evicted; /* how many of them are about to close */
 };
 
 /* False with errno set; connections_clear is called either way. */
@@ -41,6 +49,11 @@ void connections_clear(struct connections *connections);
 struct http_connection *connections_add(struct connections *connections,
                                         struct MHD_Connection *handle, struct tls_connection *tls);
 void connections_remove(struct connections *connections, struct http_connection *connection);
+/* Closes some idle connections if nearly `count_max` are open, so that a new one is always
+ * accepted. It chooses the oldest of the clients that have the most, and calls `on_evicted`, which
+ * may be NULL, for each. */
+void connections_evict(struct connections *connections, unsigned count_max,
+                       void (*on_evicted)(void *data, const char *client), void *data);
 /* Closes each connection whose client has disconnected, unless it has a request for which
  * `on_disconnect` returns true. */
 void connections_sweep(struct connections *connections, bool (*on_disconnect)(void *request));

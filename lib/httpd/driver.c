@@ -83,8 +83,8 @@ static void on_timeout(uv_timer_t *timer)
 static void accept_backlog(struct http_driver *driver)
 {
     unsigned count_max =
-        MIN(driver->connections.count + ACCEPTS_MAX, driver->options.connections_max);
-    for (unsigned count = driver->connections.count; count < count_max; count++) {
+        MIN(driver->connections.all.length + ACCEPTS_MAX, driver->options.connections_max);
+    for (unsigned count = driver->connections.all.length; count < count_max; count++) {
         struct sockaddr_storage address;
         socklen_t size = sizeof address;
         int fd = accept4(driver->options.listen_fd, (struct sockaddr *)&address, &size,
@@ -99,9 +99,9 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 {
     (void)status, (void)events; /* an error of the descriptor shows in MHD_run */
     struct http_driver *driver = poll->data;
-    unsigned before = driver->connections.count;
+    unsigned before = driver->connections.all.length;
     run(driver);
-    if (driver->connections.count >= before + ACCEPTS_PER_RUN) accept_backlog(driver);
+    if (driver->connections.all.length >= before + ACCEPTS_PER_RUN) accept_backlog(driver);
 }
 
 static void on_tick(uv_timer_t *timer)
@@ -135,6 +135,9 @@ static void on_connection(void *data, struct MHD_Connection *handle, void **cont
 {
     struct http_driver *driver = data;
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
+        const struct http_driver_options *options = &driver->options;
+        connections_evict(&driver->connections, options->connections_max, options->on_evicted,
+                          options->data);
         *context =
             connections_add(&driver->connections, handle, tls_connection_open(driver->tls, handle));
         return;

@@ -39,6 +39,8 @@ struct http_driver_options {
     /* Receives the target as it was sent, and returns the request's state for on_request. With it,
      * libmicrohttpd decodes no percent escapes. */
     void *(*on_target)(void *data, const char *target, struct MHD_Connection *connection);
+    /* An idle connection has been closed to make room (connections.h). */
+    void (*on_evicted)(void *data, const char *client);
     void (*before_run)(void *data);
     /* Do all requests wait, and does at least one of them linger? */
     bool (*only_lingers)(void *data);

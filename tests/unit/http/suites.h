@@ -7,6 +7,7 @@
 TCase *target_tests(void);
 TCase *problem_tests(void);
 TCase *routes_tests(void);
+TCase *fair_share_tests(void);
 TCase *waiters_tests(void);
 TCase *refusals_tests(void);
 TCase *resources_tests(void);

@@ -1,0 +1,163 @@
+"""Floods every route that a client can use, at the leader and a follower of a large cluster."""
+
+import json
+import time
+
+import pytest
+
+from tests.lib.closed import ClosedCluster
+from tests.lib.fleet import Fleet
+from tests.lib.harness import remark, wait_until
+from tests.system.e2e.security.test_authorization import (
+    SPEC,
+    example,
+    holder,
+    new_token,
+    node_context,
+)
+from tests.system.overload.flood import Flood
+
+pytestmark = [pytest.mark.extended, pytest.mark.heavy]
+
+GROWTH_MAX_KIB = 256 * 1024
+SIMULATED_NODES = 20
+ON_REAL_NODES = {"require": ["kind == real"]}
+ON_SIMULATED_NODES = {"require": ["kind != real"]}
+MACHINE_RIGHTS = ("agent", "server", "join", "bootstrap")
+# The costliest form of a request, where a parameter selects it.
+QUERIES = {
+    "/v1/export": "format=yaml",
+    "/metrics": "children",
+    "/v1/events": "since_time=2020-01-01T00:00:00Z",
+}
+
+
+class LabelledCluster(ClosedCluster):
+    def new_agent(self, node):
+        agent = super().new_agent(node)
+        agent.arguments += ["--label", "kind=real"]
+        return agent
+
+
+def populate(cluster, replicas):
+    """Returns the name to use for each collection in a path."""
+    simulated = SPEC | {"placement": ON_SIMULATED_NODES, "update": {"stable_ms": 0}}
+    for number in range(1, replicas // 1000):
+        cluster.apply([simulated | {"name": f"bulk{number}", "count": 1000}], supervisor="bulk")
+    job = simulated | {
+        "schedule": {"cron": "0 3 29 2 *"},
+        "env": {f"SETTING_{number}": "value" for number in range(40)},
+    }
+    cluster.apply([job | {"name": f"job{number}"} for number in range(1000)], supervisor="jobs")
+    shop = [
+        simulated | {"name": "web", "groups": ["front"]},
+        simulated | {"name": "api", "count": 1000, "groups": ["front"]},
+        simulated | {"name": "room", "count": "on_demand"},
+    ]
+    return {
+        **dict.fromkeys(["children", "names", "members", "data"], "web"),
+        "deployments": cluster.apply(shop, supervisor="shop")["deployment"],
+        "services": "api",
+        "workers": "lobby",
+        "supervisors": "shop",
+        "groups": "front",
+        "nodes": "f1",
+        "servers": "3",
+        "tokens": new_token(cluster, "spare", "read all")["id"],
+        "blobs": "0" * 64,
+        "": "app.js",
+    }
+
+
+def valid_request(route, operation, names):
+    """Returns a method, a path and a body. Requests that would dismantle the cluster are dry runs."""
+    path, body = example(route, operation, names)
+    path = path.partition("?")[0].replace("/api/workers", "/room/workers")
+    query = [QUERIES.get(path), operation.get("x-try-query")]
+    dismantles = route["method"] == "DELETE" or route["right"] == "admin"
+    if dismantles and "parameters/dry_run" in json.dumps(operation):
+        query.append("dry_run")
+    if path.startswith("/v1/services/api") and "count" in (body or {}):
+        body["count"] = 1000
+    target = f"{path}?{'&'.join(filter(None, query))}"
+    return route["method"], target, None if body is None else json.dumps(body)
+
+
+def serve_other_token(cluster, servers):
+    """Reads and writes with the cluster's own token. Returns the longest time in seconds."""
+    longest = 0
+    for server in servers:
+        began = time.monotonic()
+        cluster.api("GET", "/v1/names/kept-n1", server=server)
+        cluster.api("PUT", "/v1/children/probe", SPEC, (200, 201), server=server)
+        longest = max(longest, time.monotonic() - began)
+    return longest
+
+
+@pytest.mark.timeout(1500)
+@pytest.mark.parameters(replicas=5000, connections=100, flood_ms=300, routes="")
+@pytest.mark.cluster(kind=LabelledCluster, lease_ms=15000)
+def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
+    cluster.disable_witnesses()  # they would hide late renewals
+    for node in ("n1", "n2"):
+        cluster.put(
+            cluster.witness_spec(f"kept-{node}", placement={"require": [f"node == {node}"]})
+        )
+    cluster.put(cluster.witness_spec("moved", placement=ON_REAL_NODES))
+    if cluster.child("moved")["node"] != "n3":
+        cluster.api("POST", "/v1/children/moved/move?wait", {"node": "n3"})
+    fleet = Fleet(cluster, SIMULATED_NODES, lambda name: node_context(cluster, name))
+    fleet.wait_registered()
+    names = populate(cluster, options.replicas)
+    wait_until("all replicas run", lambda: fleet.reported > options.replicas, 300, 0.2)
+
+    headers = holder(cluster, "flood", "admin all") | {"Content-Type": "application/json"}
+    leader = cluster.wait_leader()
+    servers = [leader, 1 + leader % 3]
+    addresses = [cluster.address(server) for server in (leader, *servers)]
+    term = cluster.api("GET", "/v1/cluster")["term"]
+    memory_kib = {server: cluster.server(server).rss_kib() for server in servers}
+    growths_kib, delays_s = [], {}
+
+    def check(label, index, failed=None):
+        assert cluster.api("GET", "/v1/cluster")["term"] == term, f"an election during {label}"
+        for event in cluster.events(index, "topic=node", leader):
+            assert event["state"] not in ("silent", "lost") or event["name"] == failed, label
+        assert not fleet.ran_out, label
+        assert [len(cluster.starts(f"kept-{node}")) for node in ("n1", "n2")] == [1, 1], label
+        growths_kib.extend(cluster.server(n).rss_kib() - memory_kib[n] for n in servers)
+        assert max(growths_kib) < GROWTH_MAX_KIB, label
+
+    paths = cluster.api("GET", "/openapi.json")["paths"]
+    routes = cluster.api("GET", "/v1/routes")["items"]
+    for route in sorted(routes, key=lambda route: route["method"] != "GET"):
+        if route["right"] in MACHINE_RIGHTS or options.routes not in route["path"]:
+            continue
+        request = valid_request(route, paths[route["path"]][route["method"].lower()], names)
+        label = " ".join(request[:2])
+        index = cluster.get("/v1/cluster").index
+        with Flood(addresses, options.connections, (*request, headers)) as flood:
+            end = time.monotonic() + options.flood_ms / 1000
+            delays_s[request] = serve_other_token(cluster, servers)
+            while time.monotonic() < end:
+                delays_s[request] = max(delays_s[request], serve_other_token(cluster, servers))
+            check(label, index)
+        print(f"{delays_s[request]:.2f} s {growths_kib[-2:]} KiB {label} {dict(flood.statuses)}")
+        assert not flood.statuses.keys() & {400, 401, 403, 500}, label
+
+    worst = max(delays_s, key=delays_s.get)
+    with Flood(addresses, options.connections, (*worst, headers)):
+        cluster.kill_node("n3")
+        child = cluster.child("moved")
+        deadline = time.monotonic() + 120
+        while child["node"] == "n3" or child["state"] != "running":
+            assert time.monotonic() < deadline, f"no failover during {worst}"
+            index = cluster.get("/v1/cluster").index
+            serve_other_token(cluster, servers)
+            check(worst, index, failed="n3")
+            child = cluster.child("moved")
+    fleet.end()
+    remark(
+        f"{len(delays_s)} routes; the worst, {' '.join(worst[:2])}, delayed another token's read and "
+        f"write by {delays_s[worst]:.2f} s; memory grew by {max(growths_kib) // 1024} MiB"
+    )
