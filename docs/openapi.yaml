@@ -18,7 +18,7 @@ openapi: "3.0.3"
 info:
   title: brood
   version: "1"
-  description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, and forwards writes and current reads to the leader. Every response has the headers X-Brood-Index (the revision that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors, except in what agents and servers send to each other. `x-default` is the value of a field that a request omits, and `x-one-of` lists the types of a field that has several. A few query parameters change the type of the response, as `x-schema-with` and the description of the response say; a generated client must then decode the body itself."
+  description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, answers reads itself, and forwards writes to the leader. Reads are linearizable unless they have `stale`. Every response has the headers X-Brood-Index (the revision that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors, except in what agents and servers send to each other. `x-default` is the value of a field that a request omits, and `x-one-of` lists the types of a field that has several. A few query parameters change the type of the response, as `x-schema-with` and the description of the response say; a generated client must then decode the body itself."
 servers:
   - url: "{scheme}://{address}"
     description: "Any server"
@@ -274,7 +274,6 @@ paths:
       summary: "List the groups that have members"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -305,7 +304,6 @@ paths:
           description: "Only members in this state, such as `running`"
           schema: {"$ref": "#/components/schemas/ChildState"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -480,7 +478,6 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -536,7 +533,6 @@ paths:
       summary: "List supervisors"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -650,7 +646,6 @@ paths:
           description: "Instead of the child, return for each node why the child would or would not be placed there (Placing)"
           schema: {"type": "boolean"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -706,7 +701,6 @@ paths:
       summary: "List children"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -1004,7 +998,6 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "backup"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -1142,12 +1135,14 @@ paths:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
           description: "The state"
           content: {"application/json": {"schema": {"description": "Any JSON"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1282,7 +1277,6 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
@@ -1315,7 +1309,6 @@ paths:
       description: "For `brood proxy`. Lists the workloads that the token may `call`. A blocking query does not return when a process starts or stops."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -1338,7 +1331,6 @@ paths:
       summary: "List services"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -1368,7 +1360,6 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -1493,7 +1484,6 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -1697,7 +1687,6 @@ paths:
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -1724,7 +1713,6 @@ paths:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -1814,12 +1802,14 @@ paths:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
           description: "The state"
           content: {"application/json": {"schema": {"description": "Any JSON"}}}
         "304": {"$ref": "#/components/responses/NotModified"}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1991,7 +1981,6 @@ paths:
       summary: "List the locations of all registered names and children, except sleeping workers"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -2017,7 +2006,6 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -2120,7 +2108,6 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -2337,11 +2324,13 @@ paths:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
           description: "The manifests"
           content: {"application/json": {"schema": {"type": "object", "required": ["manifests"], "properties": {"manifests": {"type": "array", "items": {"type": "object", "additionalProperties": true}}}}}, "application/yaml": {"schema": {"type": "string"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -2356,7 +2345,6 @@ paths:
       description: "`children` and `log_tail` are empty in a list."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -2387,7 +2375,6 @@ paths:
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -2595,7 +2582,6 @@ paths:
       description: "A blocking query ends when a blob is pushed or removed, not when `used` changes."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -2625,7 +2611,6 @@ paths:
       parameters:
         - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -2841,7 +2826,6 @@ paths:
       summary: "List nodes"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -2867,7 +2851,6 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -3187,7 +3170,6 @@ paths:
       description: "Returns the tokens that the caller may manage, including expired ones. If the caller’s token has an expiry time, tokens that outlive it are omitted. Revoked nodes are listed too."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -3242,7 +3224,6 @@ paths:
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "t-17"}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -3498,7 +3479,6 @@ paths:
       summary: "Get the leader, the servers and the settings"
       parameters:
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -3745,17 +3725,19 @@ paths:
       operationId: getSnapshot
       tags: ["cluster"]
       summary: "Download a point-in-time snapshot of the whole state"
-      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. Blobs are downloaded separately, with getBlobContent. It contains the specs, with their secrets as they are stored. The right `backup` is enough unless a secret is not sealed; in that case, `admin` in the scope `all` is required."
+      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. Blobs are downloaded separately, with getBlobContent. It contains the specs, with their secrets as they are stored. The right `backup` is enough unless a secret is not sealed; in that case, `admin` in the scope `all` is required."
       parameters:
         - {"name": "plain_secrets", "in": "query", "description": "Download the snapshot even if it contains secrets that are not sealed", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
           description: "The file"
           content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -4019,22 +4001,17 @@ components:
     stale:
       name: stale
       in: query
-      description: "Read this server’s local state, which may lag behind the leader’s"
-      schema: {"type": "boolean"}
-    consistent:
-      name: consistent
-      in: query
-      description: "Make the read linearizable, with a round trip to a quorum"
+      description: "Read this server’s local state, which may lag behind the leader’s, without waiting for a quorum"
       schema: {"type": "boolean"}
     min_index:
       name: min_index
       in: query
-      description: "Wait until the server has at least this revision, to read your own writes on a follower; 504 if that takes longer than wait_ms"
+      description: "Wait until the server has at least this revision, to read your own writes with `stale`; 504 if that takes longer than wait_ms"
       schema: {"type": "integer", "format": "int64", "minimum": 0}
     index:
       name: index
       in: query
-      description: "Block until the result has changed after this revision. 409 `conflict` if the revision was lost in a recovery from an older backup (see `era` in `GET /v1/cluster`). 409 `ahead` if it is above the current revision, and thus from another cluster. 503 `unavailable` from a follower that has not reached it"
+      description: "Block until the result has changed after this revision. 409 `conflict` if the revision was lost in a recovery from an older backup (see `era` in `GET /v1/cluster`). 409 `ahead` if it is above the current revision, and thus from another cluster. With `stale`, 503 `unavailable` from a follower that has not reached it"
       schema: {"type": "integer", "format": "int64", "minimum": 0}
     wait:
       name: wait
@@ -4074,7 +4051,7 @@ components:
     redirect:
       name: redirect
       in: query
-      description: "Redirect to the leader with 307 instead of forwarding the request. Ignored for a request through a trusted proxy"
+      description: "At a follower, redirect to the leader with 307. Ignored for a request through a trusted proxy"
       schema: {"type": "boolean"}
     about:
       name: about

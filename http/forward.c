@@ -12,6 +12,7 @@
 #define TERM_HEADER "X-Brood-Term" /* the term in which the receiver was the leader */
 #define LEADER_MS 1500             /* an election is over by then, unless there is no quorum */
 #define LEADER_POLL_MS 20 /* at most; more often at first, since most elections are short */
+#define CATCH_UP_MS 10000 /* for a follower that cannot forward a read */
 #define FORWARD_MS 15000  /* besides what the request itself may wait for */
 
 /* The response's headers, as they come. */
@@ -118,13 +119,7 @@ static void forward_done(struct call_response *received, void *data)
     case CLIENT_RESPONDED:
         /* With no_leader the receiver has done nothing, so any request may be repeated. */
         if (call_failed_with(received, FAULT_NO_LEADER) && wait_for_leader(request)) break;
-        if (request->route->where == HERE_CAUGHT_UP && received->status == MHD_HTTP_OK) {
-            /* Only the leader's revision was requested: serve the request here. */
-            request_clear_data(request);
-            reading_reach(request, received->index);
-        } else {
-            relay_response(request, received);
-        }
+        relay_response(request, received);
         break;
     case CLIENT_UNREACHABLE:
         if (wait_for_leader(request)) break;
@@ -159,7 +154,7 @@ static uint64_t longest_ms(const struct request *request)
     uint64_t wait_ms = 0, timeout_ms = 0;
     const char *until = request_parameter(request, "wait");
     if (request->route->receive != NULL) return FORWARD_MS + LIMIT_FETCH_MS;
-    if (request->route->where == ON_LEADER && until == NULL && !always_waits(request->route))
+    if (request->method != HTTP_GET && until == NULL && !always_waits(request->route))
         return FORWARD_MS;
     if (until != NULL && request_parameter(request, "timeout_ms") == NULL)
         return FORWARD_MS + LIMIT_WAIT_MS; /* a stop takes as long as the child may */
@@ -187,8 +182,7 @@ static void add_number(GPtrArray *headers, const char *name, uint64_t number)
 static GPtrArray *headers_for_leader(struct request *request, bool as_server)
 {
     GPtrArray *headers = g_ptr_array_new_with_free_func(g_free);
-    /* This server asks for the leader's revision in its own name: the caller may lack `read`. */
-    as_server |= request->caller.by_local_token || request->route->where == HERE_CAUGHT_UP;
+    as_server |= request->caller.by_local_token;
     struct tls_identity sender = request->certificate;
     if (as_server) {
         sender = (struct tls_identity){.role = TLS_SERVER};
@@ -225,19 +219,17 @@ static void send_to_leader(struct request *request, const char *leader)
 {
     struct forwarded *forwarded = g_new0(struct forwarded, 1);
     g_autoptr(GPtrArray) headers = headers_for_leader(request, false);
-    const char *target =
-        request->route->where == HERE_CAUGHT_UP ? "/v1/cluster?consistent" : request->raw;
 
     forwarded->headers = g_ptr_array_new_with_free_func(g_free);
     forwarded->leader_id = http_thread_status(request->thread)->leader_id;
     request_set_data(request, forwarded, free_forwarded);
     request->waited = true;
-    request->caller.audited = request->route->where != HERE_CAUGHT_UP; /* by the leader */
+    request->caller.audited = true; /* by the leader */
     request->call = call_send(request->thread->client,
                               &(struct call_request){
                                   .method = http_method_name(request->method),
                                   .server = leader,
-                                  .path = target,
+                                  .path = request->raw,
                                   .headers = (const char *const *)headers->pdata,
                                   .body = request->body == NULL ? NULL : request->body->str,
                                   .body_size = request->body == NULL ? 0 : request->body->len,
@@ -348,6 +340,26 @@ static void forward_to_leader(struct request *request)
         redirect(request, status->leader_http);
     } else {
         send_to_leader(request, status->leader_http);
+    }
+}
+
+void forward_unconfirmed_read(struct request *request)
+{
+    const struct server_status *status = http_thread_status(request->thread);
+    request_clear_data(request);
+    if (status->leads) {
+        if (wait_for_leader(request)) return;
+        response_problem(request, FAULT_NO_LEADER, "",
+                         "no quorum has confirmed that this server is the leader");
+    } else if (request->route->is_large && another_leads(request)) {
+        if (!status->failed && request_age_ms(request) < CATCH_UP_MS) {
+            reading_pause(request, LEADER_POLL_MS, poll_leader);
+            return;
+        }
+        response_problem(request, FAULT_UNAVAILABLE, "",
+                         "this server has not caught up with the leader; try another server");
+    } else {
+        forward_to_leader(request);
     }
 }
 

@@ -13,6 +13,9 @@
  * the request. True: the request was forwarded, redirected (?redirect) or refused with 503, or it
  * waits for an election and is then dispatched again. */
 bool forward_unless_leader(struct request *request);
+/* For a read at a server whose state could not be confirmed as current. Frees the request's data,
+ * and starts the read again after an election, or at the leader; otherwise responds with 503. */
+void forward_unconfirmed_read(struct request *request);
 /* Call when the servers or their leader have changed. Sends pending reads to a new leader, and
  * fails the pending writes of agents. A leader that lost power or is cut off would never respond to
  * them, and many of them wait for just that failover. */

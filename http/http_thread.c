@@ -4,6 +4,7 @@
 
 #include "http/agent_links.h"
 #include "http/forward.h"
+#include "http/reading.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/threads/background.h"
@@ -155,6 +156,7 @@ static void on_tick(void *data)
     metrics_set_waiting(&thread->metrics, thread->suspended_count);
     admission_tick(thread);
     gate_review(thread); /* tokens expire, and children leave scopes */
+    reading_tick(thread);
     if (thread == thread->server->threads) {
         agent_facts_tick(thread->server->agent_facts, thread);
         authority_tick(thread);

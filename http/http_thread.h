@@ -28,6 +28,13 @@ struct pending_operation {
     struct pending_operation *next; /* in the queue of those that are done */
 };
 
+/* A barrier that tests whether this follower keeps up with the leader. */
+struct read_probe {
+    struct operation operation; /* belongs to the control plane's loop while it is running */
+    _Atomic bool is_running;
+    _Atomic bool is_behind; /* the last barrier failed, whether it was a probe or a request's */
+};
+
 struct http_thread {
     struct http_server *server;
     struct controlplane *plane;
@@ -57,6 +64,7 @@ struct http_thread {
     struct server_status status;
     uint64_t status_at_ms; /* when it was read, in the loop's time */
     bool status_known;
+    struct read_probe read_probe;
 
     /* For X-Request-Id. */
     uint64_t request_count;

@@ -29,13 +29,109 @@ bool reading_refuses_lost(struct request *request, uint64_t index, const char *f
     return lost;
 }
 
-bool reading_refuses_empty(struct request *request)
+/* A server that is starting or joining has no state yet. An empty list or a 404 would tell the
+ * client that everything was deleted. */
+static bool refuses_empty(struct request *request)
 {
     const struct route *route = request->route;
     bool empty = request->stale && route->where != HERE && !route->describes_server &&
                  request_revision(request) == 0;
     if (empty) response_problem(request, FAULT_UNAVAILABLE, "", "this server has no state yet");
     return empty;
+}
+
+/* ------------------------------------------------------------------ confirming the state */
+
+static bool is_linearizable(const struct request *request)
+{
+    return request->method == HTTP_GET && !request->stale;
+}
+
+/* In the control plane's loop. */
+static void on_probed(struct operation *operation)
+{
+    struct read_probe *probe = operation->data;
+    probe->is_behind = operation->result.fault.code != FAULT_NONE;
+    apply_result_clear(&operation->result);
+    probe->is_running = false;
+}
+
+static void start_probe(struct http_thread *thread)
+{
+    struct read_probe *probe = &thread->read_probe;
+    if (probe->is_running) return;
+    probe->is_running = true;
+    probe->operation = (struct operation){.done = on_probed, .data = probe};
+    proposals_barrier(thread->plane->proposals, &probe->operation);
+}
+
+static void on_confirmed(struct request *request, struct operation *operation)
+{
+    const struct fault *fault = &operation->result.fault;
+    request->thread->read_probe.is_behind = fault->code != FAULT_NONE;
+    if (fault->code == FAULT_NONE) {
+        request->confirmed = true;
+        request->leader_by_ms = 0;
+        request->continue_read(request, WAKE_EVENT);
+    } else if (fault->code != FAULT_NO_LEADER && http_thread_status(request->thread)->leads) {
+        response_fault(request, fault);
+    } else {
+        forward_unconfirmed_read(request);
+    }
+}
+
+void reading_confirm(struct request *request,
+                     void (*then)(struct request *request, enum wake_reason reason))
+{
+    if (!is_linearizable(request)) {
+        then(request, WAKE_EVENT);
+        return;
+    }
+    const struct server_status *status = http_thread_status(request->thread);
+    bool follows = status->leader_id != 0 && status->leader_id != status->id;
+    request->continue_read = then;
+    /* Otherwise each read at a follower with a stalled disk would wait for a timeout. */
+    bool skips_barrier = request->thread->read_probe.is_behind && !request->route->is_large;
+    if (status->leads || (follows && !skips_barrier)) {
+        request_barrier(request, on_confirmed);
+        return;
+    }
+    if (follows) start_probe(request->thread);
+    forward_unconfirmed_read(request);
+}
+
+/* reading_tick recognizes the reads that wait for a change by this callback. */
+static void on_wait_over(struct request *request, enum wake_reason reason)
+{
+    request->continue_read(request, reason);
+}
+
+void reading_wait(struct request *request,
+                  void (*woken)(struct request *request, enum wake_reason reason))
+{
+    if (!is_linearizable(request)) {
+        request_wait(request, woken);
+        return;
+    }
+    request->confirmed = false;
+    request->continue_read = woken;
+    request_wait(request, on_wait_over);
+}
+
+void reading_tick(struct http_thread *thread)
+{
+    const struct server_status *status = http_thread_status(thread);
+    if (status->leads || thread->closing) return;
+    bool is_behind = thread->read_probe.is_behind || status->leader_id == 0;
+    bool has_waiting_reads = false;
+    for (struct request *request = thread->requests; request != NULL; request = request->next) {
+        if (request->woken != on_wait_over) continue;
+        has_waiting_reads = true;
+        if (!is_behind) break;
+        request_stop_waiting(request);
+        forward_unconfirmed_read(request);
+    }
+    if (has_waiting_reads || is_behind) start_probe(thread);
 }
 
 /* ------------------------------------------------------------------ blocking queries */
@@ -74,7 +170,11 @@ bool reading_interest(struct request *request, struct waiter_interest *interest)
 
 static void show(struct request *request, enum wake_reason reason)
 {
-    (void)reason; /* a timeout also shows the current state */
+    /* A server that is cut off sees no changes either. */
+    if (reason == WAKE_TIME) {
+        reading_confirm(request, show);
+        return;
+    }
     request->route->handle(request);
 }
 
@@ -117,7 +217,7 @@ struct index_check {
     void (*then)(struct request *request);
 };
 
-/* Only the leader can say that an index does not exist: a follower may be behind. */
+/* A follower whose state is not confirmed cannot say that an index does not exist. */
 static void settle_index(struct request *request)
 {
     struct index_check check = *(struct index_check *)request->data;
@@ -127,7 +227,7 @@ static void settle_index(struct request *request)
         check.then(request);
         return;
     }
-    if (!http_thread_status(request->thread)->leads) {
+    if (!request->confirmed && !http_thread_status(request->thread)->leads) {
         response_problem(request, FAULT_UNAVAILABLE, check.field,
                          "this server has not reached index %" G_GUINT64_FORMAT " yet",
                          check.index);
@@ -168,6 +268,10 @@ void reading_check_index(struct request *request, uint64_t index, const char *fi
     struct index_check *check = g_new(struct index_check, 1);
     *check = (struct index_check){index, field, then};
     request_set_data(request, check, g_free);
+    if (request->confirmed) {
+        settle_index(request);
+        return;
+    }
     if (http_thread_status(request->thread)->leads) {
         request_barrier(request, index_applied);
         return;
@@ -197,7 +301,7 @@ static void block_after_index(struct request *request)
     }
     request->waiter.after = request->index;
     request->waiter.deadline_ms = deadline_ms_of(request);
-    request_wait(request, show);
+    reading_wait(request, show);
 }
 
 /* An agent's index is validated by its session instead. */
@@ -228,12 +332,12 @@ static void on_revision_wake(struct request *request, enum wake_reason reason)
 static void check_revision(struct request *request)
 {
     if (request->min_index == 0 || request_revision(request) >= request->min_index) {
-        if (!reading_refuses_empty(request)) block(request);
+        if (!refuses_empty(request)) block(request);
         return;
     }
     request->waiter.interest = (struct waiter_interest){.kind = WAITER_REVISION, .state = -1};
     request->waiter.after = request->min_index;
-    request_wait(request, on_revision_wake);
+    reading_wait(request, on_revision_wake);
 }
 
 /* An agent learns of a recovery from its session instead. */
@@ -244,37 +348,15 @@ static bool refuses_lost(struct request *request)
             reading_refuses_lost(request, request->min_index, "/min_index"));
 }
 
-static void wait_for_revision(struct request *request)
+static void wait_for_revision(struct request *request, enum wake_reason reason)
 {
+    (void)reason;
     if (refuses_lost(request)) return;
     request->waiter.deadline_ms = http_thread_now_ms(request->thread) + request->wait_ms;
     check_revision(request);
 }
 
 /* ------------------------------------------------------------------ which server responds */
-
-static void barrier_passed(struct request *request, struct operation *operation)
-{
-    if (operation->result.fault.code == FAULT_NONE) wait_for_revision(request);
-    else response_fault(request, &operation->result.fault);
-}
-
-static void follower_barrier_passed(struct request *request, struct operation *operation)
-{
-    request->confirmed = operation->result.fault.code == FAULT_NONE;
-    if (request->confirmed) wait_for_revision(request);
-    else if (!forward_unless_leader(request)) request_barrier(request, barrier_passed);
-}
-
-/* A request that may block is forwarded to the leader: this server could be cut off meanwhile. */
-static bool follower_may_respond(struct request *request)
-{
-    const struct server_status *status = http_thread_status(request->thread);
-    return !status->leads && !status->failed && status->leader_id != 0 &&
-           !request->route->leader_knows_more && !request->forwarded && !request->redirect &&
-           !request->has_index && request->min_index == 0 &&
-           request_parameter(request, "wait") == NULL;
-}
 
 /* Includes the time before forwarding, so that a change of leader does not restart the wait. */
 static uint64_t waited_ms(const struct request *request)
@@ -290,7 +372,6 @@ static bool parse(struct request *request, struct fault *fault)
     request->wait_ms = WAIT_DEFAULT_MS;
     request->has_index = request_parameter(request, "index") != NULL;
     if (!target_flag(target, "stale", &request->stale, fault) ||
-        !target_flag(target, "consistent", &request->consistent, fault) ||
         !target_flag(target, "redirect", &request->redirect, fault) ||
         !target_number(target, "index", 0, UINT64_MAX, &request->index, fault) ||
         !target_number(target, "min_index", 0, UINT64_MAX, &request->min_index, fault) ||
@@ -299,18 +380,7 @@ static bool parse(struct request *request, struct fault *fault)
     }
     request->wait_ms = MIN(request->wait_ms, LIMIT_WAIT_MS);
     request->wait_ms -= MIN(request->wait_ms, waited_ms(request));
-    if (request->stale && request->consistent) {
-        return fault_set(fault, FAULT_INVALID, "/stale",
-                         "query parameters 'stale' and 'consistent' cannot be used together");
-    }
     return true;
-}
-
-void reading_reach(struct request *request, uint64_t revision)
-{
-    request->min_index = MAX(request->min_index, revision);
-    if (request->wait_ms == 0) request->wait_ms = WAIT_DEFAULT_MS;
-    wait_for_revision(request);
 }
 
 void reading_begin(struct request *request)
@@ -322,15 +392,12 @@ void reading_begin(struct request *request)
         return;
     }
     if (request->route->where == HERE) request->stale = true;
-    if (request->consistent && !request->stale && follower_may_respond(request)) {
-        request_barrier(request, follower_barrier_passed);
-        return;
+    bool needs_leader =
+        request->route->where == ON_LEADER || request->forwarded || request->redirect;
+    if (needs_leader && !request->stale) {
+        if (forward_unless_leader(request)) return;
     }
-    if (request->route->where == HERE_CAUGHT_UP) request->consistent = !request->stale;
-    if (!request->stale && forward_unless_leader(request)) return;
-    if (request->consistent && request->route->where != HERE)
-        request_barrier(request, barrier_passed);
-    else wait_for_revision(request);
+    reading_confirm(request, wait_for_revision);
 }
 
 /* ------------------------------------------------------------------ lists */

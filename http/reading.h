@@ -1,5 +1,8 @@
-/* reading.h — the consistency of reads (from the leader, ?stale, ?consistent, ?min_index), blocking
- * queries (?index), and lists in pages. HTTP thread only. */
+/* reading.h — the consistency of reads (?stale, ?min_index) and blocking queries (?index). HTTP
+ * thread only.
+ *
+ * Unless a read has ?stale, the server first has a quorum confirm that its state is current, which
+ * makes the read linearizable. See docs/decisions/0088-one-read-path.md. */
 #ifndef BROOD_HTTP_READING_H
 #define BROOD_HTTP_READING_H
 
@@ -14,17 +17,22 @@ bool reading_interest(struct request *request, struct waiter_interest *interest)
 /* Calls `then` after `pause_ms`; sooner if the client disconnects, or events are missed. */
 void reading_pause(struct request *request, uint64_t pause_ms,
                    void (*then)(struct request *request, enum wake_reason reason));
-/* Calls its handler once this server has reached a revision that the leader has reported. */
-void reading_reach(struct request *request, uint64_t revision);
+/* Calls `then` with WAKE_EVENT once this server has every write that was acknowledged before this
+ * call; at once for a write or a ?stale read. If that cannot be confirmed, the request goes to
+ * forward_unconfirmed_read instead. */
+void reading_confirm(struct request *request,
+                     void (*then)(struct request *request, enum wake_reason reason));
+/* As request_wait, for a change of the state. If this server stops receiving changes, a
+ * linearizable read goes to forward_unconfirmed_read instead. That takes up to two ticks, so call
+ * reading_confirm before concluding from WAKE_TIME that nothing has changed. */
+void reading_wait(struct request *request,
+                  void (*woken)(struct request *request, enum wake_reason reason));
+/* Call every few seconds. Checks that this server keeps up with the leader while reads wait. */
+void reading_tick(struct http_thread *thread);
 
 /* Was this index lost in a recovery (raft_fsm/store/era.h)? If so, responds with 409 `conflict`:
  * the client must start over. `field` names the parameter. */
 bool reading_refuses_lost(struct request *request, uint64_t index, const char *field);
-
-/* Is this a ?stale read at a server that has no state yet, because it is starting or joining? If
- * so, responds with 503: an empty list or a 404 would tell the client that everything was deleted.
- * The routes that report the server's own condition are exempt. */
-bool reading_refuses_empty(struct request *request);
 
 /* ---- lists: {"items":[…],"next_cursor":…}, written item by item, since most items are cached text
  */

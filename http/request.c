@@ -239,6 +239,8 @@ bool request_read_idempotency_key(struct request *request, struct fault *fault)
 /* False after responding with a problem. */
 static bool admit_write(struct request *request)
 {
+    if (!request_flag(request, "dry_run", &request->dry_run)) return false;
+    if (!request_flag(request, "redirect", &request->redirect)) return false;
     /* The key comes first: a client that is still connected after `taken_revision` was read has not
      * repeated the request at any earlier revision. */
     struct fault fault = {.code = FAULT_NONE};
@@ -259,16 +261,12 @@ void request_dispatch(struct request *request)
     if (request->method != HTTP_GET && !gate_check_again(request)) return; /* a body takes time */
     if (request->thread->closing) {
         response_problem(request, FAULT_UNAVAILABLE, "", "the server is stopping");
-    } else if (route->interest != NULL || route->where == HERE_CAUGHT_UP) {
-        reading_begin(request);
-    } else if (route->where == HERE) {
+    } else if (route->where == HERE && route->interest == NULL) {
         route->handle(request);
-    } else if (request_flag(request, "stale", &request->stale) &&
-               request_flag(request, "dry_run", &request->dry_run) &&
-               request_flag(request, "redirect", &request->redirect)) {
-        if (route->where == ON_LEADER && !admit_write(request)) return;
-        if (reading_refuses_empty(request)) return;
-        if (request->stale || !forward_unless_leader(request)) route->handle(request);
+    } else if (request->method == HTTP_GET) {
+        reading_begin(request);
+    } else if (admit_write(request)) {
+        if (!forward_unless_leader(request)) route->handle(request);
     }
 }
 

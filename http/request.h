@@ -54,9 +54,11 @@ struct request {
     struct caller caller;            /* and what follows from that and its token (gate.h) */
 
     /* The common parameters. */
-    bool pretty, dry_run, stale, consistent, redirect, forwarded;
+    bool pretty, dry_run, stale, redirect, forwarded;
     bool has_index;
-    bool confirmed; /* the leader has just confirmed this follower's state */
+    bool confirmed; /* a quorum has just confirmed that this server's state is current */
+    /* Where a read that waits for a change continues: see reading_wait. */
+    void (*continue_read)(struct request *request, enum wake_reason reason);
     uint64_t min_index, index, wait_ms;
     uint64_t leader_by_ms;       /* until when it waits for a leader; 0: it has not had to */
     const char *idempotency_key; /* of a POST; NULL: none */

@@ -29,6 +29,7 @@
 #define ON_SERVICE(KIND) services_act, .action = BROOD__SERVICE_REQUEST__KIND__##KIND
 #define ON_DEPLOYMENT(KIND) deployments_act, .action = BROOD__DEPLOYMENT_REQUEST__KIND__##KIND
 #define ON_NODE(KIND) nodes_act, .action = BROOD__NODE_CHANGE__KIND__##KIND
+#define MIN_INDEX "min_index", "wait_ms"
 #define PAGES "limit", "cursor"
 #define LOGS                                                                                       \
     "stream", "tail", "follow", "timestamps", "positions", "until_end", "from", "since_time",      \
@@ -41,9 +42,9 @@
 #define ROUTE_AT(place, METHOD, path, RIGHT, SCOPE, ...)                                           \
     ROW(place, HTTP_##METHOD, path, .right = RIGHT_##RIGHT, .scope = SCOPE_##SCOPE,                \
         .handle = __VA_ARGS__)
-/* The usual case: the leader serves it, and a read may be ?stale. */
+/* The usual case: any server serves a read, and the leader serves a write. */
 #define ROUTE(METHOD, path, RIGHT, SCOPE, ...)                                                     \
-    ROW(HTTP_##METHOD == HTTP_GET ? ON_LEADER_OR_STALE : ON_LEADER, HTTP_##METHOD, path,           \
+    ROW(HTTP_##METHOD == HTTP_GET ? ANY_SERVER : ON_LEADER, HTTP_##METHOD, path,                   \
         .right = RIGHT_##RIGHT, .scope = SCOPE_##SCOPE, .handle = __VA_ARGS__)
 
 const struct route routes[] = {
@@ -85,7 +86,7 @@ const struct route routes[] = {
           .parameters = {"like", "replace", "adopt", WAIT, "stable_ms"}, .takes_yaml = true),
     ROUTE(GET, CHILD "/runs", READ, CHILD, runs_get, WATCHES(CHILD), .parameters = {"run"}),
     ROUTE(POST, CHILD "/dismiss", OPERATE, CHILD, ON_CHILD(DISMISS)),
-    ROUTE_AT(HERE_CAUGHT_UP, GET, CHILD "/state", OPERATE, CHILD, states_get),
+    ROUTE(GET, CHILD "/state", OPERATE, CHILD, states_get, .parameters = {MIN_INDEX}),
     ROUTE(PUT, CHILD "/state", OPERATE, CHILD, states_put, .parameters = {"timeout_ms"}),
     ROUTE(DELETE, CHILD "/state", OPERATE, CHILD, states_delete, .parameters = {"timeout_ms"}),
     ROUTE_AT(HERE, GET, CHILD "/logs", READ, CHILD, logs_get,
@@ -120,7 +121,7 @@ const struct route routes[] = {
     ROUTE(PUT, WORKER, CALL, CHILD, workers_put, .servers_too = true, .goal = GOAL_READY,
           .parameters = {"timeout_ms", "async", "undelivered", "visitor"}),
     ROUTE(DELETE, WORKER, OPERATE, CHILD, workers_delete, WAITS(REMOVED)),
-    ROUTE_AT(HERE_CAUGHT_UP, GET, WORKER "/state", OPERATE, CHILD, states_get),
+    ROUTE(GET, WORKER "/state", OPERATE, CHILD, states_get, .parameters = {MIN_INDEX}),
     ROUTE(PUT, WORKER "/state", OPERATE, CHILD, states_put, .parameters = {"timeout_ms"}),
     ROUTE(DELETE, WORKER "/state", OPERATE, CHILD, states_delete, .parameters = {"timeout_ms"}),
     ROUTE_AT(HERE, POST, WORKER "/call", CALL, CHILD, workers_call, DELIVERS,
@@ -150,8 +151,8 @@ const struct route routes[] = {
     ROUTE(POST, "/v1/apply", DEPLOY, EACH, manifests_apply, .readers_may_try = true,
           .body_max = LIMIT_MANIFEST_BYTES, .goal = GOAL_DEPLOYED,
           .parameters = {"if_index", "if_plan", WAIT, "stable_ms", "force"}, .takes_yaml = true),
-    ROUTE_AT(HERE_CAUGHT_UP, GET, "/v1/export", READ, EACH, export_get,
-             .parameters = {"supervisor", "name", "revision", "format"}),
+    ROUTE(GET, "/v1/export", READ, EACH, export_get,
+          .parameters = {"supervisor", "name", "revision", "format", MIN_INDEX}, .is_large = true),
     ROUTE(GET, "/v1/deployments", READ, EACH, deployments_list, WATCHES_TOPIC(DEPLOYMENT),
           .parameters = {PAGES, "owner", "supervisor", "state", "about"}),
     ROUTE(GET, "/v1/deployments/{id}", READ, DEPLOYMENT, deployments_get,
@@ -173,9 +174,9 @@ const struct route routes[] = {
     ROUTE_AT(HERE, GET, "/v1/logs", READ, EACH, logs_get_merged, .parameters = {LOGS, "about"}),
     ROUTE(GET, "/v1/resolve", READ, EACH, about_resolve, .parameters = {"about"}),
 
-    ROUTE(GET, "/v1/nodes", READ, ANY, nodes_list, .leader_knows_more = true, WATCHES(NODES),
-          .parameters = {PAGES}),
-    ROUTE(GET, NODE, READ, ANY, nodes_get, .leader_knows_more = true, WATCHES(NODE)),
+    ROUTE_AT(ON_LEADER, GET, "/v1/nodes", READ, ANY, nodes_list, WATCHES(NODES),
+             .parameters = {PAGES}),
+    ROUTE_AT(ON_LEADER, GET, NODE, READ, ANY, nodes_get, WATCHES(NODE)),
     ROUTE(PATCH, NODE, ADMIN, ALL, nodes_patch),
     ROUTE(DELETE, NODE, ADMIN, ALL, ON_NODE(REMOVE_NODE)),
     ROUTE(POST, NODE "/cordon", OPERATE, ALL, nodes_cordon),
@@ -189,8 +190,8 @@ const struct route routes[] = {
     ROUTE_AT(HERE, GET, NODE "/data", READ, ALL, data_list),
     ROUTE(DELETE, NODE "/data/{child}", ADMIN, ALL, data_delete, .parameters = {"force"}),
 
-    ROUTE(GET, "/v1/blobs", READ, ALL, blobs_list, .servers_too = true, .leader_knows_more = true,
-          WATCHES_TOPIC(BLOB), .parameters = {"missing", PAGES}),
+    ROUTE_AT(ON_LEADER, GET, "/v1/blobs", READ, ALL, blobs_list, .servers_too = true,
+             WATCHES_TOPIC(BLOB), .parameters = {"missing", PAGES}),
     ROUTE(GET, BLOB, READ, ANY, blobs_get, WATCHES_TOPIC(BLOB)),
     ROUTE(PUT, BLOB, DEPLOY, ANY, blobs_put, .receive = blobs_receive, .parameters = {"majority"}),
     ROUTE(DELETE, BLOB, ADMIN, ALL, blobs_delete),
@@ -202,8 +203,8 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/rebalance/outcome", READ, ALL, outcome_of_rebalance, .goal = GOAL_REBALANCED,
           .parameters = {WAIT, "since"}),
 
-    ROUTE(GET, "/v1/cluster", READ, ANY, cluster_get, .describes_server = true, .servers_too = true,
-          .leader_knows_more = true, WATCHES(CLUSTER)),
+    ROUTE_AT(ON_LEADER, GET, "/v1/cluster", READ, ANY, cluster_get, .describes_server = true,
+             .servers_too = true, WATCHES(CLUSTER)),
     ROUTE(PATCH, "/v1/cluster", ADMIN, ALL, cluster_patch),
     ROUTE_AT(HERE, GET, "/v1/cluster/trace", ADMIN, ALL, cluster_trace),
     ROUTE_AT(HERE, GET, "/v1/cluster/self", ADMIN, ALL, cluster_self, .servers_too = true),
@@ -212,21 +213,21 @@ const struct route routes[] = {
     ROUTE(PUT, "/v1/cluster/servers/{name}/release", SERVER, NONE, cluster_put_release),
     ROUTE(DELETE, "/v1/cluster/servers/{name}", ADMIN, ALL, cluster_remove_server,
           WAITS(SERVER_REMOVED)),
-    ROUTE(GET, "/v1/cluster/servers/{name}/outcome", READ, ALL, outcome_of_server,
-          .goal = GOAL_SERVER_JOINED, .parameters = {WAIT, "since"}),
+    ROUTE_AT(ON_LEADER, GET, "/v1/cluster/servers/{name}/outcome", READ, ALL, outcome_of_server,
+             .goal = GOAL_SERVER_JOINED, .parameters = {WAIT, "since"}),
     ROUTE(POST, "/v1/cluster/transfer", ADMIN, ALL, cluster_transfer),
     ROUTE(POST, "/v1/cluster/ca/rotate", ADMIN, ALL, authority_rotate),
     ROUTE_AT(HERE, GET, "/v1/ca", PUBLIC, NONE, authority_get, .parameters = {"retired"}),
 
-    ROUTE_AT(HERE_CAUGHT_UP, GET, "/v1/cluster/snapshot", BACKUP, ALL, snapshot_get,
-             .parameters = {"plain_secrets"}),
+    ROUTE(GET, "/v1/cluster/snapshot", BACKUP, ALL, snapshot_get,
+          .parameters = {"plain_secrets", MIN_INDEX}, .is_large = true),
 
     ROUTE(POST, "/v1/secrets/reseal", ADMIN, ALL, secrets_reseal),
 
-    ROUTE(GET, "/v1/problems", READ, EACH, problems_list, .describes_server = true,
-          .leader_knows_more = true, .parameters = {"severity"}),
-    ROUTE(GET, "/v1/status", READ, EACH, problems_status, .describes_server = true,
-          .parameters = {"about"}, .leader_knows_more = true),
+    ROUTE_AT(ON_LEADER, GET, "/v1/problems", READ, EACH, problems_list, .describes_server = true,
+             .parameters = {"severity"}),
+    ROUTE_AT(ON_LEADER, GET, "/v1/status", READ, EACH, problems_status, .describes_server = true,
+             .parameters = {"about"}),
     ROUTE(GET, "/v1/targets/children", METRICS, EACH, targets_children,
           .parameters = {"supervisor", "service", "group", "port"}),
     ROUTE(GET, "/v1/targets/agents", METRICS, ANY, targets_agents),
@@ -345,19 +346,13 @@ enum route_match routes_find(enum http_method method, const struct target *targe
 const char *const *routes_common_parameters(const struct route *route)
 {
     static const char *const local[] = {"pretty", "stale", NULL};
-    static const char *const read[] = {"pretty", "stale",     "consistent", "redirect",
-                                       "index",  "min_index", "wait_ms",    NULL};
-    static const char *const whole[] = {"pretty", "stale", "min_index", "wait_ms", NULL};
-    static const char *const stale[] = {"pretty", "stale", "redirect", NULL};
+    static const char *const blocking[] = {"pretty",    "stale",   "redirect", "index",
+                                           "min_index", "wait_ms", NULL};
+    static const char *const read[] = {"pretty", "stale", "redirect", NULL};
     static const char *const write[] = {"pretty", "dry_run", "redirect", NULL};
-    if (route->interest != NULL) return read;
-    switch (route->where) {
-    case HERE: return local;
-    case HERE_CAUGHT_UP: return whole;
-    case ON_LEADER: return write;
-    case ON_LEADER_OR_STALE: return stale;
-    }
-    g_assert_not_reached();
+    if (route->interest != NULL) return blocking;
+    if (route->where == HERE) return local;
+    return route->method == HTTP_GET ? read : write;
 }
 
 bool route_can_follow(const struct route *route)

@@ -18,10 +18,9 @@ const char *http_method_name(enum http_method method);
 
 /* Which server runs the handler. */
 enum route_where {
-    HERE = 1,           /* the one that received the request */
-    HERE_CAUGHT_UP,     /* the same, once it has the leader's revision: for very large responses */
-    ON_LEADER,          /* a follower forwards the request */
-    ON_LEADER_OR_STALE, /* the same, but ?stale lets a follower use its own state */
+    HERE = 1,   /* the one that received the request, without asking the leader */
+    ANY_SERVER, /* the same, for a read of the replicated state: see reading.h */
+    ON_LEADER,  /* a follower forwards the request, unless it is a read with ?stale */
 };
 
 /* What a caller needs. A token's rights (Brood__Rule) keep their numbers. */
@@ -68,8 +67,8 @@ struct route {
     bool delivers;        /* its body is a message for a child, and its problems have `delivered` */
     bool takes_yaml;      /* the body is a manifest or spec: see request_read_document */
     enum route_where where;
-    bool leader_knows_more; /* needs the leader's own data, so ?consistent is forwarded too */
-    bool describes_server;  /* its ?stale response is meaningful even without a state */
+    bool is_large; /* the response is too large to be relayed by a follower that is behind */
+    bool describes_server; /* its ?stale response is meaningful even without a state */
     /* Responds now or later. For a read, the state is as recent as the request requires. */
     void (*handle)(struct request *request);
     int action; /* for a handler that several routes share: the `kind` of its command */

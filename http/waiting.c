@@ -295,7 +295,6 @@ static bool delay_verdict(const struct state *state, struct wait *wait)
 
 static void check(struct request *request, enum wake_reason reason)
 {
-    (void)reason;
     struct wait *wait = request->data;
     struct expectation *expected = &wait->expected;
     uint64_t now_ms = http_thread_now_ms(request->thread);
@@ -320,6 +319,12 @@ static void check(struct request *request, enum wake_reason reason)
     bool is_delayed = delay_verdict(state, wait);
     bool is_over = verdict->outcome != OUTCOME(PENDING) || now_ms >= wait->deadline_ms ||
                    verdict->epoch > wait->after_epoch;
+    /* To a server that is cut off, every process seems stable. */
+    if (is_over && reason == WAKE_TIME && request->method == HTTP_GET && expected->server == 0) {
+        request_read_unlock(request);
+        reading_confirm(request, check);
+        return;
+    }
     if (is_over && !wait->is_query) {
         respond(request, state, wait);
         return;
@@ -344,7 +349,7 @@ static void check(struct request *request, enum wake_reason reason)
         waiter->deadline_ms = MIN(waiter->deadline_ms, now_ms + WORKER_RENEWAL_MS);
         wait->renewal.renew(request, wait->renewal.data);
     }
-    request_wait(request, check);
+    reading_wait(request, check);
 }
 
 void wait_judge_again(struct request *request)

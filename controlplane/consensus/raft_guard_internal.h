@@ -91,10 +91,10 @@ struct raft_guard {
     struct elections elections;
     unsigned flushes_ms[FLUSH_SAMPLES]; /* how long the last writes took, the newest first */
 
-    struct read read;     /* this server's own */
-    uint64_t number;      /* of the latest round or request */
-    raft_term round_term; /* of the last round received; that term's leader serves requests */
-    bool sparing;         /* rounds go to prompt peers only */
+    struct read read;        /* this server's own */
+    unsigned read_doublings; /* of a follower's timeout for a read */
+    uint64_t number;         /* of the latest round or request */
+    bool sparing;            /* rounds go to prompt peers only */
 };
 
 struct raft_guard *raft_guard_of(const struct raft_io *io);

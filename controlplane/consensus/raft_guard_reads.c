@@ -7,7 +7,7 @@
  * index beyond any log, a tag, carries a kind and a number:
  *
  *   ROUND     leader → voter   an empty AppendEntries; the voter's libraft echoes it with its term
- *   REQUEST   voter → leader   a rejection; only after a ROUND, so never to an older release
+ *   REQUEST   voter → leader   a rejection
  *   RESPONSE  leader → voter   an empty AppendEntries with the read's index as its commit index
  *
  * A ROUND carries the leader's commit index too. libraft rejects it before it examines that. So it
@@ -20,7 +20,10 @@
 enum tag_kind { TAG_NONE, TAG_ROUND, TAG_REQUEST, TAG_RESPONSE };
 #define KIND_SHIFT 62
 #define NUMBER_MASK ((UINT64_C(1) << KIND_SHIFT) - 1)
-#define TIMEOUT_TICKS 2 /* of a follower: it may be far behind, or its request lost */
+/* A follower may be far behind, or its request may be lost. Each timeout doubles the next one, to
+ * allow for slow links and disks. */
+#define TIMEOUT_TICKS 4u
+#define DOUBLINGS_MAX 4u
 
 static raft_index tag_of(enum tag_kind kind, uint64_t number)
 {
@@ -148,8 +151,7 @@ static bool handle_result(struct raft_guard *guard, const struct raft_message *m
 static bool can_request(const struct raft_guard *guard)
 {
     const struct raft *raft = guard->raft;
-    return raft->state == RAFT_FOLLOWER && raft->follower_state.current_leader.id != 0 &&
-           guard->round_term == raft->current_term;
+    return raft->state == RAFT_FOLLOWER && raft->follower_state.current_leader.id != 0;
 }
 
 static struct read request_read_index(struct raft_guard *guard)
@@ -170,7 +172,6 @@ static struct read request_read_index(struct raft_guard *guard)
 static bool handle_append(struct raft_guard *guard, const struct raft_append_entries *append)
 {
     enum tag_kind kind = append->prev_log_index >> KIND_SHIFT;
-    if (kind == TAG_ROUND) guard->round_term = MAX(guard->round_term, append->term);
     if (append->prev_log_index == tag_of(TAG_RESPONSE, guard->read.number))
         guard->read.index = append->leader_commit;
     return kind == TAG_RESPONSE;
@@ -189,12 +190,20 @@ void raft_guard_reads_tick(struct raft_guard *guard)
 {
     guard->sparing = false;
     if (raft_guard_read_outcome(guard) != READ_PENDING) return;
-    if (guard->ready) send_round(guard);
-    else if (++guard->read.ticks == TIMEOUT_TICKS) guard->read.term = 0;
+    if (guard->ready) {
+        send_round(guard);
+        return;
+    }
+    guard->read.ticks++;
+    if (guard->read.ticks < TIMEOUT_TICKS << guard->read_doublings) return;
+    guard->read.term = 0;
+    guard->read_doublings = MIN(guard->read_doublings + 1, DOUBLINGS_MAX);
 }
 
 void raft_guard_begin_read(struct raft_guard *guard)
 {
+    if (guard->read.term != 0 && guard->read.ticks == 0)
+        guard->read_doublings = 0; /* it was fast */
     guard->read = (struct read){0};
     if (guard->frozen || guard->closing) return;
     if (guard->ready) guard->read = begin_round(guard, 0);

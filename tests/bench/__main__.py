@@ -91,12 +91,7 @@ def http_figures(bench):
             fixed.terminate()
             fixed.wait()
         bench.wrk("lookup_leader_c64", f"{cluster.url(leader)}/v1/names/web", 64)
-        bench.wrk("lookup_linearizable_c64", f"{cluster.url(leader)}/v1/names/web?consistent", 64)
-        bench.wrk(
-            "lookup_linearizable_via_follower_c64",
-            f"{cluster.url(follower)}/v1/names/web?consistent",
-            64,
-        )
+        bench.wrk("lookup_follower_c64", f"{cluster.url(follower)}/v1/names/web", 64)
     finally:
         cluster.stop()
 

@@ -66,7 +66,7 @@ def restore(bench, file):
     try:
         wait_until(
             "it serves",
-            lambda: request_json(address, "GET", "/v1/children?consistent&limit=1")[0] == 200,
+            lambda: request_json(address, "GET", "/v1/children?limit=1")[0] == 200,
             60,
             0.01,
         )

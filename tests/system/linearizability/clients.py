@@ -319,9 +319,9 @@ class Client(threading.Thread):
             self.history.add(name, self.number, first, "-", asked, "unknown")
 
     def read(self, kind, name, server):
-        method, path, body, asked = "GET", f"/v1/children/{name}?consistent", None, "get"
+        method, path, body, asked = "GET", f"/v1/children/{name}", None, "get"
         if kind == "where":
-            path = f"/v1/names/{name}?consistent"
+            path = f"/v1/names/{name}"
         elif kind == "check":
             latest = self.seen.get(name)
             fence = self.order.choice(latest)[1] if latest else 65537

@@ -114,7 +114,7 @@ class RestartingServers(Cluster):
 
     def wait_rest(self):
         def current():  # which is an entry of the log
-            answer = self.all[0].get("/v1/children?consistent&limit=1")
+            answer = self.all[0].get("/v1/children?limit=1")
             expect(answer.status == 200, f"a linearizable read: {answer}")
             return answer.index
 

@@ -268,7 +268,7 @@ class Writer:
 
     def look(self):
         own = self.dice.random() < 0.3
-        query = f"?stale&min_index={self.index}" if own else "?consistent"
+        query = f"?stale&min_index={self.index}" if own else ""
         asked = self.dice.randrange(self.servers)
         if self.silent[asked] > time.monotonic():
             asked = self.server

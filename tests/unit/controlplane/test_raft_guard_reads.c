@@ -17,7 +17,7 @@ static enum read_outcome read_at(unsigned i)
     return await_read(i);
 }
 
-/* Server 0 leads, and the others have seen that it answers questions. */
+/* Server 0 leads, and has confirmed a read. */
 static void open_reading(unsigned voters, unsigned count)
 {
     open_cluster_of(voters, count);
@@ -42,14 +42,14 @@ START_TEST(every_voter_reads_the_last_write_without_an_entry)
 }
 END_TEST
 
-START_TEST(a_follower_asks_no_leader_that_may_be_of_an_older_release)
+START_TEST(a_distant_follower_extends_its_timeout_until_it_can_read)
 {
     open_cluster(3);
     raft_fixture_elect(&fixture, 0);
     pass(500);
-    unsigned sent = wires[1].results;
+    raft_fixture_set_network_latency(&fixture, 1, 450);
     ck_assert_int_eq(read_at(1), READ_FAILED);
-    ck_assert_uint_eq(wires[1].results, sent);
+    ck_assert_int_eq(read_at(1), READ_CONFIRMED);
     close_cluster();
 }
 END_TEST
@@ -211,7 +211,7 @@ void add_read_tests(Suite *suite)
 {
     TCase *tests = tcase_create("reads and campaigns");
     tcase_add_loop_test(tests, every_voter_reads_the_last_write_without_an_entry, 0, 2);
-    tcase_add_test(tests, a_follower_asks_no_leader_that_may_be_of_an_older_release);
+    tcase_add_test(tests, a_distant_follower_extends_its_timeout_until_it_can_read);
     tcase_add_test(tests, two_of_five_confirm_no_read_until_a_third_is_back);
     tcase_add_test(tests, standbys_confirm_no_read);
     tcase_add_loop_test(tests, the_reply_to_an_earlier_read_confirms_no_later_one, 0, 2);

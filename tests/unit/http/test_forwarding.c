@@ -22,17 +22,16 @@ static struct response *read_after(const struct response *written, const char *p
     return expect(200, "GET", query, NULL);
 }
 
-START_TEST(a_follower_forwards_writes_and_current_reads)
+START_TEST(a_follower_forwards_writes_and_serves_current_reads)
 {
     struct response *response = expect(201, "PUT", "/v1/children/web", SPEC);
 
     ck_assert_ptr_nonnull(header(response, "ETag"));
     ck_assert_str_eq(text_of(read_after(response, "/v1/children/web")->json, "spec/name"), "web");
     expect(200, "GET", "/v1/children/web", NULL);
-    expect(200, "GET", "/v1/children/web?consistent", NULL);
     response = send_request("GET", "/v1/names/web", "X-Request-Id: mine\r\n", NULL);
     ck_assert_str_eq(header(response, "X-Request-Id"), "mine");
-    ck_assert_str_eq(header(response, "X-Brood-Last-Contact-Ms"), "0"); /* the leader's */
+    ck_assert_str_eq(header(response, "X-Brood-Last-Contact-Ms"), "0");
     ck_assert_uint_eq(send_request("PUT", "/v1/children/web", "If-None-Match: *\r\n", SPEC)->status,
                       412);
     expect_problem("invalid", "/command", "PUT", "/v1/children/bad", "{}");
@@ -156,7 +155,7 @@ TCase *forwarding_tests(void)
     TCase *tests = tcase_create("forwarding");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up, api_close);
-    tcase_add_test(tests, a_follower_forwards_writes_and_current_reads);
+    tcase_add_test(tests, a_follower_forwards_writes_and_serves_current_reads);
     tcase_add_test(tests, a_follower_shows_its_own_state_on_request);
     tcase_add_test(tests, a_blocking_query_works_through_a_follower);
     tcase_add_test(tests, a_follower_redirects_on_request);

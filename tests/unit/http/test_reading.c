@@ -111,7 +111,7 @@ START_TEST(a_revision_can_be_waited_for)
     ck_assert_uint_ge(index_of(async_wait(async)), index + 1);
     expect_problem("timeout", "/min_index", "GET",
                    "/v1/children/web?stale&min_index=1000000&wait_ms=50", NULL);
-    expect(200, "GET", "/v1/children/web?consistent", NULL);
+    expect(200, "GET", "/v1/children/web", NULL);
 }
 END_TEST
 

@@ -33,7 +33,7 @@ static const struct {
     {"/v1/children?cursor=%21", "invalid", "/cursor"},
     {"/v1/children?state=happy", "invalid", "/state"},
     {"/v1/children?stale=maybe", "invalid", "/stale"},
-    {"/v1/children?stale&consistent", "invalid", "/stale"},
+    {"/v1/children?consistent", "invalid", "/consistent"},
     {"/v1/children?index=x", "invalid", "/index"},
     {"/v1/children?wait_ms=-1", "invalid", "/wait_ms"},
     {"/v1/children/web/logs?stream=all", "invalid", "/stream"},

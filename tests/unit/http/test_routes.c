@@ -29,11 +29,12 @@ START_TEST(every_blocking_route_declares_its_interest)
 {
     for (size_t i = 0; i < route_count; i++) {
         bool reads =
-            routes[i].method == HTTP_GET && (routes[i].where == ON_LEADER_OR_STALE ||
-                                             g_str_has_suffix(routes[i].pattern, "/assignments"));
+            routes[i].method == HTTP_GET &&
+            (routes[i].where != HERE || g_str_has_suffix(routes[i].pattern, "/assignments"));
         /* Problems and outcomes also change with the time, Prometheus polls for its targets, and a
-         * name is resolved only once. */
-        bool is_polled = g_str_equal(routes[i].pattern, "/v1/problems") ||
+         * name is resolved only once. Downloads do not block either. */
+        bool is_polled = routes[i].is_large || g_str_has_suffix(routes[i].pattern, "/state") ||
+                         g_str_equal(routes[i].pattern, "/v1/problems") ||
                          g_str_equal(routes[i].pattern, "/v1/status") ||
                          g_str_equal(routes[i].pattern, "/v1/resolve") ||
                          g_str_has_suffix(routes[i].pattern, "/outcome") ||
@@ -62,7 +63,8 @@ START_TEST(every_route_declares_its_location_and_required_right)
                               (!g_str_has_prefix(path, "/v1/") || g_str_equal(path, "/v1/ca")),
                           "%s", path);
         if (route->method == HTTP_GET) {
-            ck_assert_msg(route->where != ON_LEADER, "%s refuses ?stale", path);
+            ck_assert_msg(g_strv_contains(routes_common_parameters(route), "stale"),
+                          "%s refuses ?stale", path);
             continue;
         }
         if (route->right == RIGHT_SERVER &&

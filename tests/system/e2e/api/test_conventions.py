@@ -329,7 +329,7 @@ def test_a_server_without_a_leader_returns_503_but_serves_stale_reads(cluster):
     requests = (
         ("PUT", "/v1/children/c", spec),
         ("GET", "/v1/children/c", None),
-        ("GET", "/v1/names/c?consistent", None),
+        ("GET", "/v1/names/c", None),
         ("GET", "/v1/cluster", None),
         ("GET", "/v1/children?redirect", None),
         ("POST", "/v1/names/c/check", {"fence": 1}),

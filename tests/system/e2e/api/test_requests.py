@@ -64,7 +64,7 @@ def test_any_server_takes_writes_and_answers_reads(cluster):
             expect(header in answer.headers, f"{header} is missing: {list(answer.headers)}")
         # Read your own write on every server.
         for other in (1, 2, 3):
-            for mode in ("", "?consistent", f"?stale&min_index={answer.index}"):
+            for mode in ("", f"?stale&min_index={answer.index}"):
                 read = cluster.get(f"/v1/children/via-{server}{mode}", server=other)
                 expect_equal(read.status, 200, f"read {mode!r} on server {other}")
                 expect(

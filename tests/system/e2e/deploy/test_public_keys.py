@@ -59,7 +59,7 @@ def test_routes_show_what_a_token_may_call_and_block_until_they_change(cluster):
     assert [node["name"] for node in first.json["nodes"] if node["http_key"]] == ["n1"]
 
     watch = f"{ROUTES}?stale&wait_ms=300000&index={first.headers['X-Brood-Index']}"
-    cluster.api("GET", f"{ROUTES}?consistent", server=follower)
+    cluster.api("GET", ROUTES, server=follower)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         changed = pool.submit(cluster.request, "GET", watch, None, follower, caller, 60)
         worker = cluster.api("PUT", path("a") + "?async&visitor", status=202)["name"]

@@ -179,7 +179,7 @@ def check_abandoned_write(cluster):
     cluster.server(1).thaw()
     connection.sock.settimeout(60)
     connection.sock.recv(1)  # the server has dealt with it
-    cluster.api("GET", "/v1/children/abandoned?consistent", status=404)
+    cluster.api("GET", "/v1/children/abandoned", status=404)
 
 
 def issue_by_client(cluster):

@@ -49,7 +49,7 @@ def begin(cluster, path, headers, server):
     """A GET that the server has admitted, and not yet answered: it reads a later request later."""
     connection = connect(cluster.address(server), 20 * cluster.slow)
     connection.request("GET", path, headers=headers)
-    cluster.api("GET", "/v1/cluster?consistent", server=server, headers=headers)
+    cluster.api("GET", "/v1/cluster", server=server, headers=headers)
     return connection
 
 

@@ -120,9 +120,7 @@ def test_a_resumed_server_drops_writes_of_disconnected_clients(cluster):
         ["5xx"],
         "the answer that nobody heard",
     )
-    expect_equal(
-        cluster.get("/v1/children/late?consistent").status, 404, "the child that nobody waited for"
-    )
+    expect_equal(cluster.get("/v1/children/late").status, 404, "the child that nobody waited for")
 
 
 def use_keys(cluster, server, count, at_once=50):
@@ -172,7 +170,7 @@ def test_a_forwarded_request_older_than_the_idempotency_keys_is_rejected(cluster
     elsewhere and undoes it."""
     leader = cluster.leader()
     cluster.put({"name": "idle", "command": ["/bin/true"], **NOWHERE}, wait=None)
-    taken = cluster.get("/v1/children/idle?consistent").index
+    taken = cluster.get("/v1/children/idle").index
     passed_on = {"X-Brood-Forwarded": "9", "X-Brood-Taken-Index": str(taken)}
     expect_equal(create_late(cluster, leader).status, 201, "the request that was not held up")
     cluster.api("DELETE", "/v1/children/late", status=(200, 202, 204))
@@ -181,9 +179,7 @@ def test_a_forwarded_request_older_than_the_idempotency_keys_is_rejected(cluster
         404,
         "what it is told whose child was made, and is gone",
     )
-    expect_equal(
-        cluster.get("/v1/children/late?consistent").status, 404, "the child that has been removed"
-    )
+    expect_equal(cluster.get("/v1/children/late").status, 404, "the child that has been removed")
     use_keys(cluster, leader, 10000)
     refused = create_late(cluster, leader, **passed_on)
     expect_equal(
@@ -192,7 +188,7 @@ def test_a_forwarded_request_older_than_the_idempotency_keys_is_rejected(cluster
         "what is said of a key that may be forgotten",
     )
     expect_equal(
-        cluster.get("/v1/children/late?consistent").status,
+        cluster.get("/v1/children/late").status,
         404,
         "the child that has been removed, later",
     )
@@ -206,7 +202,7 @@ def test_a_request_that_is_forwarded_again_keeps_its_original_age(cluster):
     leader = cluster.leader()
     follower = 1 + leader % 3
     cluster.put({"name": "idle", "command": ["/bin/true"], **NOWHERE}, wait=None)
-    cluster.get("/v1/children/idle?consistent", server=follower)
+    cluster.get("/v1/children/idle", server=follower)
     pid = cluster.kill(f"server-{leader}", signal.SIGSTOP)
     wait_until("the leader stands still", lambda: is_halted(pid), every=0.001)
     heard = []
@@ -226,9 +222,7 @@ def test_a_request_that_is_forwarded_again_keeps_its_original_age(cluster):
         heard and heard[0].status in (201, 503, 504),
         f"what the client that did not go away is told: {heard}",
     )
-    expect_equal(
-        cluster.get("/v1/children/late?consistent").status, 404, "the child that has been removed"
-    )
+    expect_equal(cluster.get("/v1/children/late").status, 404, "the child that has been removed")
 
 
 @pytest.mark.cluster(agents=0)
@@ -466,7 +460,7 @@ def test_without_a_quorum_writes_are_refused_and_nothing_is_acknowledged(cluster
         200,
         "a stale read without a quorum",
     )
-    consistent = cluster.get("/v1/children/before?consistent", server=leader, timeout=DEADLINE_S)
+    consistent = cluster.get("/v1/children/before", server=leader, timeout=DEADLINE_S)
     expect(consistent.status in (503, 504), f"a linearizable read without a quorum: {consistent}")
 
 

@@ -64,7 +64,7 @@ def test_commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fi
 def test_consistent_reads_wait_for_a_majority_without_keeping_their_server_awake(cluster):
     leader = cluster.server(cluster.wait_leader())
     followers = [server for server in cluster.running() if server is not leader]
-    request = f"GET /v1/children?consistent HTTP/1.1\r\nHost: {leader.http}\r\n\r\n".encode()
+    request = f"GET /v1/children HTTP/1.1\r\nHost: {leader.http}\r\n\r\n".encode()
     with contextlib.ExitStack() as stack:
         dawdler, *readers = [
             stack.enter_context(socket.create_connection(("127.0.0.1", leader.port), 10))

@@ -20,7 +20,7 @@ def reads_served(cluster, server):
 @pytest.mark.cluster(closed=True, agents=0)
 def test_a_follower_serves_consistent_reads_with_current_permissions(cluster):
     leader = cluster.wait_leader()
-    follower, path = 1 + leader % 3, "/v1/children/web?consistent"
+    follower, path = 1 + leader % 3, "/v1/children/web"
     for number in range(20):
         token = new_token(cluster, f"reader-{number}", "read all")
         cluster.api("GET", "/v1/tokens/self", server=follower, headers=bearer(token["secret"]))
@@ -43,7 +43,7 @@ def test_a_follower_serves_consistent_reads_with_current_permissions(cluster):
         return reads_served(cluster, leader) == before and reads_served(cluster, follower) > 0
 
     wait_until("a read is not forwarded", not_forwarded)
-    view = cluster.api("GET", "/v1/cluster?consistent", server=follower)
+    view = cluster.api("GET", "/v1/cluster", server=follower)
     expect_equal(view["answered_by"], view["leader"]["id"], "who tells what only the leader knows")
 
 
