@@ -28,7 +28,7 @@ struct fair_share {
     GHashTable *clients; /* by name */
     uint64_t capacity[SHARE_RESOURCES], held[SHARE_RESOURCES];
     GSequence *ready;    /* the lanes with a step that can run, by virtual time */
-    uint64_t virtual_us; /* at which the last queued step was chosen */
+    uint64_t virtual_us; /* at which the last step started */
 };
 
 /* ------------------------------------------------------------------ clients */
@@ -160,11 +160,10 @@ void share_step_dequeue(struct share_step *step)
     review_lane(step->client, step->lane);
 }
 
-struct share_step *fair_share_next(struct fair_share *share)
+struct share_step *fair_share_next(const struct fair_share *share)
 {
     if (g_sequence_is_empty(share->ready)) return NULL;
     const struct lane *lane = g_sequence_get(g_sequence_get_begin_iter(share->ready));
-    share->virtual_us = MAX(share->virtual_us, lane->virtual_us);
     return g_sequence_get(g_sequence_get_begin_iter(lane->steps));
 }
 
@@ -172,8 +171,11 @@ void share_step_charge(const struct share_step *step, uint64_t cost_us)
 {
     struct fair_share *share = step->client->share;
     struct lane *lane = lane_of(step);
-    /* Time for which nobody else was waiting is not held against the client later. */
-    if (g_sequence_is_empty(share->ready)) lane->virtual_us = share->virtual_us;
+    lane->virtual_us = MAX(lane->virtual_us, share->virtual_us);
+    share->virtual_us = lane->virtual_us;
+    /* A stream is charged out of turn, which must not let the virtual time pass a waiting lane. */
+    const struct share_step *next = fair_share_next(share);
+    if (next != NULL) share->virtual_us = MIN(share->virtual_us, lane_of(next)->virtual_us);
     lane->virtual_us += cost_us;
     lane->last_cost_us = cost_us;
     if (lane->position != NULL) g_sequence_sort_changed(lane->position, compare_lanes, NULL);

@@ -71,7 +71,7 @@ void share_step_enqueue(struct share_step *step);
 /* Does nothing if it is not queued. */
 void share_step_dequeue(struct share_step *step);
 /* Returns the step that should run next, which stays queued, or NULL. */
-struct share_step *fair_share_next(struct fair_share *share);
+struct share_step *fair_share_next(const struct fair_share *share);
 /* Records that a step has run, in microseconds. */
 void share_step_charge(const struct share_step *step, uint64_t cost_us);
 /* The last cost that was charged to the step's lane, or 0. */

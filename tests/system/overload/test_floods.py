@@ -1,6 +1,7 @@
 """Floods every route that a client can use, at the leader and a follower of a large cluster."""
 
 import json
+import re
 import time
 
 import pytest
@@ -8,6 +9,7 @@ import pytest
 from tests.lib.closed import ClosedCluster
 from tests.lib.fleet import Fleet
 from tests.lib.harness import remark, wait_until
+from tests.system.e2e.deploy.test_keys import SPEC as REPLIES
 from tests.system.e2e.security.test_authorization import (
     SPEC,
     example,
@@ -28,7 +30,17 @@ MACHINE_RIGHTS = ("agent", "server", "join", "bootstrap")
 QUERIES = {
     "/v1/export": "format=yaml",
     "/metrics": "children",
+    "/v1/logs": "about=few&follow",
     "/v1/events": "since_time=2020-01-01T00:00:00Z",
+}
+# Directs a request to an object that supports it.
+SUBJECTS = {
+    r"api(?=/workers)": "room",
+    r"api(?=/(logs|reload))": "few",
+    r"web(?=/(trigger|pause|resume))": "job0",
+    r"(?<=POST /v1/children/)web(?=/runs)": "once",
+    r"(?<=PUT /v1/children/)web$": "another",
+    r"f1(?=/data)": "n1",
 }
 
 
@@ -49,11 +61,15 @@ def populate(cluster, replicas):
         "env": {f"SETTING_{number}": "value" for number in range(40)},
     }
     cluster.apply([job | {"name": f"job{number}"} for number in range(1000)], supervisor="jobs")
-    shop = [
-        simulated | {"name": "web", "groups": ["front"]},
-        simulated | {"name": "api", "count": 1000, "groups": ["front"]},
-        simulated | {"name": "room", "count": "on_demand"},
-    ]
+    real = REPLIES | {"placement": {"require": ["node == n1"]}, "reload_signal": "SIGCONT"}
+    cluster.put(real | {"name": "web", "groups": ["front"]})
+    cluster.apply(
+        [real | {"name": "room", "count": "on_demand"}, real | {"name": "few", "count": 5}],
+        supervisor="rooms",
+    )
+    cluster.api("POST", "/v1/services/room/workers/lobby/call?timeout_ms=30000", b"1")
+    cluster.api("POST", "/v1/names/web/call", b"1")
+    shop = [simulated | {"name": "api", "count": 990, "groups": ["front"]}]
     return {
         **dict.fromkeys(["children", "names", "members", "data"], "web"),
         "deployments": cluster.apply(shop, supervisor="shop")["deployment"],
@@ -72,13 +88,18 @@ def populate(cluster, replicas):
 def valid_request(route, operation, names):
     """Returns a method, a path and a body. Requests that would dismantle the cluster are dry runs."""
     path, body = example(route, operation, names)
-    path = path.partition("?")[0].replace("/api/workers", "/room/workers")
-    query = [QUERIES.get(path), operation.get("x-try-query")]
+    line = f"{route['method']} {path.partition('?')[0]}"
+    for pattern, name in SUBJECTS.items():
+        line = re.sub(pattern, name, line)
+    path = line.split()[1]
+    query = [QUERIES.get(path, operation.get("x-try-query"))]
     dismantles = route["method"] == "DELETE" or route["right"] == "admin"
     if dismantles and "parameters/dry_run" in json.dumps(operation):
         query.append("dry_run")
     if path.startswith("/v1/services/api") and "count" in (body or {}):
-        body["count"] = 1000
+        body["count"] = 990
+    if path == "/v1/apply":
+        body = {"supervisor": "many", "children": [SPEC | {"name": f"m{n}"} for n in range(1000)]}
     target = f"{path}?{'&'.join(filter(None, query))}"
     return route["method"], target, None if body is None else json.dumps(body)
 
@@ -109,7 +130,7 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
     fleet = Fleet(cluster, SIMULATED_NODES, lambda name: node_context(cluster, name))
     fleet.wait_registered()
     names = populate(cluster, options.replicas)
-    wait_until("all replicas run", lambda: fleet.reported > options.replicas, 300, 0.2)
+    wait_until("all replicas run", lambda: fleet.reported > options.replicas - 10, 300, 0.2)
 
     headers = holder(cluster, "flood", "admin all") | {"Content-Type": "application/json"}
     leader = cluster.wait_leader()
@@ -117,7 +138,7 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
     addresses = [cluster.address(server) for server in (leader, *servers)]
     term = cluster.api("GET", "/v1/cluster")["term"]
     memory_kib = {server: cluster.server(server).rss_kib() for server in servers}
-    growths_kib, delays_s = [], {}
+    growths_kib, delays_s, refused = [], {}, []
 
     def check(label, index, failed=None):
         assert cluster.api("GET", "/v1/cluster")["term"] == term, f"an election during {label}"
@@ -130,7 +151,8 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
 
     paths = cluster.api("GET", "/openapi.json")["paths"]
     routes = cluster.api("GET", "/v1/routes")["items"]
-    for route in sorted(routes, key=lambda route: route["method"] != "GET"):
+    routes.sort(key=lambda route: (route["method"] != "GET", route["path"].endswith("/stop")))
+    for route in routes:
         if route["right"] in MACHINE_RIGHTS or options.routes not in route["path"]:
             continue
         request = valid_request(route, paths[route["path"]][route["method"].lower()], names)
@@ -144,6 +166,8 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
             check(label, index)
         print(f"{delays_s[request]:.2f} s {growths_kib[-2:]} KiB {label} {dict(flood.statuses)}")
         assert not flood.statuses.keys() & {400, 401, 403, 500}, label
+        if min(flood.statuses, default=200) >= 300:
+            refused.append(label)
 
     worst = max(delays_s, key=delays_s.get)
     with Flood(addresses, options.connections, (*worst, headers)):
@@ -157,6 +181,7 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
             check(worst, index, failed="n3")
             child = cluster.child("moved")
     fleet.end()
+    remark(f"{len(refused)} well-formed requests were refused in this state: {refused}")
     remark(
         f"{len(delays_s)} routes; the worst, {' '.join(worst[:2])}, delayed another token's read and "
         f"write by {delays_s[worst]:.2f} s; memory grew by {max(growths_kib) // 1024} MiB"

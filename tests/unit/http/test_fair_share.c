@@ -74,6 +74,23 @@ START_TEST(busy_clients_get_equal_time_whatever_their_costs_and_their_past)
 }
 END_TEST
 
+START_TEST(a_cheap_client_runs_several_steps_between_two_costly_ones)
+{
+    struct share_step costly = {.client = numbered_client(0)};
+    struct share_step cheap = {.client = numbered_client(1)};
+    share_step_charge(&costly, 100000);
+    share_step_enqueue(&costly);
+    for (unsigned i = 0; i < 10; i++) {
+        ck_assert_ptr_eq(fair_share_next(share), &costly);
+        share_step_enqueue(&cheap);
+        ck_assert_ptr_eq(fair_share_next(share), &cheap);
+        share_step_dequeue(&cheap);
+        share_step_charge(&cheap, 100);
+    }
+    share_step_dequeue(&costly);
+}
+END_TEST
+
 START_TEST(a_step_waits_only_for_what_its_own_client_holds)
 {
     enum share_resource resource = _i == LANE_READS ? SHARE_RESPONSE_BYTES : SHARE_WRITES;
@@ -104,5 +121,6 @@ TCase *fair_share_tests(void)
                         3);
     tcase_add_loop_test(tests, a_step_waits_only_for_what_its_own_client_holds, LANE_READS,
                         LANE_WRITES + 1);
+    tcase_add_test(tests, a_cheap_client_runs_several_steps_between_two_costly_ones);
     return tests;
 }
