@@ -1,4 +1,5 @@
 #include "agent/agent_http.h"
+#include "agent/decide/quota.h"
 #include "agent/logs/log_request.h"
 #include "agent/messages/server_link.h"
 #include "lib/base/message.h"
@@ -13,8 +14,14 @@
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <string.h>
+#include <sys/resource.h>
+#include <time.h>
 
 #define CONNECTIONS_MAX 1024u
+/* Requests for logs and files. The other connections remain for the links of servers and proxies.
+ */
+#define READERS_MAX 640u
+#define REPORT_US_PER_TICK 500000u /* of CPU time */
 #define CONNECTION_BYTES ((size_t)32 * 1024)
 #define TICK_MS 1000
 #define PATH_BEGIN "/v1/children/"
@@ -29,7 +36,9 @@ struct agent_http {
     char *address;
     struct logs *logs;
     struct agent_http_hooks hooks;
-    GHashTable *requests; /* set of struct pending */
+    GHashTable *requests;      /* set of struct pending */
+    struct quota *readers;     /* open requests for logs and files */
+    struct quota *report_time; /* microseconds for usage and metrics since the last tick */
     struct server_links links;
     bool closing;
 };
@@ -40,6 +49,7 @@ struct pending {
     bool is_known; /* the child of `log` exists on this node */
     struct server_link *link;
     struct proxy_link *proxy;
+    char *reader; /* the client in whose quota it counts; NULL for a link */
     struct agent_http *http;
     struct MHD_Connection *suspended; /* while it waits for child_files.h */
 };
@@ -54,6 +64,7 @@ static enum MHD_Result respond_text(struct MHD_Connection *connection, unsigned 
     if (response == NULL) return MHD_NO;
     MHD_add_response_header(response, "Content-Type", type);
     if (status == MHD_HTTP_METHOD_NOT_ALLOWED) MHD_add_response_header(response, "Allow", "GET");
+    if (status == MHD_HTTP_TOO_MANY_REQUESTS) MHD_add_response_header(response, "Retry-After", "1");
     enum MHD_Result result = MHD_queue_response(connection, status, response);
     MHD_destroy_response(response);
     return result;
@@ -74,7 +85,24 @@ static enum MHD_Result respond_problem(struct MHD_Connection *connection, enum f
     return respond_fault(connection, &fault);
 }
 
+static enum MHD_Result respond_overloaded(struct MHD_Connection *connection)
+{
+    return respond_problem(connection, FAULT_OVERLOADED, "",
+                           "the client has too many requests on this node");
+}
+
 /* ---------------------------------------------------------------- requests */
+
+static const char *header(struct MHD_Connection *connection, const char *name)
+{
+    return MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
+}
+
+static const char *client_name(struct MHD_Connection *connection)
+{
+    const char *name = header(connection, HTTP_CLIENT_HEADER);
+    return name != NULL ? name : connections_address(connection);
+}
 
 static void wake(void *data)
 {
@@ -94,6 +122,10 @@ static struct pending *pending_open(struct agent_http *http, struct MHD_Connecti
                                     struct pending values)
 {
     struct pending *pending = g_memdup2(&values, sizeof values);
+    if (pending->link == NULL && pending->proxy == NULL) {
+        pending->reader = g_strdup(client_name(connection));
+        quota_acquire(http->readers, pending->reader, 1);
+    }
     g_hash_table_add(http->requests, pending);
     connections_find(connection)->request = pending;
     return pending;
@@ -126,6 +158,8 @@ static enum MHD_Result begin_logs(struct agent_http *http, struct MHD_Connection
         return respond_problem(connection, FAULT_INVALID, "", "invalid child name");
     if (!log_request_parse(connection, &query, &fault, &field))
         return respond_problem(connection, FAULT_INVALID, field, fault);
+    if (!quota_has_room(http->readers, client_name(connection)))
+        return respond_overloaded(connection);
     struct log_request_hooks hooks = {http, wake, is_over};
     struct log_request *request =
         log_request_open(http->loop, connection, http->logs, name, &query, &hooks);
@@ -179,6 +213,8 @@ static enum MHD_Result begin_files(struct agent_http *http, struct MHD_Connectio
         return respond_problem(connection, FAULT_FORBIDDEN, "", "the agent is not registered");
     if (strcmp(method, name != NULL ? MHD_HTTP_METHOD_DELETE : MHD_HTTP_METHOD_GET) != 0)
         return respond_problem(connection, FAULT_NOT_ALLOWED, "", "method not allowed");
+    if (!quota_has_room(http->readers, client_name(connection)))
+        return respond_overloaded(connection);
     struct pending *pending = *slot =
         pending_open(http, connection, (struct pending){.http = http});
     if (!child_files_begin(http->hooks.files, name, on_files, pending))
@@ -207,9 +243,25 @@ static enum MHD_Result respond_metrics(const struct agent_http *http,
     return respond_text(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text);
 }
 
-static const char *header(struct MHD_Connection *connection, const char *name)
+static uint64_t thread_cpu_us(void)
 {
-    return MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
+    struct timespec time;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+    return (uint64_t)time.tv_sec * G_USEC_PER_SEC + (uint64_t)time.tv_nsec / 1000;
+}
+
+/* Usage and metrics are rendered on the loop that also delivers calls. */
+static enum MHD_Result respond_report(struct agent_http *http, struct MHD_Connection *connection,
+                                      bool is_usage)
+{
+    const char *client = is_usage ? client_name(connection) : connections_address(connection);
+    if (!quota_has_room(http->report_time, client)) return respond_overloaded(connection);
+    uint64_t began_us = thread_cpu_us();
+    enum MHD_Result result;
+    if (is_usage) result = respond_usage(http, connection);
+    else result = respond_metrics(http, connection);
+    quota_acquire(http->report_time, client, (unsigned)(thread_cpu_us() - began_us));
+    return result;
 }
 
 static bool check_sender(const struct agent_http *http, struct MHD_Connection *connection,
@@ -268,8 +320,7 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         return respond_problem(connection, FAULT_NOT_ALLOWED, "",
                                "method not allowed: only GET is supported");
     if (is_live) return respond_text(connection, MHD_HTTP_OK, "text/plain", "ok\n");
-    if (is_usage) return respond_usage(http, connection);
-    if (is_metrics) return respond_metrics(http, connection);
+    if (is_usage || is_metrics) return respond_report(http, connection, is_usage);
     return begin_logs(http, connection, name, slot);
 }
 
@@ -285,6 +336,8 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     if (pending->log != NULL) log_request_close(pending->log);
     else if (pending->link != NULL) server_link_free(pending->link);
     else if (pending->proxy != NULL) proxy_link_free(pending->proxy);
+    if (pending->reader != NULL) quota_release(http->readers, pending->reader, 1);
+    g_free(pending->reader);
     g_free(pending);
     *slot = NULL;
 }
@@ -299,6 +352,7 @@ static bool on_disconnect(void *data)
 static void on_tick(void *data)
 {
     struct agent_http *http = data;
+    quota_reset(http->report_time);
     g_autoptr(GList) requests = g_hash_table_get_keys(http->requests);
     EACH_LINKED (const struct pending, pending, requests) {
         if (pending->log != NULL) log_request_tick(pending->log);
@@ -330,8 +384,17 @@ static bool listen_with_fallback(const char *address, int *fd, unsigned *port, G
     return false;
 }
 
+static rlim_t descriptor_limit(void)
+{
+    struct rlimit limit = {.rlim_cur = RLIM_INFINITY};
+    getrlimit(RLIMIT_NOFILE, &limit);
+    return limit.rlim_cur;
+}
+
 static void free_http(struct agent_http *http)
 {
+    quota_free(http->readers);
+    quota_free(http->report_time);
     g_hash_table_destroy(http->requests);
     g_free(http->address);
     g_free(http);
@@ -357,11 +420,15 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
                                         .wake = wake};
     http->address = with_port(address, port);
     http->requests = g_hash_table_new(NULL, NULL);
+    /* A reader also has a file open, and the children need descriptors too. */
+    rlim_t descriptors = descriptor_limit();
+    http->readers = quota_new((unsigned)MIN(descriptors / 6, READERS_MAX));
+    http->report_time = quota_new(REPORT_US_PER_TICK);
     struct http_driver_options options = {
         .listen_fd = fd,
         .tls = tls,
         .own_key = true,
-        .connections_max = CONNECTIONS_MAX,
+        .connections_max = (unsigned)MIN(descriptors / 2, CONNECTIONS_MAX),
         .connection_bytes = CONNECTION_BYTES,
         .tick_ms = TICK_MS,
         .data = http,

@@ -11,7 +11,10 @@
  *     GET /livez
  *
  * `until` leaves out later epochs. With it or `epoch`, what is followed ends when that epoch is
- * over. */
+ * over.
+ *
+ * A client that exceeds its share of logs, files, usage or metrics gets 429. A link from a server
+ * is never refused. See docs/decisions/0092-agent-shares.md. */
 #ifndef BROOD_AGENT_AGENT_HTTP_H
 #define BROOD_AGENT_AGENT_HTTP_H
 

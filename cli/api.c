@@ -21,6 +21,7 @@
 #define RESPONSE_TIMEOUT_MS 20000 /* servers give up a write after 10 s */
 #define READ_SILENCE_MS 3000      /* after this, a read moves to the next server */
 #define READ_SEARCH_MS 10000      /* reads stop moving after this: all may be slow */
+#define LAST_TRY_MS 250 /* with less time, a timeout would hide the reason for the refusals */
 
 struct api {
     uv_loop_t loop;
@@ -48,8 +49,9 @@ struct attempt {
     bool reads; /* the request is read-only */
     void (*on_bytes)(const char *bytes, size_t size, void *data);
     void *data;
-    bool begun;    /* a successful response began, from this or an earlier server */
-    bool streamed; /* bytes of it have been passed on */
+    bool begun;              /* a successful response began, from this or an earlier server */
+    bool streamed;           /* bytes of it have been passed on */
+    uint64_t retry_after_ms; /* as in call_response */
 };
 
 int64_t monotonic_ms(void)
@@ -360,6 +362,8 @@ static void on_done(struct call_response *received, void *data)
     attempt->done = true;
     attempt->outcome = received->outcome;
     attempt->begun = attempt->begun || received->begun;
+    attempt->retry_after_ms = received->retry_after_ms;
+    response->overloaded = received->retry_after_ms > 0;
     response->status = received->status;
     if (received->begun) server_skew_ms = received->clock_skew_ms;
     response->index = received->original_index != 0 ? received->original_index : received->index;
@@ -505,6 +509,15 @@ static void note_earlier_attempt(const struct api_request *request, struct api_r
     }
 }
 
+/* Waits as long as an overloaded server has asked. Returns false if no time is left for that. */
+static bool await_retry_after(struct api *api, const struct attempt *attempt, int64_t deadline_ms)
+{
+    int64_t retry_ms = monotonic_ms() + (int64_t)attempt->retry_after_ms;
+    if (retry_ms + LAST_TRY_MS > MIN(deadline_ms, api->deadline_ms)) return false;
+    api_sleep(api, attempt->retry_after_ms);
+    return true;
+}
+
 /* Returns whether some try had an unknown outcome. `refusal` is the latest response before the last
  * try, or else the latest refused certificate, if there was one. */
 static bool try_in_turn(struct api *api, const struct api_request *request, struct attempt *attempt,
@@ -514,12 +527,19 @@ static bool try_in_turn(struct api *api, const struct api_request *request, stru
     bool any_responded = false; /* in this round; if so, a leader may yet be elected */
     bool any_abandoned = false; /* in this round; if so, that server gets another try */
     bool perhaps_done = false;
+    int64_t overload_deadline_ms = request->overload_deadline_ms;
+    if (overload_deadline_ms == 0) overload_deadline_ms = started + API_OVERLOAD_MS;
     for (;;) {
         api_try(api, request, started, attempt, response);
         any_abandoned = any_abandoned || attempt->outcome == CLIENT_CANCELLED;
         if (is_unknown(attempt, response))
             perhaps_done = true; /* its own error message mentions that */
         else if (perhaps_done) note_earlier_attempt(request, response);
+        if (response->overloaded) {
+            if (!await_retry_after(api, attempt, overload_deadline_ms)) return perhaps_done;
+            started = monotonic_ms(); /* an election may still follow */
+            continue;
+        }
         if (!should_retry(request, attempt, response)) {
             endpoints_succeeded(api->endpoints);
             return perhaps_done;
@@ -669,7 +689,7 @@ int api_fail(const struct api_response *response)
 {
     g_assert(response->error != NULL);
     if (response->status >= 400) command_note_problem(response->json);
-    if (response->status == 401 && response->follows_write) {
+    if ((response->status == 401 || response->overloaded) && response->follows_write) {
         return command_fail(
             EXIT_TIMED_OUT,
             "the server accepted the changes sent so far, but their outcome cannot be checked: %s",

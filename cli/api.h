@@ -1,7 +1,8 @@
 /* api.h — sends requests to the cluster's servers, one at a time, and describes errors.
  * A request goes to the next server when one cannot be reached or has no leader, for a few seconds;
  * so does a read that gets no response. A write whose outcome is not known is repeated only where
- * that cannot do it twice. A response that is not from a brood server is an error. */
+ * that cannot do it twice. Any request that is refused as `overloaded` is repeated after the
+ * time that the server asks for. A response that is not from a brood server is an error. */
 #ifndef BROOD_CLI_API_H
 #define BROOD_CLI_API_H
 
@@ -16,6 +17,7 @@
 #include <uv.h>
 
 #define API_PORT_DEFAULT "4700"
+#define API_OVERLOAD_MS 30000
 
 struct api;
 /* For the cluster that the options, the environment or the current context select, as described in
@@ -47,6 +49,7 @@ struct api_response {
     unsigned status;          /* 0: no response, or a foreign one that would be misread */
     bool foreign;             /* the response is not from a brood server */
     bool untrusted;           /* no response, because the server's certificate was refused */
+    bool overloaded;          /* the server kept refusing the request, and did not execute it */
     bool begun;         /* api_stream: a successful response began, though it may have been cut */
     bool follows_write; /* to a read, after the cluster has accepted a change by this `api` */
     uint64_t index;     /* X-Brood-Index; for a resent write, that of the original */
@@ -71,6 +74,8 @@ struct api_request {
     bool outlasts_outage;           /* keep trying for 30 s, even while no server is reachable */
     bool retries_conflict;          /* retry a 409 that is `retryable`, for 30 s … */
     int64_t conflict_deadline_ms;   /* … or until this time of monotonic_ms, unless it is 0 */
+    /* Retry while `overloaded` until this time of monotonic_ms; 0: for API_OVERLOAD_MS. */
+    int64_t overload_deadline_ms;
     uint64_t wait_ms; /* how long the server may take beyond the usual: a blocking query's limit */
 };
 /* Replaces `response`, which is zeroed or an earlier one; the caller clears it. True when

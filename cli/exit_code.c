@@ -16,6 +16,7 @@ static const struct {
     {"too_large", EXIT_FAILED},     {"unsupported", EXIT_FAILED},
     {"wrong_cluster", EXIT_FAILED}, {"throttled", EXIT_FAILED},
     {"internal", EXIT_FAILED},      {"unknown_outcome", EXIT_FAILED},
+    {"overloaded", EXIT_NO_SERVER},
 };
 
 static const struct {
@@ -38,7 +39,8 @@ const char *exit_code_meaning(enum exit_code code)
         [EXIT_ROLLOUT_FAILED] = "The rollout failed, is paused or was aborted",
         [EXIT_TIMED_OUT] =
             "Timed out, or the token became invalid; the operation may still complete",
-        [EXIT_NO_SERVER] = "No server is reachable, or there is no leader",
+        [EXIT_NO_SERVER] =
+            "No server is reachable, there is no leader, or the server is overloaded",
         [EXIT_DENIED] = "Authentication failed or permission denied",
         [EXIT_ROLLED_BACK] = "The rollout was rolled back",
         [EXIT_KILLED] = "Success, but a child did not stop in time and was killed",

@@ -14,7 +14,7 @@ enum exit_code {
     EXIT_NOT_PLACED = 5,
     EXIT_ROLLOUT_FAILED = 6,
     EXIT_TIMED_OUT = 7,
-    EXIT_NO_SERVER = 8, /* no leader, or no server reached */
+    EXIT_NO_SERVER = 8, /* no leader, no server reached, or overloaded */
     EXIT_DENIED = 9,
     EXIT_ROLLED_BACK = 10,
     EXIT_KILLED = 11, /* done, but a child did not end in time and was killed */

@@ -177,6 +177,12 @@ bool admission_drop(struct request *request)
 
 /* ------------------------------------------------------------------ holding resources */
 
+bool admission_has_room(const struct request *request, enum share_resource resource)
+{
+    const struct share_client *client = request->ticket.step.client;
+    return client == NULL || share_has_room(client, resource);
+}
+
 void admission_hold(struct request *request, enum share_resource resource, uint64_t amount)
 {
     struct admission_ticket *ticket = &request->ticket;

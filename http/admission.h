@@ -44,6 +44,8 @@ void admission_tick(struct http_thread *thread);
 void admission_enter(struct request *request);
 /* Releases all that the request holds. */
 void admission_leave(struct request *request);
+/* Whether the request's client may hold more of a resource. */
+bool admission_has_room(const struct request *request, enum share_resource resource);
 /* Sets how much of a resource the request holds. */
 void admission_hold(struct request *request, enum share_resource resource, uint64_t amount);
 /* Holds the memory of a response until the request ends. */

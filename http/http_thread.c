@@ -17,8 +17,10 @@
 
 #define CONNECTIONS_MAX (3u * LIMIT_NODES + 4096) /* each may hold CONNECTION_BYTES */
 #define CONNECTIONS_MIN 16u
-#define DESCRIPTORS_KEPT 256u                /* for the log, snapshots and other servers */
-#define CONNECTION_BYTES ((size_t)16 * 1024) /* wiped after each request */
+#define DESCRIPTORS_KEPT 256u /* for the log, snapshots and other servers */
+/* Cookies may fill almost half, because libmicrohttpd copies them. It wipes all of it after each
+ * request, so every idle connection has this much resident memory. */
+#define CONNECTION_BYTES ((size_t)32 * 1024)
 #define TICK_MS 2000
 #define HEARTBEAT_MS 250
 #define CLOSE_MS 10000 /* for the calls in progress */
@@ -368,6 +370,7 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
     g_snprintf(thread->request_prefix, sizeof thread->request_prefix, "%" G_GINT64_MODIFIER "x-%u-",
                server->opened_ms, number);
     thread->request_prefix_size = strlen(thread->request_prefix);
+    thread->verified_tokens = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     g_mutex_init(&thread->mutex);
     thread->waiters = waiters_new();
     if (uv_loop_init(&thread->loop) != 0) {
@@ -390,6 +393,7 @@ close_loop:
 free_waiters:
     waiters_free(thread->waiters);
     g_mutex_clear(&thread->mutex);
+    g_hash_table_unref(thread->verified_tokens);
     return false;
 }
 

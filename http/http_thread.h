@@ -71,13 +71,13 @@ struct http_thread {
     char request_prefix[32];
     size_t request_prefix_size;
 
-    unsigned deliveries;    /* messages to children that are in progress */
-    GHashTable *backlogs;   /* name → unsigned: how many of these go to that name */
-    unsigned usage_surveys; /* requests for resource usage that wait for agents */
+    unsigned deliveries;  /* messages to children that are in progress */
+    GHashTable *backlogs; /* name → unsigned: how many of these go to that name */
     unsigned event_streams;
     struct response_budget assignment_budget;
 
     struct metrics metrics;
+    GHashTable *verified_tokens; /* hash of a child's token → the public key that signed it */
 
     GMutex mutex;
     struct pending_operation *done_first, *done_last; /* guarded by mutex, like the next three */

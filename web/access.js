@@ -2,10 +2,12 @@
 // and then forgotten: see docs/decisions/0079-browser-sessions.md.
 
 import {element, setText} from './format.js';
+import {fetchWithRetries} from './overload.js';
 
 // Each includes those before it. The rights `call`, `metrics` and `backup` allow nothing on this
 // page.
 const rights = ['read', 'operate', 'deploy', 'admin'];
+const timeout_ms = 10000;
 let rules = [];
 let signedIn = null;
 // A reverse proxy may serve several clusters under different paths.
@@ -27,7 +29,7 @@ addEventListener('storage', ({key}) => {
 
 const sessionHeaders = (key) => key ? {Authorization: `Session ${key}`} : {};
 const ask = (method, path, headers) =>
-    fetch(path, {method, headers, cache: 'no-store', signal: AbortSignal.timeout(10000)});
+    fetchWithRetries(path, {method, headers, signal: AbortSignal.timeout(timeout_ms)}, timeout_ms);
 
 // The headers for a request. The first call asks the user for a token, if the server wants one.
 export function credentials() {
@@ -80,7 +82,7 @@ async function signIn() {
       show(body);
       return headers;
     }
-    if (!typed && response.status >= 500) throw new Error(body.detail);
+    if (!typed && (response.status >= 500 || response.status === 429)) throw new Error(body.detail);
     const why = headers.Authorization ? body.detail ?? 'This token lacks the “read” right.'
                                       : history.state?.why;
     headers = {Authorization: `Bearer ${await promptForToken(why ?? '')}`};

@@ -3,6 +3,9 @@
 
 import {credentials, signInAgain} from './access.js';
 import {syncClock} from './format.js';
+import {fetchWithRetries} from './overload.js';
+
+const stream_retry_ms = 7000; // store.js waits 8 s for a stream to begin
 
 export class ApiError extends Error {
   constructor(message, {status = 0, code = '', problem = null} = {}) {
@@ -38,7 +41,8 @@ export async function errorOf(response) {
 export async function send(path, {timeoutMs, ...options}) {
   const headers = {...await credentials(), ...options.headers};
   const signal = timeoutMs ? AbortSignal.timeout(timeoutMs) : options.signal;
-  const response = await fetch(path, {...options, headers, signal, cache: 'no-store'});
+  const response =
+      await fetchWithRetries(path, {...options, headers, signal}, timeoutMs ?? stream_retry_ms);
   if (response.status === 401) signInAgain((await errorOf(response.clone())).message);
   return response;
 }

@@ -79,8 +79,9 @@ static void on_response(struct call_response *response, void *data)
     const char *code = response->problem.code;
     if (code == NULL)
         code = fault_code_name(undelivered ? FAULT_UNAVAILABLE : FAULT_UNKNOWN_OUTCOME);
-    bool try_another = undelivered && (response->status == 0 || response->status == 503);
-    uint64_t retry_ms = clock_boot_ms() + RETRY_MS;
+    bool try_another = undelivered && (response->status == 0 || response->status == 503 ||
+                                       response->retry_after_ms > 0);
+    uint64_t retry_ms = clock_boot_ms() + MAX(response->retry_after_ms, RETRY_MS);
     if (response->error == NULL) finish(relay, "body", response->body);
     else if (try_another && retry_ms < relay->end_ms) deadline_set(&relay->retry, retry_ms);
     else fail(relay, code, response->error, undelivered);

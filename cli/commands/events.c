@@ -99,6 +99,7 @@ static int read_events(struct api *api, struct events *events)
         g_string_truncate(events->output, 0);
         events->has_id = false;
         api_stream(api, &request, on_events, events, &response);
+        if (response.overloaded) return api_fail(&response);
         int64_t now_ms = monotonic_ms();
         if (response.begun) contact_ms = now_ms;
         bool ended = response.exit_code == EXIT_DONE;

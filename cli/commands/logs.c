@@ -122,7 +122,7 @@ static int follow(struct api *api, const char *name, bool merged, const char *pa
                       : options.epoch == ANY_EPOCH ? confirm_end(api, name)
                                                    : confirm_epoch_end(api, name)))
             return EXIT_DONE;
-        if (!ended && !lost) return report_failure(&response);
+        if (response.overloaded || (!ended && !lost)) return report_failure(&response);
         log_follower_begin_again(&follower);
         g_usleep(LOG_RESUME_PAUSE_MS * 1000);
     }

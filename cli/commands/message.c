@@ -121,6 +121,7 @@ static int run_delivery(const struct invocation *call)
                                   .body = message,
                                   .headers = headers,
                                   .once = true,
+                                  .overload_deadline_ms = monotonic_ms() + options.timeout_ms,
                                   .wait_ms = (uint64_t)options.timeout_ms};
     if (!api_send(call->api, &request, &response)) return api_fail(&response);
     print_response(&response, call->arguments[0], is_call);

@@ -135,7 +135,8 @@ static bool read_problems(struct follower *follower, struct api_response *respon
 
 static void add_read_failure(cJSON *problems, const struct api_response *response)
 {
-    if (response->exit_code == EXIT_NO_SERVER || response->status >= 500) {
+    bool is_outage = response->exit_code == EXIT_NO_SERVER || response->status >= 500;
+    if (is_outage && !response->overloaded) {
         notifier_add_own_problem(problems, NOTIFIER_OUTAGE_ID, "cluster_unavailable",
                                  response->error,
                                  "Check the servers. Until a leader responds, no other problem is "

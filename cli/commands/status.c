@@ -22,6 +22,8 @@ static const struct cli_option status_options[] = {
 
 static const char *advice_for(const struct api_response *failed)
 {
+    if (failed->overloaded)
+        return "This client exceeds its share of the server. Try another token.";
     if (failed->untrusted)
         return "check --cacert or BROOD_CACERT, the host in the URL, and the clock";
     if (failed->exit_code == EXIT_DENIED && !failed->foreign)

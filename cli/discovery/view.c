@@ -223,7 +223,7 @@ static bool log_error(struct watch *watch, const struct call_response *response)
 }
 
 /* The next query has no index: the cluster may have been recovered from an older copy. */
-static void try_again(struct watch *watch)
+static void try_again(struct watch *watch, uint64_t pause_ms)
 {
     struct view *view = watch->view;
     struct endpoints *endpoints = view->options.endpoints;
@@ -235,7 +235,7 @@ static void try_again(struct watch *watch)
     watch->failing = true;
     watch->index = 0;
     g_ptr_array_set_size(watch->gathered, 0);
-    uv_timer_start(&watch->timer, send_query, MAX(view->retry_ms, now_ms + PAUSE_MS) - now_ms, 0);
+    uv_timer_start(&watch->timer, send_query, MAX(view->retry_ms, now_ms + pause_ms) - now_ms, 0);
 }
 
 /* To answer for a group, DNS must also know that no child has its name. */
@@ -296,7 +296,7 @@ static void on_response(struct call_response *response, void *data)
     g_clear_pointer(&watch->cursor, g_free);
     if (!read_response(watch, response)) {
         watch->view->outage_logged |= log_error(watch, response);
-        try_again(watch);
+        try_again(watch, MAX(response->retry_after_ms, PAUSE_MS));
     } else if (watch->cursor != NULL) {
         uv_timer_start(&watch->timer, send_query, 0, 0);
     } else {

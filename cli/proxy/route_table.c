@@ -39,6 +39,7 @@ struct routes {
     struct deadline next_query;
     uint64_t index; /* of `listed`; 0: the next query does not block */
     uint64_t next_log_ms;
+    uint64_t next_wake_ms; /* an overloaded server has asked for no requests before then */
 };
 
 /* A worker, or the replicas of a workload. It exists while it has routes or is waited for. */
@@ -131,7 +132,7 @@ static void retry_later(struct destination *destination)
 
 static enum route_outcome outcome_of_wake(const struct call_response *response)
 {
-    if (response->problem.code == NULL) return ROUTE_TRY_AGAIN;
+    if (response->problem.code == NULL || response->retry_after_ms > 0) return ROUTE_TRY_AGAIN;
     if (response->status == 400 || response->status == 404) return ROUTE_NOT_FOUND;
     if (response->status == 429) return ROUTE_THROTTLED;
     if (response->status == 401 || response->status == 403) return ROUTE_UNAVAILABLE;
@@ -150,6 +151,8 @@ static void on_woken(struct call_response *response, void *data)
     if (response->outcome == CLIENT_CANCELLED) return;
     if (response->status == 0 || call_failed_with(response, FAULT_NO_LEADER))
         fail_over(routes, response);
+    if (response->retry_after_ms > 0)
+        routes->next_wake_ms = clock_boot_ms() + response->retry_after_ms;
     enum route_outcome outcome = outcome_of_wake(response);
     if (response->error != NULL && outcome != ROUTE_NOT_FOUND)
         log_error(routes, "wake a worker", response);
@@ -161,6 +164,7 @@ static bool may_wake(const struct destination *destination)
 {
     const GPtrArray *waking = destination->routes->waking;
     if (destination->wake != NULL || waking->len >= WAKES_MAX) return false;
+    if (clock_boot_ms() < destination->routes->next_wake_ms) return false;
     unsigned of_workload = 0;
     EACH_POINTER (const struct destination, other, waking)
         if (strcmp(other->workload, destination->workload) == 0) of_workload += 1;
@@ -328,6 +332,7 @@ static void on_listed(struct call_response *response, void *data)
         log_error(routes, "list the routes", response);
         routes->index = 0; /* the cluster may be recovered from an older copy */
         uint64_t pause_ms = fail_over(routes, response);
+        pause_ms = MAX(pause_ms, response->retry_after_ms);
         deadline_set(&routes->next_query, clock_boot_ms() + QUERY_PAUSE_MS + pause_ms);
         return;
     }

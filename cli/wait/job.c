@@ -48,7 +48,12 @@ static void show_output(struct api *api, const struct wait *wait, uint64_t epoch
             .method = "GET", .path = query, .headers = log_follower_headers};
         g_auto(api_response) response = {0};
         if (deadline_ms != INT64_MAX) request.wait_ms = (uint64_t)(deadline_ms - now_ms);
+        request.overload_deadline_ms = MIN(deadline_ms, now_ms + API_OVERLOAD_MS);
         api_stream(api, &request, log_follower_feed, &follower, &response);
+        if (response.overloaded) {
+            fprintf(stderr, "brood: cannot show the job's output: %s\n", response.error);
+            return;
+        }
         bool none = response.status == 404 || response.status == 409 ||
                     (response.exit_code == EXIT_DONE && !log_follower_has_begun(&follower));
         bool contact = response.begun;

@@ -34,7 +34,7 @@ static char *subject_path(const struct wait *wait)
 }
 
 static Brood__Verdict *query(struct api *api, const struct wait *wait, uint64_t timeout_ms,
-                             uint64_t epoch, struct api_response *response)
+                             int64_t end_ms, uint64_t epoch, struct api_response *response)
 {
     g_autofree char *subject = subject_path(wait);
     g_autoptr(GString) path = g_string_new(subject);
@@ -44,8 +44,11 @@ static Brood__Verdict *query(struct api *api, const struct wait *wait, uint64_t 
     if (wait->revision != 0) add_number(path, "revision", wait->revision);
     if (wait->run != 0) add_number(path, "run", wait->run);
     if (wait->on_attempt != NULL) add_number(path, "after_epoch", epoch);
-    struct api_request request = {
-        .method = "GET", .path = path->str, .outlasts_outage = true, .wait_ms = timeout_ms};
+    struct api_request request = {.method = "GET",
+                                  .path = path->str,
+                                  .outlasts_outage = true,
+                                  .overload_deadline_ms = end_ms,
+                                  .wait_ms = timeout_ms};
     api_send(api, &request, response);
     return api_decode(response, &brood__verdict__descriptor);
 }
@@ -97,7 +100,7 @@ Brood__Verdict *wait_verdict(struct api *api, const struct wait *wait,
     for (int64_t longest_ms = first_ms;; longest_ms = QUERY_MS) {
         int64_t left_ms = end_ms - monotonic_ms();
         message_autofree Brood__Verdict *verdict =
-            query(api, wait, (uint64_t)CLAMP(left_ms, 0, longest_ms), epoch, response);
+            query(api, wait, (uint64_t)CLAMP(left_ms, 0, longest_ms), end_ms, epoch, response);
         erase_status(&status);
         if (verdict == NULL) return NULL;
         if (shows_notes) print_new_notes(verdict, printed);

@@ -2,12 +2,16 @@
 
 #define BYTES_MAX ((uint64_t)48 << 20) /* of bodies, and again of responses */
 #define WRITES_MAX (6 * SHARE_BULK_WRITE)
+#define AGENT_CONNECTIONS_MAX 2048u
+#define AGENT_HANDSHAKES_MAX 48
 #define ADMIN_CONNECTIONS 8
 
 /* What every client may hold, whatever the others do. So a lane only ever waits for a release by
  * its own client. */
-static const uint64_t guaranteed[SHARE_RESOURCES] = {
-    [SHARE_BODY_BYTES] = 64 << 10, [SHARE_RESPONSE_BYTES] = 64 << 10, [SHARE_WRITES] = 1};
+static const uint64_t guaranteed[SHARE_RESOURCES] = {[SHARE_BODY_BYTES] = 64 << 10,
+                                                     [SHARE_RESPONSE_BYTES] = 64 << 10,
+                                                     [SHARE_WRITES] = 1,
+                                                     [SHARE_AGENT_HANDSHAKES] = 1};
 
 struct lane {
     GSequence *steps;
@@ -46,6 +50,7 @@ static void free_client(void *data)
 
 void fair_share_set_connections(struct fair_share *share, unsigned connections)
 {
+    share->capacity[SHARE_AGENT_CONNECTIONS] = MIN(connections / 2, AGENT_CONNECTIONS_MAX);
     share->capacity[SHARE_WATCHES] = connections / 2;
     share->capacity[SHARE_REQUESTS] = connections * 3 / 8;
     share->capacity[SHARE_UNAUTHENTICATED] = MAX(connections / 8, 1);
@@ -59,6 +64,7 @@ struct fair_share *fair_share_new(unsigned connections)
     share->capacity[SHARE_BODY_BYTES] = BYTES_MAX;
     share->capacity[SHARE_RESPONSE_BYTES] = BYTES_MAX;
     share->capacity[SHARE_WRITES] = WRITES_MAX;
+    share->capacity[SHARE_AGENT_HANDSHAKES] = AGENT_HANDSHAKES_MAX;
     fair_share_set_connections(share, connections);
     return share;
 }

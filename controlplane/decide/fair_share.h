@@ -20,7 +20,9 @@ enum share_resource {
 
     SHARE_BODY_BYTES,
     SHARE_RESPONSE_BYTES,
-    SHARE_WRITES, /* commands that are proposed and not yet applied */
+    SHARE_WRITES,            /* commands that are proposed and not yet applied */
+    SHARE_AGENT_CONNECTIONS, /* for logs and usage */
+    SHARE_AGENT_HANDSHAKES,  /* those of them that are being opened, which costs processing time */
     SHARE_RESOURCES,
 };
 

@@ -45,6 +45,7 @@ static void respond_failure(struct request *request, const struct client_respons
                                                                : response->error;
     enum fault_code code =
         response->status == MHD_HTTP_NOT_FOUND ? FAULT_NOT_FOUND : FAULT_CONFLICT;
+    if (response->status == MHD_HTTP_TOO_MANY_REQUESTS) code = FAULT_OVERLOADED;
     if (response->outcome != CLIENT_RESPONDED)
         code = request->method == HTTP_GET || response->outcome == CLIENT_UNREACHABLE
                    ? FAULT_UNAVAILABLE

@@ -1,12 +1,16 @@
 #include "http/api/log_source.h"
 #include "http/api/log_places.h"
 #include "http/http_thread.h"
+#include "lib/httpd/connections.h"
 #include "raft_fsm/store/keys.h"
 
 #define BUFFER_BYTES ((size_t)128 * 1024) /* held here before the agent is made to wait */
 #define RESPONSE_MS 10000                 /* for the first agent to begin its response */
 #define SILENCE_MS 2000 /* of an agent whose child has moved on, until it is considered lost */
 #define RETRY_MS 1000   /* before a broken connection to an agent is retried */
+#define RETRY_DOUBLINGS_MAX 4u /* while the agent refuses; each attempt costs a handshake */
+#define DEFER_MS 20            /* while the client has too many handshakes in progress */
+#define HANDSHAKE_MS 250       /* after this, an agent that hangs no longer delays other sources */
 #define TAIL_ALL 1000000000
 
 bool node_has_agent(const struct node_record *node)
@@ -26,13 +30,22 @@ struct client_call *send_to_agent(struct client *client, const struct node_recor
     return client_send(client, &call);
 }
 
+struct client_call *send_to_agent_for(const struct request *request, const struct node_record *node,
+                                      const char *path, struct client_request call)
+{
+    const char *client = connections_find(request->connection)->client;
+    g_autofree char *header = g_strconcat(HTTP_CLIENT_HEADER ": ", client, NULL);
+    const char *const headers[] = {header, NULL};
+    call.headers = headers;
+    return send_to_agent(request->thread->client, node, path, call);
+}
+
 bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
                            struct client_request call)
 {
     const struct state *state = shared_state_read(request->thread->plane->state);
     call.data = request;
-    request->call =
-        send_to_agent(request->thread->client, state_node(state, node_name), path, call);
+    request->call = send_to_agent_for(request, state_node(state, node_name), path, call);
     shared_state_done(request->thread->plane->state);
     return request->call != NULL;
 }
@@ -72,11 +85,22 @@ static bool follows_epochs(const struct log_source *source)
     return source->query->follow && source->query->epoch == 0;
 }
 
+static void set_connecting(struct log_source *source, bool connecting)
+{
+    if (source->connecting == connecting) return;
+    source->connecting = connecting;
+    struct request *request = source->query->request;
+    uint64_t held = request->ticket.held[SHARE_AGENT_HANDSHAKES];
+    admission_hold(request, SHARE_AGENT_HANDSHAKES, connecting ? held + 1 : held - 1);
+}
+
 static void on_header(struct client_call *call, const char *line, void *data)
 {
     struct log_source *source = data;
     (void)line;
+    set_connecting(source, false);
     if (client_call_status(call) != MHD_HTTP_OK) return;
+    source->refusals = 0;
     /* The agent is back, and would repeat lines. */
     if (source->lost && source->received) source->over = source->broken = true;
     source->lost = false;
@@ -122,11 +146,32 @@ static void judge_empty(struct log_source *source, const struct client_response 
     }
 }
 
+/* A source that follows repeats the same request later, so that it skips no epoch. */
+static void handle_refusal(struct log_source *source)
+{
+    fault_set(&source->fault, FAULT_OVERLOADED, "", "this client reads too many logs on node '%s'",
+              source->node);
+    if (!follows_epochs(source)) {
+        source->over = source->broken = true;
+        return;
+    }
+    int32_t pause_ms = RETRY_MS << MIN(source->refusals, RETRY_DOUBLINGS_MAX);
+    source->refusals += 1;
+    source->deferred = true;
+    source->retry_ms = now_ms(source) + (uint64_t)g_random_int_range(pause_ms, 2 * pause_ms);
+}
+
 static void on_done(const struct client_response *response, void *data)
 {
     struct log_source *source = data;
     source->call = NULL;
     source->paused = false;
+    set_connecting(source, false);
+    if (response->status == MHD_HTTP_TOO_MANY_REQUESTS) {
+        handle_refusal(source);
+        source->query->on_end(source->query->request);
+        return;
+    }
     if (!source->begun) judge_empty(source, response);
     if (source->query->whole_lines) end_line(source);
     source->lost = response->outcome != CLIENT_RESPONDED || !source->begun;
@@ -141,12 +186,20 @@ static void on_done(const struct client_response *response, void *data)
 /* The node is looked up each time, because a restarted agent may listen elsewhere. */
 static void request_output(struct log_source *source, const struct state *state)
 {
+    source->deferred = !admission_has_room(source->query->request, SHARE_AGENT_HANDSHAKES);
+    if (source->deferred) {
+        source->retry_ms = now_ms(source) + DEFER_MS;
+        return;
+    }
     struct client_request call = {
         .data = source, .on_header = on_header, .on_body = on_body, .done = on_done};
-    source->call = send_to_agent(source->query->request->thread->client,
-                                 state_node(state, source->node), source->path, call);
+    source->call = send_to_agent_for(source->query->request, state_node(state, source->node),
+                                     source->path, call);
     source->heard_ms = now_ms(source);
     source->retry_ms = source->heard_ms + RETRY_MS;
+    set_connecting(source, true);
+    if (source->call == NULL) /* the node has been removed meanwhile */
+        on_done(&(struct client_response){.outcome = CLIENT_CANCELLED}, source);
 }
 
 /* `range` holds the agent's parameters that select epochs. */
@@ -225,11 +278,16 @@ uint64_t log_source_advance(struct log_source *source, const struct state *state
     struct log_place next = {0};
     enum log_next outcome = find_next_epoch(source, state, &next);
     source->idle = false;
+    if (source->deferred && now_ms(source) >= source->retry_ms) request_output(source, state);
+    if (source->deferred) return source->retry_ms;
     if (outcome != LOG_NEXT_NONE && !source->moved) {
         source->moved = true;
         source->heard_ms = now_ms(source);
     }
     if (source->call != NULL) {
+        uint64_t slow_at_ms = source->heard_ms + HANDSHAKE_MS;
+        if (source->connecting && now_ms(source) < slow_at_ms) return slow_at_ms;
+        set_connecting(source, false);
         if (now_ms(source) < call_deadline_ms(source)) return call_deadline_ms(source);
         client_cancel(source->call);
     }
@@ -244,7 +302,7 @@ uint64_t log_source_advance(struct log_source *source, const struct state *state
     }
     if (source->lost) {
         if (now_ms(source) >= source->retry_ms) request_output(source, state);
-        return source->retry_ms;
+        return source->connecting ? source->heard_ms + HANDSHAKE_MS : source->retry_ms;
     }
     const struct child_record *child = state_child(state, source->name);
     if (child == NULL) return UINT64_MAX; /* a sleeping worker */

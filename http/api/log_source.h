@@ -53,6 +53,9 @@ struct log_source {
     bool paused;       /* the buffer is full */
     bool lost;         /* the connection broke: the agent returns, or the child runs elsewhere */
     bool moved;        /* the child has moved on, so only the remaining output is read */
+    bool deferred;   /* the request is sent at `retry_ms`, because the client had no room for it */
+    bool connecting; /* it holds one of SHARE_AGENT_HANDSHAKES */
+    unsigned refusals; /* by the agent, in a row */
     uint64_t retry_ms, heard_ms;
 };
 
@@ -81,6 +84,10 @@ bool node_has_agent(const struct node_record *node);
 /* client_send to `path` on the node's agent, by default a GET. NULL unless node_has_agent. */
 struct client_call *send_to_agent(struct client *client, const struct node_record *node,
                                   const char *path, struct client_request call);
+/* The same on behalf of the request's client, whose share of the agent it counts towards. `call`
+ * must have no headers. */
+struct client_call *send_to_agent_for(const struct request *request, const struct node_record *node,
+                                      const char *path, struct client_request call);
 /* Sets request->call to a request for `path`, with the method (default: GET), callbacks and limits
  * of `call`; their `data` is the request. False if the node is not known any more. Takes the read
  * lock. */

@@ -202,10 +202,14 @@ static void update_inputs(struct log_stream *log, const struct state *state)
             g_array_remove_index(log->inputs, i);
     }
     g_autoptr(GPtrArray) children = selection_children(log->query.request->about, state);
+    struct request *request = log->query.request;
+    /* Inputs that replace others need no additional room. */
+    uint64_t inputs_max = request->ticket.held[SHARE_AGENT_CONNECTIONS];
+    if (admission_has_room(request, SHARE_AGENT_CONNECTIONS)) inputs_max = LIMIT_MERGED_LOGS;
     EACH_POINTER (const struct child_record, child, children) {
         if (g_hash_table_contains(known, child) || !may_read(log, child)) continue;
         if (log->query.previous && log_previous_process(state, child->name).epoch == 0) continue;
-        log->broken |= log->inputs->len == LIMIT_MERGED_LOGS;
+        log->broken |= log->inputs->len >= inputs_max;
         if (log->broken) break;
         struct log_source *source = add_input(log, child->name, child->create_index);
         if (log->from == NULL) continue;
@@ -215,6 +219,7 @@ static void update_inputs(struct log_stream *log, const struct state *state)
         else if (from.epoch == 0 || !log->query.follow)
             log_source_seek(source, state, (struct log_position){0});
     }
+    admission_hold(request, SHARE_AGENT_CONNECTIONS, log->inputs->len);
     g_clear_pointer(&log->from, g_hash_table_unref);
 }
 
@@ -274,7 +279,9 @@ static void review(struct request *request, enum wake_reason reason)
     shared_state_done(request->thread->plane->state);
     const struct log_source *only = log->merges ? NULL : input_at(log, 0)->source;
     if (only != NULL && !only->begun && only->fault.code != FAULT_NONE) {
-        response_fault(request, &only->fault);
+        if (only->fault.code == FAULT_OVERLOADED)
+            admission_refuse(request, "open logs of one node");
+        else response_fault(request, &only->fault);
         request_stop_waiting(request);
         return;
     }
@@ -380,6 +387,11 @@ static struct log_stream *open_stream(struct request *request, bool merges)
                          "'previous' cannot be used with 'follow' or 'epoch'");
         return NULL;
     }
+    if (!admission_has_room(request, SHARE_AGENT_CONNECTIONS)) {
+        admission_refuse(request, "open logs");
+        return NULL;
+    }
+    if (!merges) admission_hold(request, SHARE_AGENT_CONNECTIONS, 1);
     log->query.positions = merges || log->shows_positions;
     log->query.whole_lines = merges || log->sse;
     if (log->sse) log->keep_alive = ": still here\n\n";

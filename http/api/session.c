@@ -2,6 +2,7 @@
  * from each request. See docs/decisions/0079-browser-sessions.md. */
 #include "http/api/handlers.h"
 #include "http/response.h"
+#include "lib/base/clock.h"
 #include "lib/base/random.h"
 #include "lib/model/auth/session_cookie.h"
 
@@ -28,7 +29,9 @@ void session_create(struct request *request)
     }
     g_autoptr(GError) error = NULL;
     g_autofree char *key = random_id_new(&error);
-    g_autofree char *value = key != NULL ? session_cookie_seal(key, caller->authorization) : NULL;
+    uint64_t expires_ms = clock_wall_ms() + (uint64_t)SESSION_S * 1000;
+    g_autofree char *value =
+        key != NULL ? session_cookie_seal(key, caller->authorization, expires_ms) : NULL;
     if (value == NULL) {
         response_problem(request, FAULT_INTERNAL, "", "cannot create a session: %s",
                          error != NULL ? error->message : "encryption failed");

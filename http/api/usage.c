@@ -15,9 +15,10 @@
 
 #define TIMEOUT_DEFAULT_MS 500
 #define TIMEOUT_MAX_MS 10000
-/* Together these bound the connections that a thread opens to agents. */
-#define CALLS_MAX 128  /* in progress for one request */
-#define SURVEYS_MAX 32 /* requests in progress in one thread */
+#define CALLS_MAX 128 /* in progress for one request */
+/* A request counts as one handshake, and one more for this many calls. Counting every call would
+ * allow a client only one request at a time. */
+#define CALLS_PER_HANDSHAKE 8
 #define RESPONSE_BYTES_MAX ((size_t)32 << 20)
 
 struct surveyed_node {
@@ -50,7 +51,6 @@ static void free_node(void *data)
 static void free_survey(void *data)
 {
     struct survey *survey = data;
-    survey->request->thread->usage_surveys--;
     g_ptr_array_unref(survey->nodes);
     g_free(survey);
 }
@@ -145,6 +145,8 @@ static void respond(struct survey *survey)
     response.nodes = nodes;
     MESSAGE_BORROW_ARRAY(&response, children, children);
     request->cancel = NULL;
+    admission_hold(request, SHARE_AGENT_CONNECTIONS, 0);
+    admission_hold(request, SHARE_AGENT_HANDSHAKES, 0);
     response_message(request, MHD_HTTP_OK, &response.base);
 }
 
@@ -155,6 +157,10 @@ static void take_response(struct surveyed_node *node, const struct client_respon
 {
     if (response->outcome != CLIENT_RESPONDED) {
         node->error = g_strdup_printf("its agent did not respond: %s", response->error);
+        return;
+    }
+    if (response->status == MHD_HTTP_TOO_MANY_REQUESTS) {
+        node->error = g_strdup("this client has sent too many requests to its agent");
         return;
     }
     if (response->status != MHD_HTTP_OK) {
@@ -206,7 +212,7 @@ static void ask(struct surveyed_node *node)
     struct client_request call = {
         .body_size_max = RESPONSE_BYTES_MAX, .data = node, .done = on_response};
     call.connect_timeout_ms = call.timeout_ms = survey->deadline_ms - now_ms;
-    node->call = send_to_agent(thread->client, node->record, path, call);
+    node->call = send_to_agent_for(survey->request, node->record, path, call);
 }
 
 /* Asks further agents, and responds once none is left. */
@@ -236,17 +242,20 @@ void usage_get(struct request *request)
         !request_flag(request, "history", &wanted.with_history) ||
         !request_number(request, "timeout_ms", 1, TIMEOUT_MAX_MS, &timeout_ms))
         return;
-    if (request->thread->usage_surveys >= SURVEYS_MAX) {
-        response_problem(request, FAULT_THROTTLED, "", "too many usage requests are in progress");
+    if (!admission_has_room(request, SHARE_AGENT_CONNECTIONS) ||
+        !admission_has_room(request, SHARE_AGENT_HANDSHAKES)) {
+        admission_refuse(request, "requests to agents");
         return;
     }
     struct survey *survey = g_memdup2(&wanted, sizeof wanted);
     survey->deadline_ms = http_thread_now_ms(request->thread) + timeout_ms;
     survey->nodes = g_ptr_array_new_with_free_func(free_node);
-    request->thread->usage_surveys++;
     request_set_data(request, survey, free_survey);
     select_nodes(survey, request_read_lock(request));
     request_read_unlock(request);
+    unsigned calls = MIN(survey->nodes->len, CALLS_MAX);
+    admission_hold(request, SHARE_AGENT_CONNECTIONS, calls);
+    admission_hold(request, SHARE_AGENT_HANDSHAKES, 1 + calls / CALLS_PER_HANDSHAKE);
     request->waited = true;
     request->cancel = cancel;
     advance(survey);

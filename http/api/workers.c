@@ -64,6 +64,11 @@ static void wake_done(struct call_response *response, void *data)
     struct waking *waking = data;
     if (g_steal_pointer(&waking->call) == NULL) return;
     waking->wakes += waking->was_asleep && response->status / 100 == 2;
+    if (response->retry_after_ms > 0) {
+        waking->sent_ms = http_thread_now_ms(waking->request->thread);
+        waking->pause_ms = response->retry_after_ms;
+        return;
+    }
     if (response->status / 100 != 4) return;
     for (enum fault_code code = FAULT_INVALID; code < FAULT_CODES; code++)
         if (call_failed_with(response, code))

@@ -18,6 +18,7 @@
 
 #define LEARN_MS 3000 /* for an election, and for a new token to reach this server */
 #define POLL_MS 10
+#define VERIFIED_TOKENS_MAX 16384 /* about 3 MiB */
 
 static const struct http_options *options_of(const struct request *request)
 {
@@ -99,6 +100,18 @@ static enum MHD_Result count_authorizations(void *count, enum MHD_ValueKind kind
     return MHD_YES;
 }
 
+/* libmicrohttpd's own parser gives up at a cookie with an unusual syntax. */
+static enum MHD_Result find_session_cookie(void *data, enum MHD_ValueKind kind, const char *name,
+                                           const char *value)
+{
+    struct caller *caller = data;
+    (void)kind;
+    if (g_ascii_strcasecmp(name, MHD_HTTP_HEADER_COOKIE) != 0) return MHD_YES;
+    caller->authorization =
+        session_cookie_open(caller->session_key, value, &caller->session_expires_ms);
+    return caller->authorization == NULL ? MHD_YES : MHD_NO;
+}
+
 /* Sets caller.authorization. From here on, a browser's session is treated as its token. */
 static bool resolve_session(struct request *request, const char *header, struct fault *fault)
 {
@@ -109,9 +122,7 @@ static bool resolve_session(struct request *request, const char *header, struct 
         return true;
     }
     caller->session_key = header + strlen(scheme);
-    g_autofree char *name = session_cookie_name(caller->session_key);
-    const char *cookie = MHD_lookup_connection_value(request->connection, MHD_COOKIE_KIND, name);
-    if (cookie != NULL) caller->authorization = session_cookie_open(caller->session_key, cookie);
+    MHD_get_connection_values(request->connection, MHD_HEADER_KIND, find_session_cookie, caller);
     return caller->authorization != NULL ||
            fault_set(fault, FAULT_UNAUTHORIZED, "", "the session has ended; sign in again");
 }
@@ -149,6 +160,18 @@ static void identify_by_token(struct caller *caller, const struct token_record *
     name_caller(caller, token->kind, caller->rules != NULL ? "token:" : "join:", token->name);
 }
 
+/* Verifying a signature costs several times as much as a lookup, so the result is cached. Whether
+ * the token's assignment is still current is not. */
+static bool has_valid_signature(struct request *request, const char *secret, const char *key)
+{
+    GHashTable *verified = request->thread->verified_tokens;
+    if (g_strcmp0(g_hash_table_lookup(verified, request->caller.hash), key) == 0) return true;
+    if (!child_token_verify(secret, key)) return false;
+    if (g_hash_table_size(verified) >= VERIFIED_TOKENS_MAX) g_hash_table_remove_all(verified);
+    g_hash_table_insert(verified, g_strdup(request->caller.hash), g_strdup(key));
+    return true;
+}
+
 /* Identifies the caller if it has the token of a child's current assignment. */
 static void identify_as_child(struct request *request)
 {
@@ -160,7 +183,8 @@ static void identify_as_child(struct request *request)
     g_autoptr(token_scope) record = state_caller_token(state, id);
     g_autofree char *key = g_strdup(state_child_token_key(state, id));
     shared_state_done(request->thread->plane->state);
-    if (record == NULL || key == NULL || !child_token_verify(secret, key)) return;
+    if (record == NULL || key == NULL) return;
+    if (!has_valid_signature(request, secret, key)) return;
     identify_by_token(caller, record);
     name_caller(caller, caller->kind, "child:", record->token->name);
     caller->is_child = true;
@@ -180,6 +204,8 @@ static bool check_credentials(const struct request *request, const struct state 
                state_check_certificate(state, request->certificate.name, request->certificate.key,
                                        certified_ms(request), fault);
     }
+    if (caller->session_key != NULL && clock_wall_ms() >= caller->session_expires_ms)
+        return fault_set(fault, FAULT_UNAUTHORIZED, "", "the session has expired; sign in again");
     if (caller->is_child) {
         g_autoptr(token_scope) current = state_caller_token(state, caller->record->token->id);
         if (current != NULL) return true;

@@ -24,7 +24,8 @@ struct caller {
     bool is_child;               /* its token comes from a spec's `api` */
     bool by_local_token;         /* which no other server knows */
     char *authorization; /* the Authorization header, or what its session stands for; may be NULL */
-    const char *session_key; /* NULL: it does not use a browser's session */
+    const char *session_key;     /* NULL: it does not use a browser's session */
+    uint64_t session_expires_ms; /* since 1970 */
 
     bool admitted;
     bool confirmed;       /* the leader knows its token */

@@ -7,12 +7,14 @@
 #include <string.h>
 
 #define STREAMED_PROBLEM_BYTES_MAX (1024 * 1024)
+#define RETRY_AFTER_MAX_S 60
 
 struct call {
     struct call_request request; /* its pointers to text are not used after sending */
     struct call_response response;
     GString *problem_body; /* of a streaming request that failed; otherwise NULL */
     bool has_index;
+    uint64_t retry_after_s;
     char server[];
 };
 
@@ -54,6 +56,8 @@ static void on_header(struct client_call *handle, const char *line, void *data)
         response->begun = client_call_status(handle) < 400;
     } else if ((value = header_value(line, "X-Brood-Original-Index:")) != NULL) {
         response->original_index = g_ascii_strtoull(value, NULL, 10);
+    } else if ((value = header_value(line, "Retry-After:")) != NULL) {
+        call->retry_after_s = g_ascii_strtoull(value, NULL, 10);
     } else if ((value = header_value(line, "Date:")) != NULL) {
         int64_t date_s = curl_getdate(value, NULL);
         if (date_s > 0) response->clock_skew_ms = clock_skew_ms((uint64_t)date_s * 1000);
@@ -120,6 +124,13 @@ static char *reject_foreign(struct call_response *response)
                            response->server, status, explain_foreign_status(status));
 }
 
+/* The random part keeps clients that were refused together from returning together. */
+static uint64_t choose_retry_after_ms(const struct call *call)
+{
+    int32_t least_ms = 1000 * (int32_t)CLAMP(call->retry_after_s, 1, RETRY_AFTER_MAX_S);
+    return (uint64_t)g_random_int_range(least_ms, least_ms + least_ms / 2);
+}
+
 static void on_done(const struct client_response *raw, void *data)
 {
     struct call *call = data;
@@ -134,6 +145,8 @@ static void on_done(const struct client_response *raw, void *data)
     g_autoptr(cJSON) problem =
         response->status >= 400 ? cJSON_ParseWithLength(response->body, response->size) : NULL;
     response->problem = call_problem_read(problem);
+    if (call_failed_with(response, FAULT_OVERLOADED))
+        response->retry_after_ms = choose_retry_after_ms(call);
     if (raw->outcome != CLIENT_RESPONDED) error = g_strdup(raw->error);
     else if (!response->foreign) error = decode(response, call->request.response_type);
     response->error = error;

@@ -33,6 +33,9 @@ struct call_response {
      * this to NULL, and then calls message_free. */
     void *message;
     struct call_problem problem; /* for a status of 400 or above */
+    /* Not 0 if the problem is `overloaded`. The request was not executed, and should be repeated
+     * after this time, which is Retry-After plus a random part. */
+    uint64_t retry_after_ms;
 
     /* From the headers, even if the connection broke after them. */
     uint64_t index;           /* X-Brood-Index; 0: absent */

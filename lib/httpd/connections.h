@@ -12,6 +12,9 @@
 #include <netinet/in.h>
 #include <stdbool.h>
 
+/* In a server's request to an agent: the name of the client on whose behalf it is sent. */
+#define HTTP_CLIENT_HEADER "X-Brood-Client"
+
 struct http_connection {
     struct MHD_Connection *handle;
     char address[INET6_ADDRSTRLEN]; /* the client's; "" until it is needed */

@@ -58,6 +58,8 @@ bool worker_needs_request(const struct child_record *worker, uint64_t now_ms)
     if (worker->rare->stopped_by_supervisor) return false;
     if (worker->rare->woken_for_trial || worker->state == CHILD(FAILED)) return true;
     if (worker_is_sound(worker, now_ms)) return false;
+    /* It cannot retire in this state, and is assumed to be wanted when it leaves it. */
+    if (worker->state == CHILD(UNKNOWN)) return false;
     return waits_too_long(worker, now_ms) ||
            worker->rare->wanted_until_ms < now_ms + demand_ms(worker);
 }

@@ -27,10 +27,14 @@ static void check_within(const Brood__Token *given, const Brood__Token *lead, ch
 
 static void check_session(const char *text)
 {
-    g_autofree char *forged = session_cookie_open(HASH, text);
-    g_autofree char *sealed = session_cookie_seal(text, text);
-    g_autofree char *opened = session_cookie_open(text, sealed);
-    g_assert(forged == NULL && g_strcmp0(opened, text) == 0);
+    uint64_t expires_ms = 0;
+    g_autofree char *name = session_cookie_name(text);
+    g_autofree char *foreign = g_strconcat(name, "=", text, NULL);
+    g_autofree char *forged = session_cookie_open(text, foreign, &expires_ms);
+    g_autofree char *sealed = session_cookie_seal(text, text, 7);
+    g_autofree char *header = g_strconcat(foreign, "; ", name, "=", sealed, "; ", text, NULL);
+    g_autofree char *opened = session_cookie_open(text, header, &expires_ms);
+    g_assert(forged == NULL && g_strcmp0(opened, text) == 0 && expires_ms == 7);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -26,7 +26,7 @@ char *session_cookie_name(const char *key)
     return g_strdup_printf("__Host-brood-%.8s", digest);
 }
 
-char *session_cookie_seal(const char *key, const char *text)
+static char *encrypt_text(const char *key, const char *text)
 {
     size_t size = strlen(text) + TAG_BYTES;
     gnutls_aead_cipher_hd_t cipher;
@@ -38,7 +38,7 @@ char *session_cookie_seal(const char *key, const char *text)
     return code == 0 ? g_base64_encode(sealed, size) : NULL;
 }
 
-char *session_cookie_open(const char *key, const char *value)
+static char *decrypt_text(const char *key, const char *value)
 {
     gsize sealed_size = 0;
     g_autofree uint8_t *sealed = g_base64_decode(value, &sealed_size);
@@ -50,4 +50,28 @@ char *session_cookie_open(const char *key, const char *value)
                                           sealed_size, text, &size);
     gnutls_aead_cipher_deinit(cipher);
     return code == 0 ? g_strndup(text, size) : NULL;
+}
+
+char *session_cookie_seal(const char *key, const char *text, uint64_t expires_ms)
+{
+    g_autofree char *content = g_strdup_printf("%" G_GUINT64_FORMAT " %s", expires_ms, text);
+    return encrypt_text(key, content);
+}
+
+char *session_cookie_open(const char *key, const char *header, uint64_t *expires_ms)
+{
+    g_autofree char *name = session_cookie_name(key);
+    g_autofree char *prefix = g_strconcat(name, "=", NULL);
+    /* Browsers allow no semicolon in a cookie, not even between quotation marks. */
+    g_auto(GStrv) cookies = g_strsplit(header, ";", -1);
+    for (size_t i = 0; cookies[i] != NULL; i++) {
+        const char *cookie = g_strstrip(cookies[i]);
+        if (!g_str_has_prefix(cookie, prefix)) continue;
+        g_autofree char *content = decrypt_text(key, cookie + strlen(prefix));
+        const char *space = content != NULL ? strchr(content, ' ') : NULL;
+        if (space == NULL) continue;
+        *expires_ms = g_ascii_strtoull(content, NULL, 10);
+        return g_strdup(space + 1);
+    }
+    return NULL;
 }

@@ -38,6 +38,13 @@ WAYS = {
     "a frame": TAG % "iframe",
 }
 
+REFUSE_ONE_STOP = """const original = fetch;
+    window.fetch = async (path, options) => {
+      if (window.hasRefused || !path.endsWith('/stop')) return original(path, options);
+      window.hasRefused = true;
+      return new Response('{"code": "overloaded"}', {status: 429, headers: {'Retry-After': '1'}});
+    };"""
+
 
 class OtherSite(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
@@ -197,8 +204,10 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
         shows("#cluster-name", "production")
         browser.click("[data-action=stop]")
         shows("#dialog[open]", "Cluster: production")
+        browser.run(REFUSE_ONE_STOP)
         browser.click("#dialog button[value=yes]:enabled")
         shows("#event-list", "by token:bob")
+        assert browser.run("return window.hasRefused;")
         browser.press("Escape")
         browser.run("document.getElementById('sign-out').click();")
         shows("#dialog[open]", "requires a token")

@@ -23,6 +23,7 @@ START_TEST(exit_codes_follow_the_problem_s_code)
         {"precondition", 412, EXIT_CONFLICT},
         {"too_large", 413, EXIT_FAILED},
         {"throttled", 429, EXIT_FAILED},
+        {"overloaded", 429, EXIT_NO_SERVER},
         {"internal", 500, EXIT_FAILED},
         {"no_leader", 503, EXIT_NO_SERVER},
         {"unavailable", 503, EXIT_NO_SERVER},

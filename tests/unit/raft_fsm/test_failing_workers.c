@@ -155,6 +155,19 @@ static void set_up_sleepers(void)
 
 /* ---------------------------------------------------------- failing workers */
 
+START_TEST(requests_for_a_worker_on_a_silent_node_write_nothing)
+{
+    DO(request('c'));
+    run('c');
+    DO(CHANGE_NODE(SILENT));
+    wait_ms(PATIENCE_MS);
+    ck_assert_int_eq(worker('c')->state, STATE(UNKNOWN));
+    ck_assert(!worker_needs_request(worker('c'), state_steady_ms(state)));
+    DO(CHANGE_NODE(LOST));
+    ck_assert_uint_gt(worker_unwanted_at_ms(worker('c')), state_steady_ms(state));
+}
+END_TEST
+
 START_TEST(requests_keep_a_pending_worker_awake_with_few_writes)
 {
     DO(request('c'));
@@ -621,6 +634,7 @@ Suite *suite_failing_workers(void)
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up_sleepers, tear_down);
     tcase_add_test(tests, requests_keep_a_pending_worker_awake_with_few_writes);
+    tcase_add_test(tests, requests_for_a_worker_on_a_silent_node_write_nothing);
     tcase_add_test(tests, repeated_crashes_do_not_keep_a_worker_awake);
     tcase_add_test(tests, requests_retry_a_failed_worker_with_a_growing_delay_even_if_it_sleeps);
     tcase_add_test(tests, unplaced_and_crashing_workers_give_way_at_max_running);
