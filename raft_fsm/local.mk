@@ -65,7 +65,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/removal.c raft_fsm/rollout/removal.h \
 	raft_fsm/rollout/rollback.c \
 	raft_fsm/rollout/rollout.c raft_fsm/rollout/rollout.h \
-	raft_fsm/rollout/rollout_pacer.c \
+	raft_fsm/rollout/rollout_pacer.c raft_fsm/rollout/rollout_pacer.h \
 	raft_fsm/rollout/service_changes.c raft_fsm/rollout/service_changes.h \
 	raft_fsm/rollout/steps.c \
 	raft_fsm/rollout/trial.c raft_fsm/rollout/trial.h \
@@ -77,6 +77,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
 	raft_fsm/snapshot/snapshot_restore.c \
 	raft_fsm/store/access.c raft_fsm/store/access.h \
+	raft_fsm/store/availability.c raft_fsm/store/availability.h \
 	raft_fsm/store/blobs.c raft_fsm/store/blobs.h \
 	raft_fsm/store/changes.c raft_fsm/store/changes.h \
 	raft_fsm/store/child_map.c raft_fsm/store/child_map.h \
@@ -115,6 +116,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/state_internal.h \
 	raft_fsm/store/state_servers.c \
 	raft_fsm/store/state_store.c \
+	raft_fsm/store/step_index.c raft_fsm/store/step_index.h \
 	raft_fsm/store/stored_spec.c \
 	raft_fsm/store/tokens.c raft_fsm/store/tokens.h \
 	raft_fsm/store/waiting_moves.c raft_fsm/store/waiting_moves.h \

@@ -1,7 +1,7 @@
 #include "controlplane/decide/rollout_timers.h"
 #include "controlplane/decide/commands.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/step_index.h"
 
 /* A longer gap between two ticks does not count: a report of a crash may be waiting unread. */
 #define GAP_MAX_MS 500
@@ -65,10 +65,9 @@ static void note_watched(struct timer *timer, const struct deployment *deploymen
 {
     uint64_t oldest = UINT64_MAX;
     struct mark newest = {.seen_ms = now_ms};
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        if (deployment->steps[i].state != STEP(WATCHING)) continue;
-        oldest = MIN(oldest, deployment->steps[i].since_index);
-        newest.index = MAX(newest.index, deployment->steps[i].since_index);
+    EACH_STEP (step, deployment, STEPS_WATCHING) {
+        oldest = MIN(oldest, step->since_index);
+        newest.index = MAX(newest.index, step->since_index);
     }
     while (timer->watched->len > 0 && g_array_index(timer->watched, struct mark, 0).index < oldest)
         g_array_remove_index(timer->watched, 0);
@@ -81,11 +80,9 @@ static void find_next_due(struct timer *timer, const struct deployment *deployme
     uint64_t index = UINT64_MAX;
     timer->deadline_ms = (uint64_t)deployment_deadline_ms(deployment);
     timer->due_ms = UINT64_MAX;
-    EACH_IN (const struct step, step, deployment->steps, deployment->step_count) {
+    EACH_STEP (step, deployment, STEPS_WATCHING) {
         uint64_t stable_ms = (uint64_t)step->change->update->stable_ms;
-        if (step->state != STEP(WATCHING) ||
-            (step->since_index >= index && stable_ms >= timer->stable_ms))
-            continue;
+        if (step->since_index >= index && stable_ms >= timer->stable_ms) continue;
         for (guint j = 0; j < timer->watched->len; j++) {
             struct mark mark = g_array_index(timer->watched, struct mark, j);
             if (mark.seen_ms + stable_ms >= timer->due_ms) break;

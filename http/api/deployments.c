@@ -31,12 +31,9 @@ static Brood__Deployment *summary_of(const struct state *state, const struct dep
         if (!change->unchanged && message->n_workloads < WORKLOADS_NAMED)
             MESSAGE_APPEND(message, workloads, g_strdup(change->name));
     }
-    message->has_done = message->has_total = true;
-    bool returns = deployment_is_rollback(deployment);
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        message->done += deployment->steps[i].state == STEP(DONE);
-        message->total += !returns || deployment->steps[i].state != STEP(SKIPPED);
-    }
+    size_t omitted = deployment_is_rollback(deployment) ? deployment->by_state[STEP(SKIPPED)] : 0;
+    MESSAGE_SET(message, done, (uint32_t)deployment->by_state[STEP(DONE)]);
+    MESSAGE_SET(message, total, (uint32_t)(deployment->step_count - omitted));
     return message;
 }
 

@@ -1,5 +1,6 @@
 #include "raft_fsm/child/budget.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/runs.h"
 
 /* The replicas of one service, or the members of one group. */
@@ -50,9 +51,9 @@ static struct peers *peers_of(struct budget *budget, const char *name, bool is_s
     struct peers *peers = g_hash_table_lookup(budget->sets, key);
     if (peers != NULL) return peers;
     peers = g_new0(struct peers, 1);
-    EACH_CHILD (peer, is_service ? walk_replicas(budget->state, name, NULL)
-                                 : walk_members(budget->state, name, NULL)) {
-        if (peer->is_worker) continue; /* no worker can stand in for another */
+    enum peer_kind kind = is_service ? PEERS_OF_SERVICE : PEERS_OF_GROUP;
+    peers->serving = state_peers_up(budget->state, kind, name);
+    EACH_CHILD (peer, walk_peers_not_up(budget->state, kind, name)) {
         peers->serving += child_serves(peer);
         enum absence absence = absence_of(budget, peer, is_service);
         /* A missing member may already have a new spec that is not bound. */
@@ -113,6 +114,12 @@ const char *budget_peek(struct budget *budget, const struct child_record *child,
                         uint32_t max_unavailable)
 {
     return child_serves(child) ? ask(budget, child, max_unavailable, false) : NULL;
+}
+
+bool budget_is_spent(struct budget *budget, const char *service, uint32_t max_unavailable)
+{
+    return max_unavailable > 0 &&
+           !can_spare(peers_of(budget, service, true), max_unavailable, false);
 }
 
 uint32_t budget_limit(const struct state *state, const struct child_record *child)

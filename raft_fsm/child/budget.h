@@ -40,6 +40,8 @@ const char *budget_take(struct budget *budget, const struct child_record *child,
 /* The same, without counting the child as stopped. */
 const char *budget_peek(struct budget *budget, const struct child_record *child,
                         uint32_t max_unavailable);
+/* Whether the service can spare none of its serving replicas, other than surplus ones. */
+bool budget_is_spent(struct budget *budget, const char *service, uint32_t max_unavailable);
 
 /* The limit that applies to a child outside of a deployment: update.max_parallel of its service, or
  * 1 if that has no update policy. 0 for a child that is no replica. */

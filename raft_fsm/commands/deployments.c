@@ -6,6 +6,7 @@
 #include "lib/model/manifest/manifest.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/tokens.h"
 
 #define REQUEST(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind
@@ -212,6 +213,7 @@ void deployment_roll_back(struct state *state, struct deployment *deployment,
                           const Brood__Pace *pace, bool returns_already)
 {
     deployment_set_pace(deployment, pace);
+    if (returns_already) step_index_build(state, deployment); /* it depends on max_parallel */
     deployment_set_token(state, deployment);
     deployment->changed = true;
     if (!returns_already) rollout_roll_back(state, deployment, REASON_ROLLBACK);

@@ -43,11 +43,12 @@ static void review_during_deployment(struct state *state, const struct service_r
         if (head->awaits_promotion && trial_is_canary(change, name)) /* it is a canary again */
             deployment_enter(state, change->deployment, DEPLOYMENT(RUNNING), "");
     }
-    change_amend(state, change, change->target, change->count);
     state->deployments->acting = 0;
 }
 
-static void review(struct state *state, const struct service_record *service, const char *node_name)
+/* Adds the service's change to `amended` if its steps have to follow the node. */
+static void review(struct state *state, const struct service_record *service, const char *node_name,
+                   GPtrArray *amended)
 {
     const struct node_record *node = state_node(state, node_name);
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
@@ -62,6 +63,7 @@ static void review(struct state *state, const struct service_record *service, co
     if (step != NULL && step->change != change) return; /* another deployment creates it */
     if (change != NULL) {
         review_during_deployment(state, service, node_name, exists ? child : NULL);
+        g_ptr_array_add(amended, change_edit(state, state_change(state, service->name)));
     } else if (exists) {
         if (!child_serves(child) || budget_check_member(state, child, &(struct fault){0}))
             child_remove(state, child);
@@ -72,17 +74,44 @@ static void review(struct state *state, const struct service_record *service, co
     }
 }
 
+static int compare_changes(const void *a, const void *b)
+{
+    const struct change *left = *(struct change *const *)a;
+    const struct change *right = *(struct change *const *)b;
+    if (left->deployment == right->deployment) return (left > right) - (left < right);
+    return left->deployment->head->create_index < right->deployment->head->create_index ? -1 : 1;
+}
+
+/* The steps of a deployment are in one array, so all of its services are handled together. */
+static void amend_deployments(struct state *state, GPtrArray *amended, const char *node)
+{
+    g_ptr_array_sort(amended, compare_changes);
+    g_autoptr(GPtrArray) batch = g_ptr_array_new();
+    for (guint i = 0; i < amended->len; i++) {
+        struct change *change = amended->pdata[i];
+        const struct change *next = i + 1 < amended->len ? amended->pdata[i + 1] : NULL;
+        g_ptr_array_add(batch, change);
+        if (next != NULL && next->deployment == change->deployment) continue;
+        state->deployments->acting = change->deployment->head->create_index;
+        changes_follow_node(state, batch, node);
+        state->deployments->acting = 0;
+        g_ptr_array_set_size(batch, 0);
+    }
+}
+
 /* Storing a replica may record that its service ran well, which replaces the service's record. */
 void per_node_review(struct state *state, const char *node)
 {
+    g_autoptr(GPtrArray) amended = g_ptr_array_new();
     GTree *services = state->services->per_node;
     for (GTreeNode *at = g_tree_node_first(services); at != NULL;) {
         struct service_record *service = service_ref(g_tree_node_value(at));
-        review(state, service, node);
+        review(state, service, node, amended);
         g_autofree char *name = replica_name_on_node(service->name, node);
         const struct child_record *replica = state_child(state, name);
         if (replica != NULL && child_is_member(replica)) drain_review_member(state, replica);
         at = g_tree_upper_bound(services, service->name);
         service_unref(service);
     }
+    amend_deployments(state, amended, node);
 }

@@ -18,11 +18,13 @@
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/supervision.h"
+#include "raft_fsm/rollout/rollout_pacer.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/tokens.h"
 
 void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next)
@@ -30,6 +32,7 @@ void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__S
     step_set_state(step, next);
     step->since_index = state->revision;
     step_touch(step);
+    step_index_update(state, step);
     deployment_edit(state, step->change->deployment)->changed = true;
 }
 
@@ -367,21 +370,18 @@ static const struct child_record *fetched_child(const struct state *state, const
     return child != NULL && child->prefetch != NULL && child->prefetch->done ? child : NULL;
 }
 
-/* A download takes time, in which a peer may have gone down. So the pacer is consulted again. */
-static void stop_if_fetched(struct state *state, struct pacer *pacer, const struct step *step)
+static void stop_fetched_child(struct state *state, const struct step *step,
+                               const struct node_record *destination)
 {
-    if (step->state != STEP(STARTING) || step->surge == SURGE_STARTING) return;
-    const struct child_record *child = fetched_child(state, step);
-    if (child == NULL || pacer_may_stop(pacer, step, child) != PACER_GO) return;
-    struct child_record *next = child_copy(child);
+    struct child_record *next = child_copy(state_child(state, step->name));
     child_plan_stop(state, next, STOP_FOR(RELEASE), REASON_UPDATED);
-    child_book_node(next, g_steal_pointer(&pacer->destination));
+    child_book_node(next, destination);
     child_store(state, next, "state");
 }
 
-static void book_destination(struct state *state, struct pacer *pacer, const struct step *step)
+static void book_destination(struct state *state, const struct step *step,
+                             const struct node_record *node)
 {
-    const struct node_record *node = g_steal_pointer(&pacer->destination);
     const struct child_record *child = node != NULL ? state_child(state, step->name) : NULL;
     if (child == NULL || child_serves(child)) return;
     struct child_record *next = child_copy(child);
@@ -391,35 +391,35 @@ static void book_destination(struct state *state, struct pacer *pacer, const str
 }
 
 static void note_block(struct state *state, struct deployment *deployment,
-                       const struct pacer *pacer)
+                       const struct pacer_conclusion *conclusion)
 {
-    if (pacer->blocked_by == deployment->blocked_by) return;
-    deployment_set_blocked(state, deployment, pacer->blocked_by);
-    string_set(&deployment->head->reason, pacer->reason != NULL ? pacer->reason : "");
-    string_set(&deployment->head->unplaced, pacer->unplaced);
+    if (conclusion->blocked_by == deployment->blocked_by) return;
+    deployment_set_blocked(state, deployment, conclusion->blocked_by);
+    string_set(&deployment->head->reason, conclusion->reason != NULL ? conclusion->reason : "");
+    string_set(&deployment->head->unplaced, conclusion->unplaced);
     deployment->changed = true;
 }
 
-/* Children that are down go first: replacing them costs nothing, and the others wait for them. The
- * same applies to children that are only up between two crashes. */
-static void begin_steps(struct state *state, struct deployment *deployment, struct pacer *pacer)
+static struct pacer_conclusion carry_out_plan(struct state *state, struct deployment *deployment)
 {
     uint32_t made = state->made;
-    for (size_t i = 0; i < deployment->step_count; i++)
-        stop_if_fetched(state, pacer, &deployment->steps[i]);
-    for (int sound = 0; sound <= 1; sound++) {
-        EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
-            if (step->state != STEP(WAITING)) continue;
-            bool is_sound = step->failures == 0 && child_is_up(state_child(state, step->name));
-            if (is_sound != sound) continue;
-            enum pacer_decision decision = pacer_may_begin(pacer, step);
-            if (decision == PACER_GO) step_begin(state, step);
-            else if (decision == PACER_NEVER) step_skip(state, step);
-            book_destination(state, pacer, step);
+    struct pacer *pacer = pacer_open(state, deployment);
+    struct pacer_action action;
+    while (pacer_next(pacer, &action)) {
+        struct step *step = &deployment->steps[action.position];
+        switch (action.kind) {
+        case PACER_BEGIN:
+            step_begin(state, step);
+            step_index_update(state, step);
+            book_destination(state, step, action.destination);
+            break;
+        case PACER_SKIP: step_skip(state, step); break;
+        case PACER_STOP: stop_fetched_child(state, step, action.destination); break;
         }
     }
     if (state->made != made && deployment->order != NULL)
         siblings_set_order(state, deployment->order);
+    return pacer_close(pacer);
 }
 
 /* ------------------------------------------------------- ending, turning back */
@@ -618,17 +618,6 @@ static bool keeps_token(struct state *state, struct deployment *deployment, cons
     return false;
 }
 
-/* A stranded canary does not count as moving, but has not passed either. */
-static bool have_canaries_passed(const struct deployment *deployment)
-{
-    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
-        if (trial_needs_promotion(change) && change->trial.has_begun && !change->trial.has_passed &&
-            change->count != 0 && change->count != COUNT_ON_DEMAND)
-            return false;
-    }
-    return true;
-}
-
 static const char *promotion_reason(const struct deployment *deployment)
 {
     EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
@@ -639,41 +628,26 @@ static const char *promotion_reason(const struct deployment *deployment)
     return "its canaries have passed; promote it, or roll it back";
 }
 
-/* Whether no step can begin and the deployment cannot end yet. The pacer looks up every child, so
- * running it for each report would make a large first release quadratic. */
-static bool has_nothing_to_pace(const struct deployment *deployment)
-{
-    const size_t *counts = deployment->by_state;
-    bool goes_on =
-        counts[STEP(WATCHING)] > 0 || (counts[STEP(STARTING)] > 0 && counts[STEP(DONE)] == 0);
-    return goes_on && deployment->blocked_by == 0 && deployment_only_watches(deployment);
-}
-
 /* Begins the steps that are allowed to begin, and handles the case that none is. */
 static void pace(struct state *state, struct deployment *deployment)
 {
-    const size_t *counts = deployment->by_state;
-    for (size_t i = 0; i < deployment->change_count; i++)
-        worker_trial_review(state, &deployment->changes[i]);
-    if (counts[STEP(WAITING)] > 0 && !keeps_token(state, deployment, NULL)) return;
-    if (!trial_review(state, deployment) || has_nothing_to_pace(deployment)) return;
-    struct pacer pacer;
-    pacer_open(&pacer, state, deployment);
-    begin_steps(state, deployment, &pacer);
-    if (!pacer.moving && pacer.needs_promotion && pacer.reason == NULL &&
-        have_canaries_passed(deployment)) {
+    /* A review may derive the steps again, which replaces the deployment's array. */
+    g_autoptr(GPtrArray) trials = g_ptr_array_ref(deployment_trials(deployment));
+    EACH_POINTER (struct change, change, trials)
+        worker_trial_review(state, change);
+    if (deployment->by_state[STEP(WAITING)] > 0 && !keeps_token(state, deployment, NULL)) return;
+    if (!trial_review(state, deployment)) return;
+    struct pacer_conclusion conclusion = carry_out_plan(state, deployment);
+    switch (conclusion.outcome) {
+    case PACER_CONTINUES: note_block(state, deployment, &conclusion); break;
+    case PACER_NEEDS_PROMOTION:
         deployment_enter(state, deployment, DEPLOYMENT(PAUSED), promotion_reason(deployment));
         MESSAGE_SET(deployment->head, awaits_promotion, true);
-    } else if (!pacer.moving && !pacer.failed &&
-               counts[STEP(WAITING)] + counts[STEP(STARTING)] == 0) {
-        succeed(state, deployment);
-    } else if (!pacer.moving && !pacer.failed && !pacer.needs_promotion &&
-               counts[STEP(WAITING)] == 0 && counts[STEP(STARTING)] > 0 && counts[STEP(DONE)] > 0) {
-        end_stranded(state, deployment);
-    } else {
-        note_block(state, deployment, &pacer);
+        break;
+    case PACER_SUCCEEDED: succeed(state, deployment); break;
+    case PACER_STRANDED: end_stranded(state, deployment); break;
     }
-    pacer_close(&pacer);
+    g_free(conclusion.reason);
 }
 
 /* The entries that have failed decide for the whole release. If they disagree, a pause leaves the
@@ -681,10 +655,9 @@ static void pace(struct state *state, struct deployment *deployment)
 static Brood__UpdatePolicy__OnFailure failure_action(const struct deployment *deployment)
 {
     Brood__UpdatePolicy__OnFailure action = ON_FAILURE(CONTINUE);
-    for (size_t i = 0; i < deployment->step_count && action != ON_FAILURE(PAUSE); i++) {
-        const struct step *step = &deployment->steps[i];
-        if (step->state == STEP(FAILED) && step->change->update->on_failure != ON_FAILURE(CONTINUE))
-            action = step->change->update->on_failure;
+    EACH_CHANGE_WITH_STEP (change, deployment, STEPS_FAILED) {
+        if (change->update->on_failure != ON_FAILURE(CONTINUE)) action = change->update->on_failure;
+        if (action == ON_FAILURE(PAUSE)) break;
     }
     return action;
 }
@@ -769,8 +742,8 @@ bool deployment_time_out(struct state *state, const Brood__DeploymentTimeout *co
     const struct deployment *found = state_deployment(state, command->deployment);
     if (found == NULL || !deployment_is_active(found)) return false;
     struct deployment *deployment = deployment_edit(state, found);
-    EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
-        if (step->state == STEP(WATCHING) && step->since_index <= command->stable_index &&
+    EACH_STEP (step, deployment, STEPS_WATCHING) {
+        if (step->since_index <= command->stable_index &&
             (!command->has_stable_ms || step->change->update->stable_ms <= command->stable_ms))
             step_pass(state, step);
     }

@@ -71,6 +71,9 @@ void change_derive_steps(const struct state *state, struct change *change, bool 
  * their state. */
 void change_amend(struct state *state, struct change *change, const struct spec *target,
                   int32_t count);
+/* Adjusts the steps of per-node services after `node` has changed. `changes` holds at least one
+ * struct change of one active deployment, in its order. Invalidates pointers to its steps. */
+void changes_follow_node(struct state *state, GPtrArray *changes, const char *node);
 /* Reverses each change of an active deployment, except for jobs, so that its target is `before`. */
 void deployment_reverse(struct state *state, struct deployment *deployment);
 /* Gives the change the count and revision that its reversal returns to. Returns a reference to the
@@ -152,6 +155,8 @@ bool trial_needs_promotion(const struct change *change);
 enum canary_rank { RANK_CANNOT_RUN, RANK_CAN_RUN, RANK_UNPROVEN, RANK_UNPROVEN_DOWN };
 /* The rank that the change's next canary must have. Cost: O(steps). */
 enum canary_rank trial_best_rank(const struct state *state, const struct change *change);
+/* How many more children may get the target before the promotion. */
+size_t trial_canaries_left(const struct change *change);
 /* Whether a waiting step that creates or updates a child has to wait for the promotion. */
 bool trial_withholds(const struct state *state, const struct step *step, enum canary_rank best);
 void trial_note_begin(struct step *step);
@@ -169,38 +174,5 @@ const struct child_record *trial_find_proven_replica(const struct state *state,
                                                      const struct service_record *service);
 /* Called when a node is lost or has rebooted unannounced, before its children are released. */
 void deployments_note_node_loss(struct state *state, const char *node);
-
-/* ---- rollout_pacer.c: whether a waiting step may begin */
-struct pacer {
-    const struct state *state;
-    const struct deployment *deployment;
-    struct budget budget;
-    struct tally *tallies; /* one for each change */
-    GHashTable *stranded;  /* the steps that have begun, and whose child cannot run anywhere */
-    size_t busy;           /* steps that count for max_parallel */
-    size_t open;           /* steps that have not ended, other than deletions and stranded ones */
-    bool moving;           /* some step has begun and not ended, other than a stranded one */
-    bool failed;           /* some step has failed */
-    bool needs_promotion;  /* see trial_needs_promotion */
-    char *reason;          /* why the first blocked step waits; NULL: none is blocked */
-    const char *unplaced;  /* the name of that step, if it waits for a node that fits */
-    /* After PACER_GO: the node to book for the child that is stopped, or NULL. */
-    const struct node_record *destination;
-    uint64_t blocked_by; /* the same as a hash: see struct deployment */
-};
-enum pacer_decision { PACER_GO, PACER_WAIT, PACER_NEVER };
-void pacer_open(struct pacer *pacer, const struct state *state,
-                const struct deployment *deployment);
-/* After PACER_GO the caller must begin the step. */
-enum pacer_decision pacer_may_begin(struct pacer *pacer, const struct step *step);
-/* The part of pacer_may_begin that protects availability, for a step that has begun but has not
- * stopped its child yet. */
-enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
-                                   const struct child_record *child);
-void pacer_close(struct pacer *pacer);
-/* Must a surge replica pass before this step may touch its child? */
-bool step_needs_surge(const struct step *step, const struct child_record *child);
-/* What that replica runs. A restart keeps the child's spec, even if it is outdated. Borrowed. */
-struct spec *step_surge_spec(const struct step *step, const struct child_record *child);
 
 #endif

@@ -1,6 +1,4 @@
-/* rollout_pacer.c — when a waiting step may begin: after the entries that it names, within
- * max_parallel and the number of canaries, as far as the availability budget allows, and if the
- * new process has a node. */
+#include "raft_fsm/rollout/rollout_pacer.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
@@ -8,71 +6,104 @@
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/worker_trial.h"
+#include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/step_index.h"
 #include <string.h>
 
-enum until {
-    UNTIL_READY,
-    UNTIL_COMPLETED,
-    UNTIL_RUN_ENDS,
-    UNTIL_GONE,
-    UNTIL_HEARD,
-    UNTIL_FITS,
-    UNTIL_ASLEEP
+/* Why a step does or does not begin. */
+enum reason {
+    /* The step is blocked: it waits for something that the deployment may not bring about. */
+    BLOCKED_UNTIL_READY,
+    BLOCKED_UNTIL_COMPLETED,
+    BLOCKED_UNTIL_RUN_ENDS,
+    BLOCKED_UNTIL_GONE,
+    BLOCKED_UNTIL_HEARD,
+    BLOCKED_UNTIL_FITS,
+    BLOCKED_UNTIL_ASLEEP,
+    /* The step waits for the progress of its own deployment. */
+    WAITS_FOR_SLOT,         /* max_parallel is reached */
+    WAITS_FOR_SLEEPER,      /* the target is being tried on a sleeping worker */
+    WAITS_FOR_PREDECESSOR,  /* an entry in `after` is still being rolled out */
+    WAITS_FOR_PROMOTION,    /* it is not a canary */
+    WAITS_FOR_REPLACEMENTS, /* a deletion follows the other steps */
+    PREREQUISITE_FAILED,
+    MAY_BEGIN,
 };
 
-/* The result of evaluating a change's `after`. */
-struct order_decision {
-    enum pacer_decision decision;
-    enum until until;
-    char awaited[LIMIT_NAME_SIZE + 1]; /* "": a step of this deployment, or nothing */
+/* The result of evaluating a step. An evaluation only fills caches; `account` applies its result.
+ */
+struct decision {
+    enum reason reason;
+    char awaited[LIMIT_NAME_SIZE + 1]; /* the child or node that blocks it */
+    uint32_t held_queues;              /* the change's later steps in these queues must wait too */
+
+    /* Only for MAY_BEGIN. */
+    bool takes_slot;
+    bool shares_slot; /* with the change's other replicas that are down */
+    bool uses_budget;
+    const struct node_record *destination;
 };
 
-/* The steps of one change. */
+#define PUT_QUEUES (STEPS_DOWN_PUT | STEPS_UP_PUT | STEPS_UP_STOP)
+#define PRUNE_QUEUES (STEPS_DOWN_PRUNE | STEPS_UP_PRUNE)
+
+/* What is known about one change. It is created when the plan first needs it. */
 struct tally {
-    size_t replacing; /* creations and updates that have not ended, other than stranded ones */
-    enum canary_rank best_rank; /* see trial_best_rank */
+    /* From before the plan's first action on the change. Stranded steps are left out. */
+    bool is_replacing;          /* a creation or update is open */
     bool has_failed;            /* a replica that will remain has failed */
-    bool cannot_move;           /* a search of all nodes has found no room for the target */
-    bool has_had_turn;          /* one of its steps took a turn in an earlier pass */
-    bool shares_turn;           /* its first turn has gone to a replica that is down */
-    bool tries_sleeper;         /* a step that wakes a sleeper has not ended */
-    bool is_ordered;            /* `order` has been worked out */
-    struct order_decision order;
+    bool has_had_slot;          /* one of its steps took a slot in an earlier plan */
+    bool tries_sleeper;         /* a step that wakes a sleeper is open */
+    enum canary_rank best_rank; /* see trial_best_rank */
+
+    bool shares_slot;      /* its first slot has gone to a replica that is down */
+    bool cannot_move;      /* a search of all nodes has found no room for the target */
+    bool is_ordered;       /* `order` has been worked out */
+    struct decision order; /* by its `after` */
 };
 
-static struct tally *tally_of(const struct pacer *pacer, const struct change *change)
+/* A download takes time, in which a peer may have gone down, so the stop is decided again. Of the
+ * waiting steps, those whose children are down go first: replacing them costs nothing, and the
+ * others wait for them. The same applies to children that are only up between two crashes. */
+static const uint32_t phases[] = {STEPS_FETCHED, STEPS_DOWN, STEPS_UP};
+
+struct pacer {
+    const struct state *state;
+    const struct deployment *deployment;
+    struct budget budget;
+    GHashTable *tallies;  /* struct change → struct tally */
+    GHashTable *stranded; /* the steps that have begun, and whose child cannot run anywhere */
+    size_t used_slots;    /* steps that count for max_parallel */
+    bool has_open_puts;   /* other than stranded ones */
+    bool moving;          /* some step is in progress, other than a stranded one */
+    bool failed;          /* some step has failed */
+    bool needs_promotion; /* see trial_needs_promotion */
+    struct pacer_conclusion conclusion;
+
+    /* The steps that have yet to be evaluated. */
+    size_t phase;
+    const struct change *change; /* of the last step in this phase, or NULL */
+    struct step_search in_change, after_change;
+};
+
+static struct decision decided(enum reason reason)
 {
-    return &pacer->tallies[change - pacer->deployment->changes];
+    return (struct decision){.reason = reason};
 }
 
-static uint64_t hash_block(const struct step *step, const char *other, enum until until)
+static struct decision all_wait(enum reason reason, uint32_t queues)
 {
-    uint64_t hash = hash_bytes(hash_string(HASH_INIT, step->name), &(uint8_t){(uint8_t)until}, 1);
-    return hash_string(hash, other) | 1;
+    return (struct decision){.reason = reason, .held_queues = queues};
 }
 
-static enum pacer_decision block(struct pacer *pacer, const struct step *step, const char *other,
-                                 enum until until)
+static struct decision blocked(enum reason reason, const char *awaited)
 {
-    static const char *const texts[] = {[UNTIL_READY] = "is ready",
-                                        [UNTIL_COMPLETED] = "has completed",
-                                        [UNTIL_GONE] = "is gone",
-                                        [UNTIL_FITS] = "or another node can run its replacement",
-                                        [UNTIL_HEARD] = "is reachable again or is declared lost"};
-    if (pacer->reason != NULL) return PACER_WAIT;
-    if (until == UNTIL_RUN_ENDS)
-        pacer->reason =
-            g_strdup_printf("'%s' is waiting for its current run to finish", step->name);
-    else if (until == UNTIL_ASLEEP)
-        pacer->reason = g_strdup_printf("waiting for '%s' to fall asleep", step->name);
-    else
-        pacer->reason =
-            g_strdup_printf("'%s' is waiting until '%s' %s", step->name, other, texts[until]);
-    pacer->blocked_by = hash_block(step, other, until);
-    return PACER_WAIT;
+    struct decision decision = {.reason = reason};
+    g_strlcpy(decision.awaited, awaited, sizeof decision.awaited);
+    return decision;
 }
 
 static const struct step *own_step(const struct pacer *pacer, const char *name)
@@ -81,128 +112,151 @@ static const struct step *own_step(const struct pacer *pacer, const char *name)
     return step != NULL && step->change->deployment == pacer->deployment ? step : NULL;
 }
 
-/* ----------------------------------------------------------------- stranded */
+/* ----------------------------------------------------------------- counting */
 
-static bool is_on_lost_node(const struct state *state, const struct child_record *child)
+/* A stranded step gives up its slot. */
+static void add_stranded(struct pacer *pacer, struct step *step)
 {
-    return child->node != NULL && node_is_gone(state_node(state, child->node));
-}
-
-/* Whether the child is unable to run for a reason other than its spec. */
-static bool is_stranded(const struct state *state, const struct child_record *child)
-{
-    return is_on_lost_node(state, child) || (child->no_node_fits && child->has_run);
+    bool is_new = g_hash_table_add(pacer->stranded, step);
+    if (is_new && step_uses_slot(step)) pacer->used_slots -= 1;
 }
 
 /* A replica that had no node may take the place of one that is being replaced. So only the number
  * of stranded replicas matters, not their identity. */
-static void find_stranded(struct pacer *pacer, const struct change *change)
+static void find_stranded(struct pacer *pacer)
 {
-    size_t allowance = 0;
-    for (size_t i = 0; i < change->step_count; i++)
-        allowance += change_step(change, i)->was_stranded;
-    for (size_t i = 0; i < change->step_count; i++) {
-        const struct step *step = change_step(change, i);
-        if (step->state != STEP(STARTING) || step->surge == SURGE_STARTING) continue;
-        const struct child_record *child = state_child(pacer->state, step->name);
-        if (child == NULL) continue;
-        bool is_allowed = child->no_node_fits && allowance > 0;
-        allowance -= is_allowed;
-        if (is_allowed || is_stranded(pacer->state, child))
-            g_hash_table_add(pacer->stranded, (void *)step);
+    EACH_STEP (step, pacer->deployment, STEPS_STRANDED)
+        add_stranded(pacer, step);
+    EACH_CHANGE_WITH_STEP (change, pacer->deployment, STEPS_WAS_STRANDED) {
+        struct step_search allowance = steps_of_change(change, STEPS_WAS_STRANDED);
+        EACH_STEP_OF_CHANGE (step, change, STEPS_UNPLACED) {
+            if (steps_next(pacer->deployment, &allowance) == NULL) break;
+            add_stranded(pacer, step);
+        }
     }
+}
+
+static bool is_stranded(const struct pacer *pacer, const struct step *step)
+{
+    return g_hash_table_contains(pacer->stranded, step);
+}
+
+/* Whether the search finds a step that is not stranded. */
+static bool finds_step(const struct pacer *pacer, struct step_search search)
+{
+    EACH_FOUND_STEP (step, pacer->deployment, search)
+        if (!is_stranded(pacer, step)) return true;
+    return false;
+}
+
+static struct tally *tally_of(const struct pacer *pacer, const struct change *change)
+{
+    struct tally *tally = g_hash_table_lookup(pacer->tallies, change);
+    if (tally != NULL) return tally;
+    tally = g_new0(struct tally, 1);
+    tally->is_replacing = finds_step(pacer, steps_of_change(change, STEPS_REPLACING));
+    tally->has_had_slot = finds_step(pacer, steps_of_change(change, STEPS_HAD_SLOT));
+    EACH_STEP_OF_CHANGE (step, change, STEPS_FAILED) {
+        tally->has_failed = step->action != STEP_ACTION(DELETE);
+        if (tally->has_failed) break;
+    }
+    EACH_STEP_OF_CHANGE (step, change, STEPS_WAKING)
+        if (step_is_open(step) && !is_stranded(pacer, step)) tally->tries_sleeper = true;
+    if (trial_needs_promotion(change)) tally->best_rank = trial_best_rank(pacer->state, change);
+    tally->order = decided(MAY_BEGIN);
+    g_hash_table_insert(pacer->tallies, (void *)change, tally);
+    return tally;
 }
 
 /* -------------------------------------------------------------------- after */
 
-static void await(struct order_decision *order, const char *name, bool completed)
+static enum reason check_earlier_change(const struct pacer *pacer, const struct change *change)
 {
-    *order = (struct order_decision){PACER_WAIT, completed ? UNTIL_COMPLETED : UNTIL_READY, ""};
-    g_strlcpy(order->awaited, name, sizeof order->awaited);
+    if (change_has_step(change, STEPS_ABANDONED)) return PREREQUISITE_FAILED;
+    EACH_STEP_OF_CHANGE (step, change, STEPS_OPEN_PUT)
+        if (!step->excused && !is_stranded(pacer, step)) return WAITS_FOR_PREDECESSOR;
+    return trial_needs_promotion(change) ? WAITS_FOR_PREDECESSOR : MAY_BEGIN;
+}
+
+/* A completed job may have been removed. */
+static struct decision check_completed(const struct state *state, const char *name)
+{
+    g_autoptr(GPtrArray) children = workload_children(state, name);
+    EACH_POINTER (const struct child_record, child, children)
+        if (child->state != BROOD__CHILD_STATE__COMPLETED)
+            return blocked(BLOCKED_UNTIL_COMPLETED, child->name);
+    return decided(MAY_BEGIN);
+}
+
+static bool is_lasting(const struct child_record *child)
+{
+    return child != NULL && !child->rare->surge && !child->removing;
+}
+
+static bool counts_as_ready(const struct child_record *child)
+{
+    return child->state == BROOD__CHILD_STATE__COMPLETED || child_is_up(child) || child->is_worker;
+}
+
+static bool is_awaited(const struct pacer *pacer, const struct child_record *child)
+{
+    return is_lasting(child) && !counts_as_ready(child) &&
+           child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           !child_is_stranded(pacer->state, child) &&
+           !is_stranded(pacer, own_step(pacer, child->name));
 }
 
 /* Stopped and stranded replicas hold nothing up, provided that another one is ready. */
-static void check_predecessor(const struct pacer *pacer, const Brood__EntryRule__After *after,
-                              struct order_decision *order)
+static struct decision check_ready(const struct pacer *pacer, const char *name)
 {
-    const struct change *its = state_change(pacer->state, after->name);
-    for (size_t i = 0; its != NULL && its->deployment == pacer->deployment && i < its->step_count;
-         i++) {
-        const struct step *step = change_step(its, i);
-        if (step->action == STEP_ACTION(DELETE) || step->excused ||
-            g_hash_table_contains(pacer->stranded, step))
-            continue;
-        if (step->state == STEP(FAILED) || step->state == STEP(SKIPPED)) {
-            order->decision = PACER_NEVER;
-            return;
-        }
-        if (step->state != STEP(DONE)) order->decision = PACER_WAIT;
+    const struct state *state = pacer->state;
+    const struct child_record *single = state_child(state, name);
+    bool has_single = is_lasting(single) && single->spec->service == NULL;
+    if (has_single && is_awaited(pacer, single)) return blocked(BLOCKED_UNTIL_READY, name);
+    EACH_CHILD (replica, walk_peers_not_up(state, PEERS_OF_SERVICE, name))
+        if (is_awaited(pacer, replica)) return blocked(BLOCKED_UNTIL_READY, replica->name);
+    if (has_single && counts_as_ready(single)) return decided(MAY_BEGIN);
+    if (state_service(state, name) == NULL) return blocked(BLOCKED_UNTIL_READY, name);
+    bool is_empty = !has_single; /* a service may have a count of 0 */
+    EACH_CHILD (replica, walk_replicas(state, name, NULL)) {
+        if (!is_lasting(replica)) continue;
+        if (counts_as_ready(replica)) return decided(MAY_BEGIN);
+        is_empty = false;
     }
-    if (its != NULL && its->deployment == pacer->deployment && trial_needs_promotion(its))
-        order->decision = PACER_WAIT;
-    if (order->decision != PACER_GO) return;
-    g_autoptr(GPtrArray) children = workload_children(pacer->state, after->name);
-    /* A completed job may have been removed, and a service may have a count of 0. */
-    bool is_met = children->len == 0 &&
-                  (after->completed || state_service(pacer->state, after->name) != NULL);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
-        if (child->state == BROOD__CHILD_STATE__COMPLETED ||
-            (!after->completed && (child_is_up(child) || child->is_worker))) {
-            is_met = true;
-        } else if (after->completed ||
-                   (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
-                    !is_stranded(pacer->state, child) &&
-                    !g_hash_table_contains(pacer->stranded, own_step(pacer, child->name)))) {
-            await(order, child->name, after->completed);
-            return;
-        }
-    }
-    if (!is_met) await(order, after->name, after->completed);
+    return is_empty ? decided(MAY_BEGIN) : blocked(BLOCKED_UNTIL_READY, name);
 }
 
-static const struct order_decision *order_of(const struct pacer *pacer, const struct change *change)
+static struct decision check_predecessor(const struct pacer *pacer,
+                                         const Brood__EntryRule__After *after)
 {
+    const struct change *change = state_change(pacer->state, after->name);
+    if (change != NULL && change->deployment == pacer->deployment) {
+        enum reason reason = check_earlier_change(pacer, change);
+        if (reason != MAY_BEGIN) return decided(reason);
+    }
+    if (after->completed) return check_completed(pacer->state, after->name);
+    return check_ready(pacer, after->name);
+}
+
+static struct decision check_order(const struct pacer *pacer, const struct change *change)
+{
+    if (change->rule == NULL || deployment_is_rollback(pacer->deployment))
+        return decided(MAY_BEGIN);
     struct tally *tally = tally_of(pacer, change);
-    if (tally->is_ordered || change->rule == NULL || deployment_is_rollback(pacer->deployment))
-        return &tally->order;
+    struct decision *order = &tally->order;
+    if (tally->is_ordered) return *order;
     tally->is_ordered = true;
-    for (size_t i = 0; i < change->rule->n_after && tally->order.decision == PACER_GO; i++)
-        check_predecessor(pacer, change->rule->after[i], &tally->order);
-    return &tally->order;
+    for (size_t i = 0; i < change->rule->n_after && order->reason == MAY_BEGIN; i++)
+        *order = check_predecessor(pacer, change->rule->after[i]);
+    if (order->reason != MAY_BEGIN && order->reason != PREREQUISITE_FAILED)
+        order->held_queues = PUT_QUEUES;
+    return *order;
 }
 
-/* Does `after` keep it waiting? */
+/* Whether `after` keeps the step waiting. */
 static bool is_held(const struct pacer *pacer, const struct step *step)
 {
-    return step->state == STEP(WAITING) && order_of(pacer, step->change)->decision != PACER_GO;
-}
-
-/* -------------------------------------------------------------------- peers */
-
-/* The rollout does not wait for a child that is to be deleted, or whose failure `on_failure:
- * continue` has accepted. When no other step is in progress, it does not wait for a child that
- * `after` blocks either, because the two would wait for each other. A rollback may stop the last
- * serving replica, because that replica runs the release that is being removed. */
-static enum absence judge_absence(const struct child_record *peer, void *data)
-{
-    const struct pacer *pacer = data;
-    const struct step *its = own_step(pacer, peer->name);
-    if (its != NULL && ((its->action == STEP_ACTION(DELETE) && its->state != STEP(SKIPPED)) ||
-                        (!pacer->moving && is_held(pacer, its))))
-        return ABSENCE_IGNORED;
-    if (its != NULL && its->state == STEP(FAILED))
-        return its->action != STEP_ACTION(NONE) ||
-                       (pacer->deployment->head->kind == DEPLOYMENT_KIND(APPLY) && its->disrupts)
-                   ? ABSENCE_EXCUSED
-                   : ABSENCE_COUNTS;
-    bool returns = deployment_is_rollback(pacer->deployment);
-    if (g_hash_table_contains(pacer->stranded, its) || is_stranded(pacer->state, peer))
-        return returns ? ABSENCE_EXCUSED : ABSENCE_STRANDED;
-    /* A new spec clears no_node_fits, but the peer is not known to fit until it has a node. */
-    bool is_retried = its != NULL && its->action != STEP_ACTION(CREATE) &&
-                      its->state == STEP(STARTING) && peer->state == BROOD__CHILD_STATE__PENDING;
-    return (peer->no_node_fits || is_retried) && !returns ? ABSENCE_UNPLACED : ABSENCE_COUNTS;
+    return step->state == STEP(WAITING) && check_order(pacer, step->change).reason != MAY_BEGIN;
 }
 
 /* ----------------------------------------------------------- surge replicas */
@@ -235,109 +289,80 @@ bool step_needs_surge(const struct step *step, const struct child_record *child)
            surge_obstacle(step->name, target) == NULL;
 }
 
-static enum pacer_decision check_surge(struct pacer *pacer, const struct step *step,
-                                       const struct child_record *child)
+static struct decision check_surge(const struct state *state, const struct step *step,
+                                   const struct child_record *child)
 {
     g_autofree char *name = step_surge_name(step);
-    const struct child_record *other = state_child(pacer->state, name);
-    if (step->surge == SURGE_SERVING)
-        return child_is_up(other) ? PACER_GO : block(pacer, step, name, UNTIL_READY);
-    bool taken = other != NULL || state_step(pacer->state, name) != NULL;
-    return taken && step_needs_surge(step, child) ? block(pacer, step, name, UNTIL_GONE) : PACER_GO;
+    const struct child_record *other = state_child(state, name);
+    if (step->surge == SURGE_SERVING && !child_is_up(other))
+        return blocked(BLOCKED_UNTIL_READY, name);
+    bool is_taken = other != NULL || state_step(state, name) != NULL;
+    if (is_taken && step_needs_surge(step, child)) return blocked(BLOCKED_UNTIL_GONE, name);
+    return decided(MAY_BEGIN);
 }
 
 /* --------------------------------------------------------------- placement */
 
 /* A child that serves is stopped only if its replacement has a node. */
-static enum pacer_decision check_room(struct pacer *pacer, const struct step *step,
-                                      const struct child_record *child)
+static struct decision check_room(const struct pacer *pacer, const struct step *step,
+                                  const struct child_record *child)
 {
     const struct state *state = pacer->state;
-    struct tally *tally = tally_of(pacer, step->change);
     g_autoptr(child_scope) next =
         child_copy_with_spec(child, spec_ref(step_surge_spec(step, child)));
     g_auto(fit_scope) fit = fit_open(state, child, next);
-    struct node_load own = state_node_load(state, state_node(state, child->node));
-    if (fit_refusal(&fit, &own).reason == NULL) {
-        pacer->destination = own.node;
-        return PACER_GO;
-    }
-    if (!needs_new_process(step, child)) return PACER_GO; /* plan_update decides whether it moves */
+    const struct node_record *node = state_node(state, child->node);
+    if (fit_allows(&fit, node)) return (struct decision){MAY_BEGIN, .destination = node};
+    /* Without a new process, plan_update decides whether the child moves. */
+    if (!needs_new_process(step, child)) return decided(MAY_BEGIN);
     bool stays =
         child->rare->pinned_node != NULL ||
         (next->spec->bound && (child_binding(child) == NULL || !child_binding(child)->rebind));
+    struct tally *tally = tally_of(pacer, step->change);
     if (!stays && !tally->cannot_move) {
-        pacer->destination = fit_find(&fit, NULL, NULL);
-        if (pacer->destination != NULL) return PACER_GO;
+        node = fit_find(&fit, NULL, NULL);
+        if (node != NULL) return (struct decision){MAY_BEGIN, .destination = node};
         tally->cannot_move = true;
     }
-    if (pacer->reason != NULL) return PACER_WAIT;
-    block(pacer, step, child->node, UNTIL_FITS);
-    g_autofree char *wait = pacer->reason, *why = fit_describe(&fit, &own);
-    pacer->reason = g_strdup_printf("%s: %s", wait, why);
-    pacer->unplaced = step->name;
-    return PACER_WAIT;
+    return blocked(BLOCKED_UNTIL_FITS, child->node);
 }
 
-/* ---------------------------------------------------------------- all of it */
-
-/* The entries of a release share their turns, except those that are replaced all at once. A worker
- * that may never become ready must not hold up the others. */
-static bool takes_turn(const struct step *step)
+/* Why the node of the step's child refuses its replacement. For g_free. */
+static char *describe_refusal(const struct state *state, const struct step *step)
 {
-    bool is_doubtful = step_is_of_worker(step) && step->state != STEP(WAITING) && !step->counts;
-    return step->disrupts && step->change->update->max_parallel > 0 && !is_doubtful;
+    const struct child_record *child = state_child(state, step->name);
+    g_autoptr(child_scope) next =
+        child_copy_with_spec(child, spec_ref(step_surge_spec(step, child)));
+    g_auto(fit_scope) fit = fit_open(state, child, next);
+    struct node_load load = state_node_load(state, state_node(state, child->node));
+    return fit_describe(&fit, &load);
 }
 
-/* Does a waiting step count for max_parallel, because it has a surge replica? */
-static bool keeps_turn(const struct pacer *pacer, const struct step *step)
-{
-    return step->state == STEP(WAITING) && step->surge != SURGE_NONE && !is_held(pacer, step) &&
-           (!trial_needs_promotion(step->change) || trial_is_canary(step->change, step->name));
-}
+/* ------------------------------------------------------------- availability */
 
-static void count_step(struct pacer *pacer, const struct step *step)
+/* The rollout does not wait for a child that is to be deleted, or whose failure `on_failure:
+ * continue` has accepted. When no other step is in progress, it does not wait for a child that
+ * `after` blocks either, because the two would wait for each other. A rollback may stop the last
+ * serving replica, because that replica runs the release that is being removed. */
+static enum absence judge_absence(const struct child_record *peer, void *data)
 {
-    struct tally *tally = tally_of(pacer, step->change);
-    if (g_hash_table_contains(pacer->stranded, step)) return;
-    bool waits = step->state == STEP(WAITING);
-    bool begun = step->state == STEP(STARTING) || step->state == STEP(WATCHING);
-    bool replaces = step->action == STEP_ACTION(CREATE) || step->action == STEP_ACTION(UPDATE);
-    pacer->busy += takes_turn(step) && (begun || keeps_turn(pacer, step));
-    pacer->moving = pacer->moving || begun;
-    pacer->open += step->action != STEP_ACTION(DELETE) && (waits || begun);
-    pacer->failed = pacer->failed || step->state == STEP(FAILED);
-    tally->has_had_turn = tally->has_had_turn || (takes_turn(step) && !waits);
-    tally->tries_sleeper = tally->tries_sleeper || (step->wakes && (waits || begun));
-    tally->replacing += replaces && (waits || begun);
-    tally->has_failed =
-        tally->has_failed || (step->action != STEP_ACTION(DELETE) && step->state == STEP(FAILED));
-}
-
-void pacer_open(struct pacer *pacer, const struct state *state, const struct deployment *deployment)
-{
-    *pacer = (struct pacer){.state = state,
-                            .deployment = deployment,
-                            .tallies = g_new0(struct tally, deployment->change_count),
-                            .stranded = g_hash_table_new(NULL, NULL)};
-    budget_open(&pacer->budget, state, judge_absence, pacer);
-    for (size_t i = 0; i < deployment->change_count; i++)
-        find_stranded(pacer, &deployment->changes[i]);
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        if (!trial_needs_promotion(&deployment->changes[i])) continue;
-        pacer->needs_promotion = true;
-        pacer->tallies[i].best_rank = trial_best_rank(state, &deployment->changes[i]);
-    }
-    for (size_t i = 0; i < deployment->step_count; i++)
-        count_step(pacer, &deployment->steps[i]);
-}
-
-void pacer_close(struct pacer *pacer)
-{
-    budget_close(&pacer->budget);
-    g_hash_table_unref(pacer->stranded);
-    g_free(pacer->tallies);
-    g_free(pacer->reason);
+    const struct pacer *pacer = data;
+    const struct step *its = own_step(pacer, peer->name);
+    if (its != NULL && ((its->action == STEP_ACTION(DELETE) && its->state != STEP(SKIPPED)) ||
+                        (!pacer->moving && is_held(pacer, its))))
+        return ABSENCE_IGNORED;
+    if (its != NULL && its->state == STEP(FAILED))
+        return its->action != STEP_ACTION(NONE) ||
+                       (pacer->deployment->head->kind == DEPLOYMENT_KIND(APPLY) && its->disrupts)
+                   ? ABSENCE_EXCUSED
+                   : ABSENCE_COUNTS;
+    bool returns = deployment_is_rollback(pacer->deployment);
+    if (is_stranded(pacer, its) || child_is_stranded(pacer->state, peer))
+        return returns ? ABSENCE_EXCUSED : ABSENCE_STRANDED;
+    /* A new spec clears no_node_fits, but the peer is not known to fit until it has a node. */
+    bool is_retried = its != NULL && its->action != STEP_ACTION(CREATE) &&
+                      its->state == STEP(STARTING) && peer->state == BROOD__CHILD_STATE__PENDING;
+    return (peer->no_node_fits || is_retried) && !returns ? ABSENCE_UNPLACED : ABSENCE_COUNTS;
 }
 
 /* Members that are cut off from the servers may still form a quorum. If they all had a new spec,
@@ -345,56 +370,71 @@ void pacer_close(struct pacer *pacer)
 static bool are_too_many_unknown(const struct state *state, const char *service, uint32_t limit)
 {
     uint32_t unknown = 0;
-    EACH_CHILD (replica, walk_replicas(state, service, NULL))
+    EACH_CHILD (replica, walk_peers_not_up(state, PEERS_OF_SERVICE, service))
         if (replica->state == BROOD__CHILD_STATE__UNKNOWN && ++unknown > limit) return true;
     return false;
 }
 
-static enum pacer_decision check_budget(struct pacer *pacer, const struct step *step,
-                                        const struct child_record *child, uint32_t max_unavailable)
+static struct decision check_budget(struct pacer *pacer, const struct step *step,
+                                    const struct child_record *child)
 {
-    if (max_unavailable > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) {
-        if (!is_on_lost_node(pacer->state, child))
-            return block(pacer, step, child->node, UNTIL_HEARD); /* it may be serving */
+    uint32_t limit = step->change->update->max_parallel;
+    /* Children that are replaced all at once may be exchanging their places, so they need no room
+     * either. */
+    if (limit == 0) return decided(MAY_BEGIN);
+    if (child->state == BROOD__CHILD_STATE__UNKNOWN) {
+        if (!node_is_gone(state_node(pacer->state, child->node)))
+            return blocked(BLOCKED_UNTIL_HEARD, child->node); /* it may be serving */
         if (child_is_member(child) &&
-            are_too_many_unknown(pacer->state, child->spec->service, max_unavailable))
-            return block(pacer, step, child->node, UNTIL_READY);
+            are_too_many_unknown(pacer->state, child->spec->service, limit))
+            return blocked(BLOCKED_UNTIL_READY, child->node);
     }
-    const char *awaited = budget_peek(&pacer->budget, child, max_unavailable);
-    if (awaited != NULL) return block(pacer, step, awaited, UNTIL_READY);
-    /* Children that are replaced all at once may be exchanging their places. */
-    if (max_unavailable > 0 && step_target(step) != NULL && child_serves(child) &&
-        check_room(pacer, step, child) != PACER_GO)
-        return PACER_WAIT;
-    budget_take(&pacer->budget, child, max_unavailable);
-    return PACER_GO;
+    struct decision decision = decided(MAY_BEGIN);
+    const char *awaited = budget_peek(&pacer->budget, child, limit);
+    if (awaited != NULL) {
+        decision = blocked(BLOCKED_UNTIL_READY, awaited);
+        if (budget_is_spent(&pacer->budget, step->change->name, limit))
+            decision.held_queues = STEPS_UP_STOP;
+        return decision;
+    }
+    if (step_target(step) != NULL && child_serves(child)) decision = check_room(pacer, step, child);
+    decision.uses_budget = true;
+    return decision;
 }
 
-enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
-                                   const struct child_record *child)
+static struct decision evaluate_stop(struct pacer *pacer, const struct step *step,
+                                     const struct child_record *child)
 {
-    enum pacer_decision decision = child_serves(child) ? check_surge(pacer, step, child) : PACER_GO;
-    return decision == PACER_GO
-               ? check_budget(pacer, step, child, step->change->update->max_parallel)
-               : decision;
+    if (child_serves(child)) {
+        struct decision surge = check_surge(pacer->state, step, child);
+        if (surge.reason != MAY_BEGIN) return surge;
+    }
+    return check_budget(pacer, step, child);
 }
 
-/* Pruned objects are deleted last, once their replacements work. A surplus replica waits only for
- * its own service. */
-static enum pacer_decision may_delete(struct pacer *pacer, const struct step *step,
-                                      const struct child_record *child)
+/* -------------------------------------------------------- evaluating a step */
+
+/* Pruned objects are deleted last, once their replacements work. */
+static struct decision evaluate_prune(const struct pacer *pacer)
 {
-    if (step->change->target == NULL) {
-        return pacer->failed                               ? PACER_NEVER
-               : pacer->open > 0 || pacer->needs_promotion ? PACER_WAIT
-                                                           : PACER_GO;
-    }
-    if (!child_serves(child) && (child == NULL || child->state != BROOD__CHILD_STATE__UNKNOWN))
-        return PACER_GO;
+    if (pacer->failed) return decided(PREREQUISITE_FAILED);
+    if (pacer->has_open_puts) return all_wait(WAITS_FOR_REPLACEMENTS, PRUNE_QUEUES);
+    if (pacer->needs_promotion) return all_wait(WAITS_FOR_PROMOTION, PRUNE_QUEUES);
+    return decided(MAY_BEGIN);
+}
+
+/* A surplus replica waits only for its own service. */
+static struct decision evaluate_surplus(struct pacer *pacer, const struct step *step,
+                                        const struct child_record *child)
+{
     const struct tally *tally = tally_of(pacer, step->change);
-    if (tally->has_failed) return PACER_NEVER;
-    if (trial_needs_promotion(step->change) || tally->replacing > 0) return PACER_WAIT;
-    return check_budget(pacer, step, child, step->change->update->max_parallel);
+    if (child == NULL) return decided(MAY_BEGIN);
+    if (!child_serves(child) && child->state != BROOD__CHILD_STATE__UNKNOWN)
+        return decided(MAY_BEGIN);
+    if (tally->has_failed) return decided(PREREQUISITE_FAILED);
+    if (trial_needs_promotion(step->change)) return all_wait(WAITS_FOR_PROMOTION, STEPS_UP_SURPLUS);
+    if (tally->is_replacing) return all_wait(WAITS_FOR_REPLACEMENTS, STEPS_UP_SURPLUS);
+    return check_budget(pacer, step, child);
 }
 
 /* A job gets its new program only when its present run has ended. Once stored, that program would
@@ -409,51 +449,252 @@ static bool waits_for_run(const struct step *step, const struct child_record *ch
     return spec_is_new_work(now, target);
 }
 
-/* Replicas that are down from the beginning share one turn, because they may need each other to
+/* Does a waiting step count for max_parallel, because it has a surge replica? */
+static bool keeps_slot(const struct pacer *pacer, const struct step *step)
+{
+    return step->state == STEP(WAITING) && step->surge != SURGE_NONE && !is_held(pacer, step) &&
+           (!trial_needs_promotion(step->change) || trial_is_canary(step->change, step->name));
+}
+
+/* Replicas that are down from the beginning share one slot, because they may need each other to
  * become ready. One that goes down later waits for its own: the release may be the cause. */
 static bool is_down_already(const struct pacer *pacer, const struct step *step,
                             const struct child_record *child)
 {
-    return !tally_of(pacer, step->change)->has_had_turn && child != NULL && !child->is_worker &&
-           child_is_missed(child) && !is_stranded(pacer->state, child);
+    return !tally_of(pacer, step->change)->has_had_slot && child != NULL && !child->is_worker &&
+           child_is_missed(child) && !child_is_stranded(pacer->state, child);
 }
 
-static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
-                                   const struct child_record *child)
+static bool joins_shared_slot(const struct pacer *pacer, const struct step *step,
+                              const struct child_record *child)
 {
-    bool needs_turn = takes_turn(step) && !keeps_turn(pacer, step);
-    bool full = pacer->busy >= step->change->update->max_parallel;
-    struct tally *tally = tally_of(pacer, step->change);
-    bool is_down = is_down_already(pacer, step, child), joins = is_down && tally->shares_turn;
-    bool repairs = joins || (deployment_is_rollback(pacer->deployment) && !child_is_up(child));
-    if (needs_turn && full && !repairs) return PACER_WAIT;
-    if (tally->tries_sleeper && !step->wakes) return PACER_WAIT;
-    const struct order_decision *order = order_of(pacer, step->change);
-    if (order->awaited[0] != '\0') return block(pacer, step, order->awaited, order->until);
-    if (order->decision != PACER_GO) return order->decision;
-    if (waits_for_run(step, child)) return block(pacer, step, step->name, UNTIL_RUN_ENDS);
-    if (!(joins && child_is_member(child)) && trial_withholds(pacer->state, step, tally->best_rank))
-        return PACER_WAIT;
-    if (worker_step_awaits_sleep(pacer->state, step))
-        return block(pacer, step, step->name, UNTIL_ASLEEP);
-    bool stops = step->disrupts && child != NULL &&
-                 (step->action == STEP_ACTION(RESTART) || child_runs_lost_spec(child) ||
-                  !spec_equal(child_assigned_spec(child), step->change->target));
-    enum pacer_decision decision = stops ? pacer_may_stop(pacer, step, child)
-                                   : step_needs_surge(step, child) ? check_surge(pacer, step, child)
-                                                                   : PACER_GO;
-    if (decision != PACER_GO) return PACER_WAIT;
-    pacer->busy += needs_turn;
-    tally->shares_turn = tally->shares_turn || (is_down && needs_turn);
-    return PACER_GO;
+    return is_down_already(pacer, step, child) && tally_of(pacer, step->change)->shares_slot;
 }
 
-enum pacer_decision pacer_may_begin(struct pacer *pacer, const struct step *step)
+static bool needs_slot(const struct pacer *pacer, const struct step *step)
+{
+    return step_uses_slot(step) && !keeps_slot(pacer, step);
+}
+
+/* slot_limit_of in step_index.c must not omit a step that this function exempts. */
+static bool lacks_slot(const struct pacer *pacer, const struct step *step,
+                       const struct child_record *child)
+{
+    if (!needs_slot(pacer, step) || joins_shared_slot(pacer, step, child)) return false;
+    if (deployment_is_rollback(pacer->deployment) && !child_is_up(child)) return false;
+    return pacer->used_slots >= step->change->update->max_parallel;
+}
+
+static struct decision check_canaries(const struct pacer *pacer, const struct step *step,
+                                      const struct child_record *child)
+{
+    const struct tally *tally = tally_of(pacer, step->change);
+    if (joins_shared_slot(pacer, step, child) && child_is_member(child)) return decided(MAY_BEGIN);
+    if (!trial_withholds(pacer->state, step, tally->best_rank)) return decided(MAY_BEGIN);
+    /* A later step may become a canary, join a shared slot, or be blocked by its run. */
+    bool may_share_slot = step->change->update->max_parallel > 0 && !tally->has_had_slot;
+    if (trial_canaries_left(step->change) > 0 || may_share_slot || change_is_job(step->change))
+        return decided(WAITS_FOR_PROMOTION);
+    return all_wait(WAITS_FOR_PROMOTION, PUT_QUEUES);
+}
+
+static bool stops_child(const struct step *step, const struct child_record *child)
+{
+    if (!step->disrupts || child == NULL) return false;
+    if (step->action == STEP_ACTION(RESTART) || child_runs_lost_spec(child)) return true;
+    return !spec_equal(child_assigned_spec(child), step->change->target);
+}
+
+static struct decision evaluate_put(struct pacer *pacer, const struct step *step,
+                                    const struct child_record *child)
+{
+    if (lacks_slot(pacer, step, child)) return decided(WAITS_FOR_SLOT);
+    if (tally_of(pacer, step->change)->tries_sleeper && !step->wakes)
+        return all_wait(WAITS_FOR_SLEEPER, PUT_QUEUES);
+    struct decision decision = check_order(pacer, step->change);
+    if (decision.reason != MAY_BEGIN) return decision;
+    if (waits_for_run(step, child)) return blocked(BLOCKED_UNTIL_RUN_ENDS, step->name);
+    decision = check_canaries(pacer, step, child);
+    if (decision.reason != MAY_BEGIN) return decision;
+    if (worker_step_awaits_sleep(pacer->state, step))
+        return blocked(BLOCKED_UNTIL_ASLEEP, step->name);
+    if (stops_child(step, child)) decision = evaluate_stop(pacer, step, child);
+    else if (step_needs_surge(step, child)) decision = check_surge(pacer->state, step, child);
+    decision.takes_slot = needs_slot(pacer, step);
+    decision.shares_slot = decision.takes_slot && is_down_already(pacer, step, child);
+    return decision;
+}
+
+static struct decision evaluate(struct pacer *pacer, const struct step *step)
 {
     const struct child_record *child = state_child(pacer->state, step->name);
-    enum pacer_decision decision = step->action == STEP_ACTION(DELETE)
-                                       ? may_delete(pacer, step, child)
-                                       : may_put(pacer, step, child);
-    pacer->moving = pacer->moving || decision == PACER_GO;
-    return decision;
+    if (step->state == STEP(STARTING)) return evaluate_stop(pacer, step, child);
+    if (step->change->target == NULL) return evaluate_prune(pacer);
+    if (step->action == STEP_ACTION(DELETE)) return evaluate_surplus(pacer, step, child);
+    return evaluate_put(pacer, step, child);
+}
+
+/* ----------------------------------------------------------------- the plan */
+
+/* For g_free. NULL if the step is not blocked. */
+static char *describe_block(const struct state *state, const struct step *step,
+                            const struct decision *decision)
+{
+    g_autofree char *refusal = NULL;
+    const char *condition;
+    switch (decision->reason) {
+    case BLOCKED_UNTIL_READY: condition = "is ready"; break;
+    case BLOCKED_UNTIL_COMPLETED: condition = "has completed"; break;
+    case BLOCKED_UNTIL_GONE: condition = "is gone"; break;
+    case BLOCKED_UNTIL_HEARD: condition = "is reachable again or is declared lost"; break;
+    case BLOCKED_UNTIL_FITS:
+        condition = "or another node can run its replacement: ";
+        refusal = describe_refusal(state, step);
+        break;
+    case BLOCKED_UNTIL_RUN_ENDS:
+        return g_strdup_printf("'%s' is waiting for its current run to finish", step->name);
+    case BLOCKED_UNTIL_ASLEEP:
+        return g_strdup_printf("waiting for '%s' to fall asleep", step->name);
+    default: return NULL;
+    }
+    return g_strdup_printf("'%s' is waiting until '%s' %s%s", step->name, decision->awaited,
+                           condition, refusal != NULL ? refusal : "");
+}
+
+static void record_first_block(struct pacer *pacer, const struct step *step,
+                               const struct decision *decision)
+{
+    struct pacer_conclusion *conclusion = &pacer->conclusion;
+    if (conclusion->reason != NULL) return;
+    conclusion->reason = describe_block(pacer->state, step, decision);
+    if (conclusion->reason == NULL) return;
+    uint8_t code = (uint8_t)decision->reason;
+    uint64_t hash = hash_bytes(hash_string(HASH_INIT, step->name), &code, 1);
+    conclusion->blocked_by = hash_string(hash, decision->awaited) | 1;
+    if (decision->reason == BLOCKED_UNTIL_FITS) conclusion->unplaced = step->name;
+}
+
+/* Records what a decision means for the rest of the plan. */
+static void account(struct pacer *pacer, const struct step *step, const struct decision *decision)
+{
+    if (decision->reason != MAY_BEGIN) {
+        record_first_block(pacer, step, decision);
+        pacer->in_change.classes &= ~decision->held_queues;
+        /* All pruned workloads wait for the same thing. */
+        pacer->after_change.classes &= ~(decision->held_queues & PRUNE_QUEUES);
+        return;
+    }
+    if (decision->uses_budget)
+        budget_take(&pacer->budget, state_child(pacer->state, step->name),
+                    step->change->update->max_parallel);
+    if (decision->takes_slot) pacer->used_slots += 1;
+    if (decision->shares_slot) tally_of(pacer, step->change)->shares_slot = true;
+    if (step->state == STEP(WAITING)) pacer->moving = true;
+}
+
+static void begin_phase(struct pacer *pacer, size_t phase)
+{
+    pacer->phase = phase;
+    pacer->change = NULL;
+    pacer->after_change = steps_of_deployment(pacer->deployment, phases[phase]);
+}
+
+/* Leaves out the steps that are known to wait. Returns NULL at the end of the phase. */
+static const struct step *next_in_phase(struct pacer *pacer)
+{
+    size_t used_slots = phases[pacer->phase] == STEPS_FETCHED ? 0 : pacer->used_slots;
+    if (pacer->change != NULL) {
+        pacer->in_change.used_slots = tally_of(pacer, pacer->change)->shares_slot ? 0 : used_slots;
+        const struct step *step = steps_next(pacer->deployment, &pacer->in_change);
+        if (step != NULL) return step;
+    }
+    pacer->after_change.used_slots = used_slots;
+    const struct step *step = steps_next(pacer->deployment, &pacer->after_change);
+    if (step == NULL) return NULL;
+    pacer->change = step->change;
+    pacer->in_change = pacer->after_change;
+    pacer->in_change.end = step->change->first_step + step->change->step_count;
+    pacer->after_change.first = pacer->in_change.end;
+    return step;
+}
+
+static const struct step *next_candidate(struct pacer *pacer)
+{
+    const struct step *step = next_in_phase(pacer);
+    while (step == NULL && pacer->phase + 1 < G_N_ELEMENTS(phases)) {
+        begin_phase(pacer, pacer->phase + 1);
+        step = next_in_phase(pacer);
+    }
+    return step;
+}
+
+struct pacer *pacer_open(const struct state *state, const struct deployment *deployment)
+{
+    struct pacer *pacer = g_new0(struct pacer, 1);
+    pacer->state = state;
+    pacer->deployment = deployment;
+    pacer->tallies = g_hash_table_new_full(NULL, NULL, NULL, g_free);
+    pacer->stranded = g_hash_table_new(NULL, NULL);
+    budget_open(&pacer->budget, state, judge_absence, pacer);
+    pacer->used_slots = deployment_used_slots(deployment);
+    find_stranded(pacer);
+    EACH_STEP (step, deployment, STEPS_SURGED)
+        if (step_uses_slot(step) && keeps_slot(pacer, step)) pacer->used_slots += 1;
+    pacer->has_open_puts = finds_step(pacer, steps_of_deployment(deployment, STEPS_OPEN_PUT));
+    pacer->moving = finds_step(pacer, steps_of_deployment(deployment, STEPS_IN_PROGRESS));
+    pacer->failed = deployment->by_state[STEP(FAILED)] > 0;
+    EACH_POINTER (const struct change, change, deployment_trials(deployment))
+        if (trial_needs_promotion(change)) pacer->needs_promotion = true;
+    begin_phase(pacer, 0);
+    return pacer;
+}
+
+bool pacer_next(struct pacer *pacer, struct pacer_action *action)
+{
+    for (const struct step *step = next_candidate(pacer); step != NULL;
+         step = next_candidate(pacer)) {
+        struct decision decision = evaluate(pacer, step);
+        account(pacer, step, &decision);
+        if (decision.reason == PREREQUISITE_FAILED) action->kind = PACER_SKIP;
+        else if (decision.reason != MAY_BEGIN) continue;
+        else action->kind = step->state == STEP(WAITING) ? PACER_BEGIN : PACER_STOP;
+        action->position = (size_t)(step - pacer->deployment->steps);
+        action->destination = decision.destination;
+        return true;
+    }
+    return false;
+}
+
+/* A stranded canary does not count as moving, but has not passed either. */
+static bool have_canaries_passed(const struct deployment *deployment)
+{
+    EACH_POINTER (const struct change, change, deployment_trials(deployment)) {
+        if (trial_needs_promotion(change) && change->trial.has_begun && !change->trial.has_passed &&
+            change->count != 0 && change->count != COUNT_ON_DEMAND)
+            return false;
+    }
+    return true;
+}
+
+static enum pacer_outcome outcome_of(const struct pacer *pacer)
+{
+    const size_t *counts = pacer->deployment->by_state;
+    if (pacer->moving) return PACER_CONTINUES;
+    if (pacer->needs_promotion && pacer->conclusion.reason == NULL &&
+        have_canaries_passed(pacer->deployment))
+        return PACER_NEEDS_PROMOTION;
+    if (pacer->failed || counts[STEP(WAITING)] > 0) return PACER_CONTINUES;
+    if (counts[STEP(STARTING)] == 0) return PACER_SUCCEEDED;
+    return !pacer->needs_promotion && counts[STEP(DONE)] > 0 ? PACER_STRANDED : PACER_CONTINUES;
+}
+
+struct pacer_conclusion pacer_close(struct pacer *pacer)
+{
+    struct pacer_conclusion conclusion = pacer->conclusion;
+    conclusion.outcome = outcome_of(pacer);
+    budget_close(&pacer->budget);
+    g_hash_table_unref(pacer->stranded);
+    g_hash_table_unref(pacer->tallies);
+    g_free(pacer);
+    return conclusion;
 }

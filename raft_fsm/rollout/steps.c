@@ -153,6 +153,14 @@ static bool is_foreign(const struct derivation *derivation, const char *name,
     return child != NULL || (step != NULL && strcmp(step->change->name, change->name) != 0);
 }
 
+/* `child` is NULL if it has yet to be created. */
+static bool suits_wanted_child(const struct step *step, const struct child_record *child)
+{
+    if (step->action == STEP_ACTION(DELETE)) return false;
+    if (step->state != STEP(WAITING)) return child != NULL;
+    return (child == NULL) == (step->action == STEP_ACTION(CREATE));
+}
+
 static void derive_wanted(struct derivation *derivation, const char *name,
                           const struct child_record *child)
 {
@@ -160,9 +168,7 @@ static void derive_wanted(struct derivation *derivation, const char *name,
     if (is_foreign(derivation, name, child)) return;
     const struct step *former = take_former(derivation, name);
     bool leads_there =
-        former != NULL && !derivation->retargets && former->action != STEP_ACTION(DELETE) &&
-        (former->state == STEP(WAITING) ? (child == NULL) == (former->action == STEP_ACTION(CREATE))
-                                        : child != NULL);
+        former != NULL && !derivation->retargets && suits_wanted_child(former, child);
     struct step step = {.name = (char *)name};
     if (leads_there && !derivation->reverses) {
         append(derivation, former);
@@ -216,14 +222,18 @@ static void derive_trial(struct derivation *derivation)
     append_new(derivation, &step, NULL);
 }
 
+static bool is_proven(const struct state *state, const struct change *change)
+{
+    struct workload workload;
+    return change->target != NULL && state_workload(state, change->name, &workload) &&
+           spec_equal(workload.newest.spec, change->target) && workload_ran_well(state, &workload);
+}
+
 static void derive(struct derivation *derivation)
 {
     const struct state *state = derivation->state;
     struct change *change = derivation->change;
-    struct workload workload;
-    derivation->is_proven =
-        change->target != NULL && state_workload(state, change->name, &workload) &&
-        spec_equal(workload.newest.spec, change->target) && workload_ran_well(state, &workload);
+    derivation->is_proven = is_proven(state, change);
     g_autoptr(GHashTable) per_node =
         change->count == COUNT_PER_NODE ? g_hash_table_new(g_str_hash, g_str_equal) : NULL;
     derivation->per_node = per_node;
@@ -324,6 +334,14 @@ static void replacement_end(struct replacement *replacement)
     g_free(replacement->steps);
 }
 
+/* The failure for which a step was skipped may be gone. If not, it is skipped again. */
+static void reopen_skipped_steps(struct state *state, struct deployment *deployment)
+{
+    for (size_t i = 0; !deployment_is_rollback(deployment) && i < deployment->step_count; i++)
+        if (deployment->steps[i].state == STEP(SKIPPED) && !deployment->steps[i].excused)
+            step_enter(state, &deployment->steps[i], STEP(WAITING));
+}
+
 void change_amend(struct state *state, struct change *change, const struct spec *target,
                   int32_t count)
 {
@@ -336,12 +354,91 @@ void change_amend(struct state *state, struct change *change, const struct spec 
         if (at == change) replace_steps(&replacement, change, target, false);
         else keep_steps(&replacement, at, false);
     replacement_end(&replacement);
-    /* The failure for which a step was skipped may be gone. If not, it is skipped again. */
-    for (size_t i = 0; !deployment_is_rollback(deployment) && i < deployment->step_count; i++)
-        if (deployment->steps[i].state == STEP(SKIPPED) && !deployment->steps[i].excused)
-            step_enter(state, &deployment->steps[i], STEP(WAITING));
+    reopen_skipped_steps(state, deployment);
     change_put_service(state, change);
 }
+
+/* --------------------------------------------------------- following a node */
+
+/* Replicas are rolled out in the order of their names, and deletions come last. */
+static size_t insertion_offset(const struct change *change, const char *name)
+{
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        if (step->action == STEP_ACTION(DELETE) || strcmp(step->name, name) > 0) return i;
+    }
+    return change->step_count;
+}
+
+/* Appends what it takes to give the replica `name` the right step, if anything. Returns false if
+ * one insertion or removal is not enough. */
+static bool plan_splice(const struct state *state, struct change *change, const char *node,
+                        char *name, GArray *splices)
+{
+    if (change->target == NULL || change->target->service == NULL) return false;
+    const struct step *former = state_step(state, name);
+    const struct child_record *child = state_child(state, name);
+    if (child != NULL && child->removing) child = NULL;
+    struct derivation derivation = {state, change, .watches = true,
+                                    .is_proven = is_proven(state, change)};
+    if (is_foreign(&derivation, name, child)) return false;
+    if (former != NULL && (former->change != change || former->surge != SURGE_NONE)) return false;
+
+    message_autofree Brood__ChildSpec *spec = spec_unpack(change->target);
+    if (per_node_wants(state, spec, state_node(state, node))) {
+        if (former != NULL) return suits_wanted_child(former, child);
+        struct step_splice insertion = {
+            .step = {change, name, .state = STEP(WAITING), .since_index = state->revision},
+            .offset = insertion_offset(change, name)};
+        if (choose_action(&derivation, child, &insertion.step))
+            g_array_append_val(splices, insertion);
+        return true;
+    }
+    if (former != NULL && former->action == STEP_ACTION(DELETE))
+        return former->state != STEP(SKIPPED);
+    if (child != NULL) return false;
+    if (former == NULL) return true;
+    struct step_splice removal = {*former, (size_t)(former - change_step(change, 0)),
+                                  .removes = true};
+    g_array_append_val(splices, removal);
+    return true;
+}
+
+/* Returns false, and changes nothing, unless every change can do with a splice. */
+static bool splice_node(struct state *state, struct deployment *deployment, GPtrArray *changes,
+                        const char *node)
+{
+    g_autoptr(GArray) splices = g_array_new(FALSE, FALSE, sizeof(struct step_splice));
+    g_autoptr(GHashTable) names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    EACH_POINTER (struct change, change, changes) {
+        char *name = replica_name_on_node(change->name, node);
+        bool is_unique = g_hash_table_add(names, name); /* long names are shortened */
+        if (!is_unique) return false;
+        if (!plan_splice(state, change, node, name, splices)) return false;
+    }
+    deployment_splice_steps(state, deployment, splices);
+    deployment->changed = true;
+    return true;
+}
+
+void changes_follow_node(struct state *state, GPtrArray *changes, const char *node)
+{
+    const struct change *first = changes->pdata[0];
+    struct deployment *deployment = first->deployment;
+    if (!splice_node(state, deployment, changes, node)) {
+        struct replacement replacement;
+        replacement_begin(&replacement, state, deployment);
+        EACH_IN (struct change, change, deployment->changes, deployment->change_count) {
+            if (g_ptr_array_find(changes, change, NULL))
+                replace_steps(&replacement, change, change->target, false);
+            else keep_steps(&replacement, change, false);
+        }
+        replacement_end(&replacement);
+    }
+    reopen_skipped_steps(state, deployment);
+}
+
+/* ---------------------------------------------------------------- reversing */
 
 struct spec *change_turn_back(const struct state *state, struct change *change)
 {

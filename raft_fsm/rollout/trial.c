@@ -7,6 +7,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/step_index.h"
 
 /* One loss may be a coincidence. */
 #define LOSSES_TO_HALT 2
@@ -30,16 +31,10 @@ static size_t canary_count(const struct change *change)
     return change->trial.canaries != NULL ? (size_t)g_tree_nnodes(change->trial.canaries) : 0;
 }
 
-static size_t canaries_left(const struct change *change)
+size_t trial_canaries_left(const struct change *change)
 {
     size_t limit = change->update->canary;
     return limit - MIN(limit, canary_count(change));
-}
-
-bool trial_is_canary(const struct change *change, const char *name)
-{
-    return change->trial.canaries != NULL &&
-           g_tree_lookup_node(change->trial.canaries, name) != NULL;
 }
 
 /* A stopped or stranded replica, or a failing worker, would prove nothing as a canary. */
@@ -67,7 +62,7 @@ static enum canary_rank rank_of(const struct state *state, const struct step *st
 enum canary_rank trial_best_rank(const struct state *state, const struct change *change)
 {
     enum canary_rank best = RANK_CANNOT_RUN;
-    for (size_t i = 0; canaries_left(change) > 0 && i < change->step_count; i++) {
+    for (size_t i = 0; trial_canaries_left(change) > 0 && i < change->step_count; i++) {
         if (step_target(change_step(change, i)) == NULL) continue;
         enum canary_rank rank = rank_of(state, change_step(change, i));
         best = MAX(best, rank);
@@ -79,7 +74,7 @@ bool trial_withholds(const struct state *state, const struct step *step, enum ca
 {
     const struct change *change = step->change;
     if (!trial_needs_promotion(change) || trial_is_canary(change, step->name)) return false;
-    return canaries_left(change) == 0 || rank_of(state, step) < best;
+    return trial_canaries_left(change) == 0 || rank_of(state, step) < best;
 }
 
 void trial_note_begin(struct step *step)
@@ -91,38 +86,36 @@ void trial_note_begin(struct step *step)
         trial_add_canary(&change->trial, step->name);
 }
 
-/* A new or stopped service has nothing that canaries could protect. */
-static bool replaces_processes(const struct state *state, const struct change *change)
+static bool is_exempt(const struct state *state, const struct step *step)
 {
-    for (size_t i = 0; i < change->step_count; i++) {
+    return step->excused || state_sleeper(state, step->name) != NULL;
+}
+
+static bool exceeds_canaries(const struct state *state, const struct change *change)
+{
+    size_t others = state_key_totals(state, change->name).asleep;
+    for (size_t i = 0; i < change->step_count && others <= trial_canaries_left(change); i++) {
         const struct step *step = change_step(change, i);
         const struct child_record *child = state_child(state, step->name);
-        if (step->disrupts && step_service(step) != NULL && child != NULL &&
-            child->desired == BROOD__DESIRED__DESIRED_RUNNING)
-            return true;
+        if (is_exempt(state, step)) continue;
+        if (step->action != STEP_ACTION(DELETE)) others += !trial_is_canary(change, step->name);
+        else if (step->state == STEP(WAITING) && child != NULL && child->node != NULL) return true;
     }
-    return false;
+    return others > trial_canaries_left(change);
 }
 
 static void review_canaries(const struct state *state, struct change *change)
 {
     struct exposure *trial = &change->trial;
-    trial->is_limited =
-        trial->is_limited || trial->uses_sleeper || replaces_processes(state, change);
+    /* A new or stopped service has nothing that canaries could protect. */
+    if (trial->uses_sleeper || change_has_step(change, STEPS_DISRUPTING)) trial->is_limited = true;
     if (!trial->is_limited) return;
-    size_t others = state_key_totals(state, change->name).asleep;
-    for (size_t i = 0; i < change->step_count; i++) {
-        const struct step *step = change_step(change, i);
-        const struct child_record *child = state_child(state, step->name);
-        if (step->excused || state_sleeper(state, step->name) != NULL) continue;
-        if (step->action == STEP_ACTION(DELETE))
-            trial->withholds |=
-                step->state == STEP(WAITING) && child != NULL && child->node != NULL;
-        else if (step->action == STEP_ACTION(NONE)) /* an earlier deployment has updated it */
-            trial_add_canary(trial, step->name);
-        else others += !trial_is_canary(change, step->name);
+    EACH_STEP_OF_CHANGE (step, change, STEPS_INHERITED) {
+        if (is_exempt(state, step)) continue;
+        trial_add_canary(trial, step->name);
+        step_index_update(state, step);
     }
-    trial->withholds |= others > canaries_left(change);
+    if (!trial->withholds) trial->withholds = exceeds_canaries(state, change);
 }
 
 /* ------------------------------------------------------------------ halting */
@@ -139,7 +132,7 @@ static bool has_lost_its_subjects(const struct change *change)
 {
     if (!change->trial.has_begun || change->trial.has_passed || change->count == 0) return false;
     if (change->count == COUNT_ON_DEMAND) return false; /* another key is tried instead */
-    bool only_canaries = trial_needs_promotion(change) && canaries_left(change) == 0;
+    bool only_canaries = trial_needs_promotion(change) && trial_canaries_left(change) == 0;
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = change_step(change, i);
         if (step_target(step) != NULL && (!only_canaries || trial_is_canary(change, step->name)))
@@ -150,8 +143,8 @@ static bool has_lost_its_subjects(const struct change *change)
 
 bool trial_review(struct state *state, struct deployment *deployment)
 {
-    for (size_t i = 0; !deployment_is_rollback(deployment) && i < deployment->change_count; i++) {
-        struct change *change = &deployment->changes[i];
+    if (deployment_is_rollback(deployment)) return true;
+    EACH_POINTER (struct change, change, deployment_trials(deployment)) {
         if (needs_canaries(change)) review_canaries(state, change);
         if (!has_lost_its_subjects(change)) continue;
         g_autofree char *reason =

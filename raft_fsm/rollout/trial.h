@@ -11,7 +11,5 @@
  * unless that is NULL. */
 struct spec *trial_accepted_spec(const struct state *state, const struct workload *workload,
                                  uint64_t *revision);
-/* Whether the child `name` was given the change's target ahead of the promotion. */
-bool trial_is_canary(const struct change *change, const char *name);
 
 #endif

@@ -9,25 +9,15 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/step_index.h"
 #include <string.h>
 
 /* A release may damage the data of each key on which it is tried. */
 #define SLEEPERS_TRIED_MAX 3
 
-bool step_is_of_worker(const struct step *step)
-{
-    return step->change->count == COUNT_ON_DEMAND && step_target(step) != NULL;
-}
-
 static bool is_awake(const struct child_record *worker)
 {
     return worker != NULL && worker->desired == BROOD__DESIRED__DESIRED_RUNNING;
-}
-
-static bool is_open(const struct step *step)
-{
-    return step->state == STEP(WAITING) || step->state == STEP(STARTING) ||
-           step->state == STEP(WATCHING);
 }
 
 static bool is_stranded(const struct state *state, const struct child_record *worker)
@@ -96,10 +86,10 @@ static bool needs_restart(const struct spec *from, const struct spec *to)
 /* All waits begin at once, whatever max_parallel is. Returns whether any step waits. */
 static bool begin_sleep_waits(struct state *state, const struct change *change)
 {
+    if (change->target->wait_for_sleep_ms == 0) return false;
     bool waits = false;
     uint64_t until_ms = state_steady_ms(state) + change->target->wait_for_sleep_ms;
-    for (size_t i = 0; i < change->step_count; i++) {
-        const struct step *step = change_step(change, i);
+    EACH_STEP_OF_CHANGE (step, change, STEPS_WAITING) {
         const struct child_record *worker =
             may_await_sleep(step) ? state_child(state, step->name) : NULL;
         if (worker == NULL) continue;
@@ -189,7 +179,7 @@ const struct key_record *worker_trial_choose(const struct state *state, const st
         if (step->state == STEP(FAILED) || (step->state == STEP(SKIPPED) && !step->excused))
             return NULL;
         if (!step->wakes && worker_step_awaits_sleep(state, step)) continue;
-        if (is_open(step) && (step->wakes || worker_step_counts(state, step))) return NULL;
+        if (step_is_open(step) && (step->wakes || worker_step_counts(state, step))) return NULL;
     }
     const struct key_record *key = find_healthy_sleeper(state, change);
     if (key != NULL) return key;
@@ -216,14 +206,10 @@ void worker_trial_review(struct state *state, struct change *change)
     if (begin_sleep_waits(state, change)) change->trial.uses_sleeper = true;
     const struct key_record *key = worker_trial_choose(state, change);
     if (key != NULL) change_amend(state, change, change->target, change->count);
-    for (size_t i = 0; i < change->step_count; i++) {
-        struct step *step = change_step(change, i);
-        change->trial.uses_sleeper |= step->wakes;
-        bool has_begun = is_open(step) && step->state != STEP(WAITING);
-        if (has_begun && step_is_of_worker(step) && !step->counts && !is_unproven &&
-            !has_former_process(state, step))
-            worker_step_excuse(state, step);
-    }
+    if (change_has_step(change, STEPS_WAKING)) change->trial.uses_sleeper = true;
+    if (is_unproven) return;
+    EACH_STEP_OF_CHANGE (step, change, STEPS_DOUBTFUL)
+        if (!has_former_process(state, step)) worker_step_excuse(state, step);
 }
 
 bool worker_trial_has_proven(const struct state *state, const struct change *change)

@@ -10,8 +10,6 @@
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/worker_health.h"
 
-/* Whether the step updates, restarts or watches a worker. */
-bool step_is_of_worker(const struct step *step);
 /* Whether a worker's step counts, or will count if it begins now. */
 bool worker_step_counts(const struct state *state, const struct step *step);
 

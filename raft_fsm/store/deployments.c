@@ -6,6 +6,7 @@
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/tokens.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
@@ -39,6 +40,12 @@ void trial_add_canary(struct exposure *trial, const char *name)
     if (trial->canaries == NULL)
         trial->canaries = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     g_tree_insert(trial->canaries, g_strdup(name), NULL);
+}
+
+bool trial_is_canary(const struct change *change, const char *name)
+{
+    return change->trial.canaries != NULL &&
+           g_tree_lookup_node(change->trial.canaries, name) != NULL;
 }
 
 struct exposure trial_copy(const struct exposure *trial)
@@ -149,6 +156,7 @@ void deployment_unref(struct deployment *deployment)
         deployment_drop_change(deployment);
     g_free(deployment->changes);
     g_free(deployment->steps);
+    step_index_free(deployment->index);
     g_string_chunk_free(deployment->names);
     g_strfreev(deployment->order);
     g_free(deployment->token);
@@ -209,6 +217,17 @@ bool step_is_testing(const struct step *step, const struct spec *spec)
     if (change->trial.has_begun && spec_equal(spec, change->target)) return true;
     return (change->before == NULL || !spec_equal(spec, change->before)) &&
            spec_is_same_release(spec, change->target);
+}
+
+bool step_is_open(const struct step *step)
+{
+    return step->state == STEP(WAITING) || step->state == STEP(STARTING) ||
+           step->state == STEP(WATCHING);
+}
+
+bool step_is_of_worker(const struct step *step)
+{
+    return step->change->count == COUNT_ON_DEMAND && step_target(step) != NULL;
 }
 
 const char *step_service(const struct step *step)
@@ -285,16 +304,18 @@ char *child_condition(const struct child_record *child)
                        child->reason[0] != '\0' ? ": " : "", child->reason, NULL);
 }
 
+static int64_t longest_deadline_ms(const struct deployment *deployment, uint32_t classes)
+{
+    int64_t longest_ms = 0;
+    EACH_CHANGE_WITH_STEP (change, deployment, classes)
+        longest_ms = MAX(longest_ms, change->update->deadline_ms);
+    return longest_ms;
+}
+
 int64_t deployment_deadline_ms(const struct deployment *deployment)
 {
-    int64_t begun_ms = 0, waiting_ms = 0;
-    EACH_IN (const struct step, step, deployment->steps, deployment->step_count) {
-        int64_t own_ms = step->change->update->deadline_ms;
-        if (step->state == STEP(WAITING)) waiting_ms = MAX(waiting_ms, own_ms);
-        else if (step->state == STEP(STARTING) || step->state == STEP(WATCHING))
-            begun_ms = MAX(begun_ms, own_ms);
-    }
-    return begun_ms > 0 ? begun_ms : waiting_ms;
+    int64_t begun_ms = longest_deadline_ms(deployment, STEPS_IN_PROGRESS);
+    return begun_ms > 0 ? begun_ms : longest_deadline_ms(deployment, STEPS_WAITING);
 }
 
 static bool matches(const char *wanted, const char *value)
@@ -326,9 +347,8 @@ uint64_t deployment_grace_ms(const struct state *state, const struct deployment 
 {
     int64_t grace_ms = 0;
     const struct spec *seen = NULL;
-    EACH_IN (const struct step, step, deployment->steps, deployment->step_count) {
-        const struct child_record *child =
-            step->state == STEP(STARTING) ? state_child(state, step->name) : NULL;
+    EACH_STEP (step, deployment, STEPS_STARTING) {
+        const struct child_record *child = state_child(state, step->name);
         if (child == NULL || !child->want_down || child->spec == seen) continue;
         seen = child->spec;
         message_autofree Brood__ChildSpec *spec = spec_unpack(seen);
@@ -442,6 +462,7 @@ static void remove_from_indexes(struct state *state, const struct deployment *de
 void deployment_detach(struct state *state, struct deployment *deployment)
 {
     remove_from_indexes(state, deployment);
+    g_clear_pointer(&deployment->index, step_index_free);
 }
 
 void deployment_attach(struct state *state, struct deployment *deployment)
@@ -458,6 +479,59 @@ void deployment_attach(struct state *state, struct deployment *deployment)
     deployment->touched_first = 0;
     deployment->touched_end = deployment->step_count;
     add_to_indexes(state, deployment);
+    if (deployment_is_active(deployment)) step_index_build(state, deployment);
+}
+
+/* Appends the previous positions of the change's steps to `origins`, and returns their new number.
+ */
+static size_t list_origins(const struct change *change, const struct step_splice *splice,
+                           size_t *origins)
+{
+    size_t count = 0;
+    for (size_t i = 0; i <= change->step_count; i++) {
+        bool is_spliced = splice != NULL && splice->offset == i;
+        if (is_spliced && splice->removes) continue;
+        if (is_spliced) origins[count++] = STEP_IS_NEW;
+        if (i < change->step_count) origins[count++] = change->first_step + i;
+    }
+    return count;
+}
+
+void deployment_splice_steps(struct state *state, struct deployment *deployment,
+                             const GArray *splices)
+{
+    if (splices->len == 0) return;
+    g_autofree size_t *origins = g_new0(size_t, deployment->step_count + splices->len);
+    struct step *steps = g_new0(struct step, deployment->step_count + splices->len);
+    size_t count = 0;
+    guint applied = 0;
+    EACH_IN (struct change, change, deployment->changes, deployment->change_count) {
+        const struct step_splice *splice = &g_array_index(splices, struct step_splice, applied);
+        if (applied < splices->len && splice->step.change == change) applied += 1;
+        else splice = NULL;
+        change->step_count = list_origins(change, splice, &origins[count]);
+        change->first_step = change->step_count > 0 ? count : 0;
+        if (splice != NULL && splice->removes) {
+            g_hash_table_remove(state->deployments->steps, splice->step.name);
+            deployment->by_state[splice->step.state] -= 1;
+        } else if (splice != NULL) {
+            struct step *added = &steps[count + splice->offset];
+            *added = splice->step;
+            added->name = g_string_chunk_insert_const(deployment->names, splice->step.name);
+            deployment->by_state[added->state] += 1;
+        }
+        count += change->step_count;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (origins[i] != STEP_IS_NEW) steps[i] = deployment->steps[origins[i]];
+        g_hash_table_replace(state->deployments->steps, steps[i].name, &steps[i]);
+    }
+    g_free(deployment->steps);
+    deployment->steps = steps;
+    deployment->step_count = count;
+    deployment->touched_first = 0;
+    deployment->touched_end = count;
+    step_index_rearrange(state, deployment, origins);
 }
 
 void state_load_deployment(struct state *state, struct deployment *deployment)
@@ -540,6 +614,7 @@ void deployment_enter(struct state *state, struct deployment *deployment,
     head->has_awaits_promotion = head->awaits_promotion = false;
     if (!deployment_is_active(deployment)) {
         g_clear_pointer(&deployment->order, g_strfreev);
+        g_clear_pointer(&deployment->index, step_index_free);
         MESSAGE_SET(head, ended_at, state->stamp_ms);
         deployment->ended_steady_ms = state->steady_ms;
         head->rolling_back = false;
@@ -740,6 +815,7 @@ const char *deployments_check_invariants(const struct state *state)
         for (size_t i = 0; broken == NULL && i < deployment->step_count; i++)
             broken = check_step(state, &deployment->steps[i]);
         if (broken != NULL) return broken;
+        if (!step_index_is_current(state, deployment)) return "a deployment's step index is wrong";
         for (size_t i = 0; i < deployment->change_count; i++)
             changes += !deployment->changes[i].unchanged;
         steps += deployment->step_count;

@@ -99,6 +99,7 @@ struct deployment {
     GStringChunk *names;                /* of the changes and steps */
     size_t by_state[STEP(SKIPPED) + 1]; /* how many steps are in each state */
     size_t touched_first, touched_end;  /* no step outside of these positions is touched */
+    struct step_index *index;           /* see step_index.h; NULL unless it is active */
     GPtrArray *policies;                /* Brood__UpdatePolicy *, shared by its changes */
     GPtrArray *supervisors_before;      /* Brood__SupervisorSpec *: of those that it has changed */
     char **order;    /* the manifest's children, if their order matters to a supervisor; or NULL */
@@ -116,10 +117,16 @@ struct deployment {
 struct spec *step_target(const struct step *step);
 /* Whether `spec` is the step's target, and has yet to prove that it works. */
 bool step_is_testing(const struct step *step, const struct spec *spec);
+/* Whether the step updates, restarts or watches a worker. */
+bool step_is_of_worker(const struct step *step);
+/* Whether the child `name` was given the change's target ahead of the promotion. */
+bool trial_is_canary(const struct change *change, const char *name);
+/* Whether it is waiting, starting or being watched. */
+bool step_is_open(const struct step *step);
 /* The name of its child's service, or NULL. Borrowed. */
 const char *step_service(const struct step *step);
-/* How long it may go without progress: the longest deadline_ms of the steps that have begun, or
- * else of those that wait. Cost: O(steps). */
+/* How long an active one may go without progress: the longest deadline_ms of the steps that have
+ * begun, or else of those that wait. Cost: O(changes with such steps). */
 int64_t deployment_deadline_ms(const struct deployment *deployment);
 /* Whether it, or one of its entries, has this owner and this supervisor. NULL matches any. */
 bool deployment_concerns(const struct deployment *deployment, const char *owner,
@@ -127,7 +134,7 @@ bool deployment_concerns(const struct deployment *deployment, const char *owner,
 /* Whether it has only created things, and has nothing left to do but watch them. */
 bool deployment_only_watches(const struct deployment *deployment);
 /* How much longer than deadline_ms the deployment may go without progress at present, because
- * processes of earlier specs are using their time to stop. Cost: O(steps). */
+ * processes of earlier specs are using their time to stop. Cost: O(starting steps). */
 uint64_t deployment_grace_ms(const struct state *state, const struct deployment *deployment);
 bool deployment_is_active(const struct deployment *deployment);
 /* Whether it is active, or is a removal that can be undone. It then keeps its blobs alive. */

@@ -46,13 +46,24 @@ void state_load_deployment(struct state *state, struct deployment *deployment);
  * be replaced, and state_change and state_step do not find them. */
 void deployment_detach(struct state *state, struct deployment *deployment);
 void deployment_attach(struct state *state, struct deployment *deployment);
+/* Inserts a copy of `step` before the step at `offset` in `step.change`, or removes that step. */
+struct step_splice {
+    struct step step;
+    size_t offset;
+    bool removes;
+};
+/* Applies an array of struct step_splice to an active deployment: at most one for each change, in
+ * the order of the changes. The other steps are only moved, which invalidates pointers to them. */
+void deployment_splice_steps(struct state *state, struct deployment *deployment,
+                             const GArray *splices);
 /* Returns the stored deployment for editing. Invalidates earlier pointers to it, its changes and
  * its steps. An active deployment is advanced after the command. */
 struct deployment *deployment_edit(struct state *state, const struct deployment *deployment);
 /* The same for one of its changes or steps. */
 struct change *change_edit(struct state *state, const struct change *change);
 struct step *step_edit(struct state *state, const struct step *step);
-/* For a step of a stored deployment. These maintain its counts and its range of touched steps. */
+/* For a step of a stored deployment. These maintain its counts and its range of touched steps.
+ * The caller updates the step index. */
 void step_set_state(struct step *step, Brood__DeploymentStep__State next);
 void step_touch(struct step *step);
 /* Stamps modify_index and adds an event. */

@@ -1,6 +1,7 @@
 /* invariants.c — the invariants of the state as a whole. */
 #include "lib/model/lease_terms.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/difference.h"
@@ -278,6 +279,7 @@ const char *state_check_invariants(const struct state *state)
         return "a node's committed memory differs from the total memory of its children";
     if (audit.members != groups_member_total(state->groups))
         return "the number of group members does not match the state";
+    if (!availability_is_current(state)) return "the index of children that are up is wrong";
     if (state->era.index > state->revision)
         return "the current era starts at an index that is higher than the cluster's index";
     if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";

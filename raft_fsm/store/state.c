@@ -5,6 +5,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
@@ -95,6 +96,7 @@ struct state *state_new(void)
     state->restarting = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->touched_places = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->groups = groups_new();
+    state->availability = availability_new();
     state->blobs = blobs_new();
     state->claims = claims_new();
     state->keys = keys_new();
@@ -130,6 +132,7 @@ void state_free(struct state *state)
     g_tree_unref(state->nodes);
     g_tree_unref(state->supervisors);
     groups_free(state->groups);
+    availability_free(state->availability);
     blobs_free(state->blobs);
     keys_free(state->keys);
     retained_locations_free(state->retained);

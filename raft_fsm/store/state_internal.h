@@ -126,6 +126,7 @@ struct state {
     GTree *nodes_by_session;    /* node_record, borrowed; the oldest session first */
     size_t overlapping;         /* children that may live twice */
     struct groups *groups;
+    struct availability *availability;
     struct services *services;
     struct keys *keys;
     struct deployments *deployments;

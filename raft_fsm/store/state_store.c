@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
@@ -9,6 +10,7 @@
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/workload.h"
 
 #include <string.h>
@@ -89,6 +91,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     if (child->spec->follows != NULL && one_more)
         g_tree_insert(state->followers, (void *)child, NULL);
     else if (child->spec->follows != NULL) g_tree_remove(state->followers, child);
+    availability_count(state->availability, child, one_more);
     memory_sums_count(state->memory, child, one_more);
     claims_count(state->claims, child->name, child->spec, claims_of(child), one_more);
     keys_count_child(state, child, one_more);
@@ -187,11 +190,12 @@ void state_load_child(struct state *state, struct child_record *child)
     if (slot == NULL) {
         add_slot(state, child);
         child_map_put(state->children, child);
-        return;
+    } else {
+        const struct child_record *old = slot->record;
+        change_slot(state, slot, child);
+        name_set_replace(state->children, old->name, child->name); /* releases the old record */
     }
-    const struct child_record *old = slot->record;
-    change_slot(state, slot, child);
-    name_set_replace(state->children, old->name, child->name); /* releases the old record */
+    step_index_update_child(state, child->name);
 }
 
 /* A restarted child has no reason, so its event says how the previous process ended. */
@@ -287,6 +291,7 @@ void state_unload_child(struct state *state, const char *name)
     g_tree_remove(state->child_events, old->name);
     name_set_remove(state->unconverged, old->name);
     name_set_remove(state->children, old->name);
+    step_index_update_child(state, old->name);
     penalties_forget(state, name);
     child_unref(old);
     if (slot->record->removing && name_set_count(slot->children) == 0)
@@ -362,7 +367,11 @@ void state_store_node(struct state *state, struct node_record *next, const char 
                         old != NULL ? event_node_state(old) : -1, next->reason);
     }
     exposed_note_node(state, old, next);
+    bool was_gone = old != NULL && node_is_gone(old);
     state_load_node(state, next, 0);
+    if (node_is_gone(next) == was_gone) return;
+    EACH_CHILD (child, walk_assigned(state, next->name, 0))
+        step_index_update_child(state, child->name);
 }
 
 void state_remove_node(struct state *state, const char *name)

@@ -4,6 +4,7 @@
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/workload.h"
 
@@ -101,9 +102,8 @@ const char *deployment_status_text(const Brood__Deployment *head, Brood__Verdict
 static bool only_lacks_nodes(const struct state *state, const struct deployment *deployment)
 {
     if (deployment->by_state[STEP(WATCHING)] > 0) return false;
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        if (deployment->steps[i].state != STEP(STARTING)) continue;
-        g_autofree char *name = step_subject(&deployment->steps[i]);
+    EACH_STEP (step, deployment, STEPS_STARTING) {
+        g_autofree char *name = step_subject(step);
         const struct child_record *child = state_child(state, name);
         if (child == NULL || !child_is_unplaced(child)) return false;
     }

@@ -26,6 +26,7 @@ NOT_STORED = {
     "points to values that are listed elsewhere": """
         step.change change.deployment deployment.names deployment.policies idempotency.link
         retained_locations.claims""",
+    "an index that the invariants compare with a new one": "deployment.index state.availability",
     "local to one server": """
         state.kills state.routes_index tokens.index events.size_max events.first events.end
         event.assignment event.frees_place event.of_worker node_slot.progress_ms keys.dropped""",

@@ -275,6 +275,40 @@ START_TEST(a_per_node_replica_is_not_created_for_a_node_that_was_lost_while_it_w
 }
 END_TEST
 
+START_TEST(nodes_come_and_go_during_the_rollout_of_several_per_node_services)
+{
+    DO(register_node("n3", "n3", "boot"));
+    for (int version = 1; version <= 2; version++) {
+        settle();
+        DO(apply_manifest(
+            "{'update':{},'children':[{'name':'a','count':'per_node','command':['%d']},"
+            "{'name':'b','command':['%d']},"
+            "{'name':'c','count':'per_node','command':['%d']}]}",
+            version, version, version));
+    }
+    EXPECT("running: 2/starting 1/waiting 1/waiting 1/waiting 1/waiting");
+    DO(register_node("n2", "n2", "boot"));
+    EXPECT("running: 2/starting 2/starting 1/waiting 1/waiting 1/waiting 2/starting 1/waiting");
+    DO(NODE("n3", LOST));
+    EXPECT("running: 2/starting 2/starting 1/waiting 1/waiting 2/starting");
+    ck_assert_ptr_null(state_step(state, "c-n3"));
+    settle();
+    EXPECT("succeeded: 2/done 2/done 2/done 2/done 2/done");
+}
+END_TEST
+
+START_TEST(an_entry_with_a_higher_max_parallel_overtakes_the_steps_that_wait_for_a_slot)
+{
+    for (int version = 1; version <= 2; version++) {
+        settle();
+        DO(apply_manifest("{'update':{},'children':[{'name':'a','count':3,'command':['%d']},"
+                          "{'name':'b','count':3,'update':{'max_parallel':3},'command':['%d']}]}",
+                          version, version));
+    }
+    EXPECT("running: 2/starting 1/waiting 1/waiting 2/starting 2/starting 1/waiting");
+}
+END_TEST
+
 START_TEST(a_skipped_child_is_deployed_once_the_failed_replica_is_removed)
 {
     DO(apply_manifest("{'update':{'max_failures':1},'children':["
@@ -397,6 +431,9 @@ Suite *suite_services(void)
     tcase_add_test(tests, a_policy_whose_defaults_are_written_out_is_no_change);
     tcase_add_test(tests,
                    a_per_node_replica_is_not_created_for_a_node_that_was_lost_while_it_waited);
+    tcase_add_test(tests, nodes_come_and_go_during_the_rollout_of_several_per_node_services);
+    tcase_add_test(tests,
+                   an_entry_with_a_higher_max_parallel_overtakes_the_steps_that_wait_for_a_slot);
     tcase_add_test(tests, a_skipped_child_is_deployed_once_the_failed_replica_is_removed);
     tcase_add_test(tests, a_forced_scale_does_not_lift_the_budget_of_a_rollout);
     tcase_add_test(tests, pruning_removes_both_a_service_and_the_child_of_its_name);
