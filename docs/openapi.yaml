@@ -737,6 +737,7 @@ paths:
           in: query
           description: "Only children whose name has this prefix"
           schema: {"type": "string"}
+        - {"$ref": "#/components/parameters/specs"}
       responses:
         "200":
           description: "Sorted by name"
@@ -747,6 +748,67 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/search:
+    get:
+      operationId: searchChildren
+      tags: ["children"]
+      summary: "Search, count and sort the children"
+      description: "Returns one range of the result, as a table shows it. Sleeping workers are omitted. Each request examines all children, so use `GET /v1/children` to read a whole list."
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/specs"}
+        - name: q
+          in: query
+          description: "Words, separated by spaces, that must all occur in the name, supervisor, node, reason, description, pid, key or groups. The case of ASCII letters is ignored. At most 256 bytes"
+          schema: {"type": "string"}
+        - name: names
+          in: query
+          description: "Examine only these children: up to 200 names, separated by commas"
+          schema: {"type": "string"}
+        - name: node
+          in: query
+          description: "Only children that are assigned or bound to this node"
+          schema: {"type": "string"}
+        - name: supervisor
+          in: query
+          description: "Only children of this supervisor"
+          schema: {"type": "string"}
+        - name: workload
+          in: query
+          description: "Only the replicas of this service, or the child of this name"
+          schema: {"type": "string"}
+        - name: state
+          in: query
+          description: "Only children in this state"
+          schema: {"$ref": "#/components/schemas/ChildState"}
+        - name: kind
+          in: query
+          description: "`job`: only jobs. `keyless`: no workers of on-demand services"
+          schema: {"type": "string", "enum": ["any", "job", "keyless"]}
+        - name: sort
+          in: query
+          description: "`state` puts problems first. `since` is the last start or exit. `job` puts failed jobs first, then scheduled ones. Ties are sorted by name, which is also the default"
+          schema: {"type": "string", "enum": ["name", "state", "node", "pid", "restarts", "since", "reason", "job"]}
+        - name: descending
+          in: query
+          description: "Reverse the order"
+          schema: {"type": "boolean"}
+        - name: offset
+          in: query
+          description: "The number of matches to skip"
+          schema: {"type": "integer", "minimum": 0, "maximum": 200000}
+      responses:
+        "200":
+          description: "The range and the counts"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/SearchResult"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/start:
     post:
@@ -1340,6 +1402,7 @@ paths:
         - {"$ref": "#/components/parameters/cursor"}
         - {"name": "supervisor", "in": "query", "description": "Only services of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
         - {"name": "owner", "in": "query", "description": "Only services of this owner", "schema": {"type": "string"}}
+        - {"$ref": "#/components/parameters/specs"}
       responses:
         "200":
           description: "Sorted by name"
@@ -4078,10 +4141,15 @@ components:
       in: query
       description: "Validate the request and return the plan, without changing anything"
       schema: {"type": "boolean"}
+    specs:
+      name: specs
+      in: query
+      description: "Include whole specs. By default, `spec` has only name, supervisor, service, owner, description, groups, restart, schedule and, if it has at most 256 bytes, env"
+      schema: {"type": "boolean"}
     limit:
       name: limit
       in: query
-      description: "Maximum number of items"
+      description: "Maximum number of items. A page also ends at about 1 MiB, so a shorter page need not be the last"
       schema: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "default": 100}
     cursor:
       name: cursor
@@ -4145,6 +4213,16 @@ components:
     NotModified:
       description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, a supervisor's `counts`, a service's `deployment` and numbers of replicas"
   schemas:
+    SearchResult:
+      type: "object"
+      required: ["items", "matches", "children", "expected", "running", "by_state"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/ListedChild"}}
+        matches: {"type": "integer", "format": "int64", "description": "Children that pass all filters."}
+        children: {"type": "integer", "format": "int64", "description": "Examined children that the token may read, regardless of the filters."}
+        expected: {"type": "integer", "format": "int64", "description": "Those of `children` that should be running."}
+        running: {"type": "integer", "format": "int64", "description": "Those of `children` that are running."}
+        by_state: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Children that pass all filters other than `state`."}
     GroupMembers:
       type: object
       required: ["name", "members", "next_cursor"]

@@ -415,6 +415,7 @@ void http_thread_clear(struct http_thread *thread)
     finish_operations(thread->done_first);
     thread->done_first = thread->done_last = NULL;
     waiters_free(thread->waiters);
+    renderings_clear(&thread->renderings);
     uv_loop_close(&thread->loop);
     g_mutex_clear(&thread->mutex);
 }

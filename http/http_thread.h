@@ -76,6 +76,7 @@ struct http_thread {
     unsigned event_streams;
     struct response_budget assignment_budget;
 
+    struct renderings renderings;
     struct metrics metrics;
     GHashTable *verified_tokens; /* hash of a child's token → the public key that signed it */
 

@@ -7,8 +7,11 @@ http_libhttp_a_SOURCES = \
 	http/http_server.c http/http_server.h \
 	http/http_thread.c http/http_thread.h \
 	http/metrics.c http/metrics.h \
+	http/list.c http/list.h \
 	http/reading.c http/reading.h \
 	http/admission.c http/admission.h http/overloads.c http/overloads.h \
+	http/sharing.c http/sharing.h \
+	http/slices.c http/slices.h \
 	http/refusal_counts.c http/refusal_counts.h \
 	http/render.c http/render.h \
 	http/request.c http/request.h \
@@ -46,6 +49,7 @@ http_libhttp_a_SOURCES = \
 	http/api/problems.c http/api/problems.h \
 	http/api/revisions.c \
 	http/api/runs.c \
+	http/api/search.c \
 	http/api/secrets.c \
 	http/api/services.c http/api/services.h \
 	http/api/workers.c http/api/workers.h \

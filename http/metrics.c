@@ -175,10 +175,8 @@ static void append_tokens(GString *out, struct request *request)
 
 /* No subject needs escaping: each is a valid name or a number. The right to read the metrics
  * covers all subjects, even without the right to read their records. */
-static void append_problems(GString *out, struct request *request)
+static void append_problems(GString *out, const Brood__ClusterProblems *problems)
 {
-    message_autofree Brood__ClusterProblems *problems =
-        problems_find(request, NULL, SEVERITY(INFO));
     append_head(out, "brood_problems", "gauge", "Problems as in GET /v1/status, by code.");
     for (size_t i = 0; i < problems->n_counts; i++) {
         g_string_append_printf(out, "brood_problems{code=\"%s\"} %u\n", problems->counts[i]->key,
@@ -358,9 +356,8 @@ struct service_writer {
     GString *lines[G_N_ELEMENTS(service_metrics)]; /* a metric's lines must be contiguous */
 };
 
-static bool write_service(const Brood__Service *service, void *data)
+static void write_service(const Brood__Service *service, struct service_writer *writer)
 {
-    struct service_writer *writer = data;
     uint32_t wanted = strcmp(service->desired, "running") == 0 ? service->count : 0;
     Brood__OnDemand limits = BROOD__ON_DEMAND__INIT;
     if (service->spec->on_demand != NULL) limits = *service->spec->on_demand;
@@ -382,19 +379,13 @@ static bool write_service(const Brood__Service *service, void *data)
             writer->lines[i], "%s{name=\"%s\",supervisor=\"%s\"} %" G_GUINT64_FORMAT "\n",
             service_metrics[i].name, service->name, service->spec->supervisor, values[i]);
     }
-    return true;
 }
 
-static void append_services(GString *out, struct request *request)
+static void append_services(GString *out, const struct service_writer *writer)
 {
-    struct service_writer writer = {.refusal_counts = request->thread->server->refusal_counts};
-    for (size_t i = 0; i < G_N_ELEMENTS(service_metrics); i++)
-        writer.lines[i] = g_string_new(NULL);
-    services_each(request, NULL, write_service, &writer);
     for (size_t i = 0; i < G_N_ELEMENTS(service_metrics); i++) {
         append_head(out, service_metrics[i].name, service_metrics[i].type, service_metrics[i].help);
-        g_string_append(out, writer.lines[i]->str);
-        g_string_free(writer.lines[i], TRUE);
+        g_string_append(out, writer->lines[i]->str);
     }
 }
 
@@ -432,11 +423,25 @@ static void append_deployments(GString *out, struct request *request)
     g_string_append(out, done->str);
 }
 
-/* ------------------------------------------------------------------ schedules */
+/* ------------------------------------------------------------------ children */
+
+/* Those before CHILD_UP exist for scheduled jobs. The others need ?children. */
+enum child_metric {
+    JOB_LAST_SUCCESS,
+    JOB_NEXT_DUE,
+    JOB_SUSPENDED,
+    JOB_STARTED,
+    JOB_SKIPPED,
+    JOB_MISSED,
+    CHILD_UP,
+    CHILD_RESTARTS,
+    JOB_FAILED,
+    CHILD_METRICS
+};
 
 static const struct {
     const char *name, *type, *help;
-} schedule_metrics[] = {
+} child_metrics[] = {
     {"brood_job_last_success_timestamp_seconds", "gauge",
      "When a run of a scheduled job last succeeded; 0 if none has."},
     {"brood_job_next_due_timestamp_seconds", "gauge",
@@ -445,46 +450,13 @@ static const struct {
     {"brood_job_started_total", "counter", "Scheduled runs that were started."},
     {"brood_job_skipped_total", "counter", "Scheduled runs that were skipped."},
     {"brood_job_missed_total", "counter", "Scheduled runs that were missed."},
+    {"brood_child_up", "gauge", "1 while a child that should run is running, 0 while it is not."},
+    {"brood_child_restarts_total", "counter",
+     "Restarts of a child after an exit that was not requested."},
+    {"brood_job_failed", "gauge",
+     "1 after a run fails, until a later run succeeds or the failure is dismissed."},
 };
-
-static void write_schedule(const struct child_record *child, GString *const *lines)
-{
-    const Brood__ScheduleRecord *record = child->rare->schedule;
-    const uint64_t values[G_N_ELEMENTS(schedule_metrics)] = {
-        child->rare->succeeded_at_ms / 1000,
-        record->next_due_at / 1000,
-        record->paused || child->desired == BROOD__DESIRED__DESIRED_STOPPED,
-        record->started,
-        record->skipped,
-        record->missed};
-    for (size_t i = 0; i < G_N_ELEMENTS(schedule_metrics); i++) {
-        g_string_append_printf(
-            lines[i], "%s{name=\"%s\",supervisor=\"%s\"} %" G_GUINT64_FORMAT "\n",
-            schedule_metrics[i].name, child->name, child->spec->supervisor, values[i]);
-    }
-}
-
-static void append_schedules(GString *out, struct request *request)
-{
-    GString *lines[G_N_ELEMENTS(schedule_metrics)];
-    g_autoptr(GPtrArray) jobs = children_collect(walk_scheduled(request_read_lock(request)));
-    request_read_unlock(request);
-    for (size_t i = 0; i < G_N_ELEMENTS(lines); i++)
-        lines[i] = g_string_new(NULL);
-    for (guint i = 0; i < jobs->len; i++)
-        write_schedule(jobs->pdata[i], lines);
-    for (size_t i = 0; i < G_N_ELEMENTS(lines); i++) {
-        append_head(out, schedule_metrics[i].name, schedule_metrics[i].type,
-                    schedule_metrics[i].help);
-        g_string_append(out, lines[i]->str);
-        g_string_free(lines[i], TRUE);
-    }
-}
-
-/* ------------------------------------------------------------------ ?children */
-
-/* Children per hold of the read lock. */
-#define WRITTEN_AT_ONCE 1000
+G_STATIC_ASSERT(G_N_ELEMENTS(child_metrics) == CHILD_METRICS);
 
 /* Jobs, and children that are stopped, completed or unknown, are neither up nor down. */
 static bool is_wanted(const struct child_record *child)
@@ -494,68 +466,42 @@ static bool is_wanted(const struct child_record *child)
            child->state != BROOD__CHILD_STATE__UNKNOWN && !spec_is_job(child->spec);
 }
 
-static void append_children(GString *out, struct request *request)
+static uint64_t child_value(enum child_metric metric, const struct child_record *child)
 {
-    /* A metric's lines must be contiguous. */
-    g_autoptr(GString) up = g_string_new(NULL), restarts = g_string_new(NULL),
-                       failed = g_string_new(NULL);
-    char *resume = NULL;
-    do {
-        g_autofree char *after = g_steal_pointer(&resume);
-        size_t written = 0;
-        EACH_CHILD (child, walk_children(request_read_lock(request), after)) {
-            const char *supervisor = child->spec->supervisor;
-            if (is_wanted(child)) {
-                g_string_append_printf(up, "brood_child_up{name=\"%s\",supervisor=\"%s\"} %d\n",
-                                       child->name, supervisor,
-                                       child->state == BROOD__CHILD_STATE__RUNNING);
-            }
-            if (spec_is_job(child->spec)) {
-                g_string_append_printf(failed,
-                                       "brood_job_failed{name=\"%s\",supervisor=\"%s\"} %d\n",
-                                       child->name, supervisor, child->rare->failed_run != 0);
-            }
-            g_string_append_printf(restarts,
-                                   "brood_child_restarts_total{name=\"%s\",supervisor=\"%s\"} %u\n",
-                                   child->name, supervisor, child_restarts(child));
-            if (++written < WRITTEN_AT_ONCE) continue;
-            resume = g_strdup(child->name);
-            break;
-        }
-        request_read_unlock(request);
-    } while (resume != NULL);
-    g_string_append_printf(
-        out,
-        "# HELP brood_child_up 1 while a child that should run is running, 0 while it is not.\n"
-        "# TYPE brood_child_up gauge\n"
-        "%s# HELP brood_child_restarts_total Restarts of a child after an exit that was not "
-        "requested.\n"
-        "# TYPE brood_child_restarts_total counter\n"
-        "%s# HELP brood_job_failed 1 after a run fails, until a later run succeeds or the failure "
-        "is dismissed.\n"
-        "# TYPE brood_job_failed gauge\n"
-        "%s",
-        up->str, restarts->str, failed->str);
+    const Brood__ScheduleRecord *schedule = child->rare->schedule;
+    switch (metric) {
+    case JOB_LAST_SUCCESS: return child->rare->succeeded_at_ms / 1000;
+    case JOB_NEXT_DUE: return schedule->next_due_at / 1000;
+    case JOB_SUSPENDED:
+        return schedule->paused || child->desired == BROOD__DESIRED__DESIRED_STOPPED;
+    case JOB_STARTED: return schedule->started;
+    case JOB_SKIPPED: return schedule->skipped;
+    case JOB_MISSED: return schedule->missed;
+    case CHILD_UP: return child->state == BROOD__CHILD_STATE__RUNNING;
+    case CHILD_RESTARTS: return child_restarts(child);
+    case JOB_FAILED: return child->rare->failed_run != 0;
+    default: g_assert_not_reached();
+    }
 }
 
-void metrics_get(struct request *request)
+static void append_child(GString *out, enum child_metric metric, const struct child_record *child)
 {
-    bool with_children = false;
+    if (metric == CHILD_UP && !is_wanted(child)) return;
+    if (metric == JOB_FAILED && !spec_is_job(child->spec)) return;
+    g_string_append_printf(out, "%s{name=\"%s\",supervisor=\"%s\"} %" G_GUINT64_FORMAT "\n",
+                           child_metrics[metric].name, child->name, child->spec->supervisor,
+                           child_value(metric, child));
+}
 
-    if (!request_flag(request, "children", &with_children)) return;
-    GString *out = g_string_sized_new(8192);
+/* ------------------------------------------------------------------ the response */
+
+#define CONTENT_TYPE "text/plain; version=0.0.4; charset=utf-8"
+
+/* The metrics that every server has. */
+static void append_server(GString *out, struct request *request)
+{
     const struct server_status *status = http_thread_status(request->thread);
     append_overview(out, request);
-    /* A follower's state can be arbitrarily old, and would then hide a problem or invent one. */
-    if (status->leads) {
-        append_problems(out, request);
-        append_counts(out, request);
-        append_deployments(out, request);
-        append_services(out, request);
-        append_schedules(out, request);
-        append_tokens(out, request);
-        if (with_children) append_children(out, request);
-    }
     append_raft(out, status);
     append_certificate(out, request->thread->server->options.tls, status);
     append_value(out, "brood_queue_length", "gauge",
@@ -567,6 +513,109 @@ void metrics_get(struct request *request)
     overloads_append_metric(request->thread->server->overloads, out);
     append_audit(out, request->thread->server->audit);
     append_durations(out, request->thread->server);
-    response_text(request, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8",
-                  g_string_free(out, FALSE));
+}
+
+/* The progress of the leader's response. */
+struct scrape {
+    GString *head; /* what precedes the services; empty once it is written */
+    struct service_writer services;
+    char *last_service;
+    enum child_metric metric, end_metric;
+    GPtrArray *children; /* those for which `metric` is written */
+    guint next_child;
+};
+
+static void scrape_free(void *data)
+{
+    struct scrape *scrape = data;
+    g_string_free(scrape->head, TRUE);
+    for (size_t i = 0; i < G_N_ELEMENTS(service_metrics); i++)
+        g_string_free(scrape->services.lines[i], TRUE);
+    g_free(scrape->last_service);
+    g_clear_pointer(&scrape->children, g_ptr_array_unref);
+    g_free(scrape);
+}
+
+static bool scrape_next_service(struct request *request)
+{
+    struct scrape *scrape = request->data;
+    g_autofree char *after = g_steal_pointer(&scrape->last_service);
+    message_autofree Brood__Service *service = services_describe_next(request, after);
+    if (service == NULL) return false;
+    write_service(service, &scrape->services);
+    scrape->last_service = g_strdup(service->name);
+    return true;
+}
+
+static void begin_child_metric(struct request *request, GString *out)
+{
+    struct scrape *scrape = request->data;
+    enum child_metric metric = scrape->metric;
+    append_head(out, child_metrics[metric].name, child_metrics[metric].type,
+                child_metrics[metric].help);
+    if (metric != JOB_LAST_SUCCESS && metric != CHILD_UP) return;
+    g_clear_pointer(&scrape->children, g_ptr_array_unref);
+    const struct state *state = request_read_lock_again(request);
+    scrape->children =
+        children_collect(metric == CHILD_UP ? walk_children(state, NULL) : walk_scheduled(state));
+    request_read_unlock(request);
+}
+
+static bool write_scrape(struct request *request, GString *out)
+{
+    struct scrape *scrape = request->data;
+    if (scrape->head->len > 0) {
+        g_string_append(out, scrape->head->str);
+        g_string_truncate(scrape->head, 0);
+        append_services(out, &scrape->services);
+    }
+    if (scrape->next_child == 0) begin_child_metric(request, out);
+    if (scrape->next_child < scrape->children->len) {
+        append_child(out, scrape->metric, scrape->children->pdata[scrape->next_child]);
+        scrape->next_child++;
+        return true;
+    }
+    scrape->next_child = 0;
+    scrape->metric++;
+    return scrape->metric < scrape->end_metric;
+}
+
+static void respond_scrape(struct request *request)
+{
+    slices_respond(request, CONTENT_TYPE, write_scrape);
+}
+
+/* A follower's state can be arbitrarily old, and would then hide a problem or invent one. So only
+ * the leader describes the cluster. */
+static void begin_scrape(struct request *request, const Brood__ClusterProblems *problems,
+                         bool leads)
+{
+    bool with_children = false;
+    if (!request_flag(request, "children", &with_children)) return;
+    GString *out = g_string_sized_new(8192);
+    append_server(out, request);
+    if (!leads) {
+        response_text(request, MHD_HTTP_OK, CONTENT_TYPE, g_string_free(out, FALSE));
+        return;
+    }
+    append_problems(out, problems);
+    append_counts(out, request);
+    append_deployments(out, request);
+    append_tokens(out, request);
+
+    struct scrape *scrape = g_new0(struct scrape, 1);
+    scrape->head = out;
+    scrape->end_metric = with_children ? CHILD_METRICS : CHILD_UP;
+    scrape->services.refusal_counts = request->thread->server->refusal_counts;
+    for (size_t i = 0; i < G_N_ELEMENTS(service_metrics); i++)
+        scrape->services.lines[i] = g_string_new(NULL);
+    request_set_data(request, scrape, scrape_free);
+    slices_run(request, scrape_next_service, respond_scrape);
+}
+
+void metrics_get(struct request *request)
+{
+    if (http_thread_status(request->thread)->leads)
+        problems_find(request, NULL, SEVERITY(INFO), begin_scrape);
+    else begin_scrape(request, NULL, false);
 }

@@ -34,32 +34,6 @@ void reading_tick(struct http_thread *thread);
  * the client must start over. `field` names the parameter. */
 bool reading_refuses_lost(struct request *request, uint64_t index, const char *field);
 
-/* ---- lists: {"items":[…],"next_cursor":…}, written item by item, since most items are cached text
- */
-
-struct list {
-    struct request *request;
-    GString *text;
-    char *after; /* the last name of the page before; NULL: from the beginning */
-    char *last;  /* the last name that was shown */
-    size_t limit, count;
-    bool more;
-};
-/* Begins a list that always fits one page. The names of its items may be NULL. */
-void list_init(struct list *list, struct request *request);
-/* Begins a page. Reads ?limit and ?cursor; false after responding with a problem. */
-bool list_open(struct list *list, struct request *request);
-/* Puts the items under `key` instead of "items", after a member "name". Before the first item. */
-void list_set_key(struct list *list, const char *key, const char *name);
-/* Is there room for one more? False also notes that there is more to come. */
-bool list_has_room(struct list *list);
-/* Adds the JSON text of the item called `name`, and frees that text. */
-void list_add(struct list *list, const char *name, char *text);
-void list_add_message(struct list *list, const char *name, const ProtobufCMessage *message);
-/* Responds, and clears the list. */
-void list_respond(struct list *list);
-void list_clear(struct list *list);
-
 /* Calls `then` if the cluster has reached `index`; otherwise responds with 409 `ahead`, because the
  * client would wait for ever. A leader decides after a barrier; a follower may just be behind, so
  * it waits a little. `field` names the parameter. */

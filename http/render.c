@@ -173,7 +173,8 @@ static Brood__ScheduleStatus *fill_schedule(const struct child_record *child,
     return status;
 }
 
-char *render_child_text(const struct child_record *child, const struct node_record *node)
+static char *encode_child(const struct child_record *child, const struct node_record *node,
+                          char *(*encode)(const ProtobufCMessage *message, size_t *size))
 {
     Brood__Child message = BROOD__CHILD__INIT;
     Brood__LastExit last_exit;
@@ -234,9 +235,20 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.binding = fill_binding(child, &binding);
     fill_runs(child, &message);
     message.schedule = fill_schedule(child, &schedule);
-    char *text = json_encode_text(&message.base, NULL);
+    char *text = encode(&message.base, NULL);
     arena_end(&arena);
     return text;
+}
+
+char *render_child_text(const struct child_record *child, const struct node_record *node)
+{
+    return encode_child(child, node, json_encode_text);
+}
+
+char *render_listed_child(const struct child_view *view, bool with_spec)
+{
+    return encode_child(view->child, view->node,
+                        with_spec ? json_encode_text : json_encode_summary);
 }
 
 char *render_name_text(const struct child_record *child, const struct node_record *node)

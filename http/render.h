@@ -25,6 +25,8 @@ child_renderer render_child, render_name;
  */
 char *render_child_text(const struct child_record *child, const struct node_record *node);
 char *render_name_text(const struct child_record *child, const struct node_record *node);
+/* An item of a list, for g_free. Without `with_spec`, it has only a summary of its spec. */
+char *render_listed_child(const struct child_view *view, bool with_spec);
 /* A child with a key as a Worker, for g_free. The caller holds the read lock. */
 char *render_worker(const struct state *state, const struct child_record *child);
 char *render_external_name(const struct name_record *record);

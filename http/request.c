@@ -879,6 +879,8 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
     gate_leave(request);
     g_free(request->owned_name);
     selection_free(request->about);
+    slices_clear(&request->slices);
+    sharing_leave(request);
     if (request->next != NULL) request->next->previous = request->previous;
     if (request->previous != NULL) request->previous->next = request->next;
     else thread->requests = request->next;

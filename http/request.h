@@ -10,6 +10,8 @@
 #include "http/admission.h"
 #include "http/auth/gate.h"
 #include "http/routes.h"
+#include "http/sharing.h"
+#include "http/slices.h"
 #include "http/target.h"
 #include "lib/model/fault.h"
 #include "lib/model/manifest/documents.h"
@@ -95,6 +97,8 @@ struct request {
     uint64_t number;
     void *data; /* see request_set_data */
     GDestroyNotify data_free;
+    struct slices slices;
+    struct sharing sharing;
 
     Brood__Condition condition; /* see request_condition */
     struct selection *about;    /* see about_read; may be NULL */

@@ -115,6 +115,16 @@ void response_text(struct request *request, unsigned status, const char *type, c
            MHD_create_response_from_buffer_with_free_callback(size, text, g_free));
 }
 
+void response_shared_json(struct request *request, GBytes *body)
+{
+    size_t size;
+    const void *text = g_bytes_get_data(body, &size);
+    admission_hold_response(request, size);
+    finish(request, MHD_HTTP_OK, "application/json",
+           MHD_create_response_from_buffer_with_free_callback_cls(
+               size, (void *)text, (GDestroyNotify)g_bytes_unref, g_bytes_ref(body)));
+}
+
 void response_json(struct request *request, unsigned status, char *text)
 {
     if (is_known(request)) {
@@ -122,7 +132,14 @@ void response_json(struct request *request, unsigned status, char *text)
         response_empty(request, MHD_HTTP_NOT_MODIFIED);
         return;
     }
-    response_text(request, status, "application/json", indent_if_pretty(request, text));
+    text = indent_if_pretty(request, text);
+    if (status != MHD_HTTP_OK || !request->has_index) {
+        response_text(request, status, "application/json", text);
+        return;
+    }
+    g_autoptr(GBytes) body = g_bytes_new_take(text, strlen(text));
+    sharing_offer(request, body);
+    response_shared_json(request, body);
 }
 
 void response_message(struct request *request, unsigned status, const ProtobufCMessage *message)

@@ -11,6 +11,8 @@
 /* JSON text; takes ownership of it (g_free). With request->etag set it carries an ETag, and a read
  * whose If-None-Match names it is 304. */
 void response_json(struct request *request, unsigned status, char *text);
+/* 200 with a JSON body that several responses share. Takes its own reference. */
+void response_shared_json(struct request *request, GBytes *body);
 /* A message as JSON. */
 void response_message(struct request *request, unsigned status, const ProtobufCMessage *message);
 /* An ActionResponse: what a write does, or would do, to the object in the path. */

@@ -66,7 +66,10 @@ const struct route routes[] = {
 
     ROUTE(GET, "/v1/children", READ, EACH, children_list, .interest = children_interest,
           .parameters = {"supervisor", "service", "group", "node", "state", "prefix", "failed_run",
-                         "about", PAGES}),
+                         "about", "specs", PAGES}),
+    ROUTE(GET, "/v1/search", READ, EACH, search_get,
+          .parameters = {"q", "names", "node", "supervisor", "workload", "state", "kind", "sort",
+                         "descending", "offset", "limit", "specs"}),
     ROUTE(GET, CHILD, READ, CHILD, children_get, WATCHES(CHILD), .parameters = {"explain"}),
     ROUTE(PUT, CHILD, DEPLOY, CHILD, children_put, .goal = GOAL_RUNNING,
           .parameters = {"replace", "adopt", WAIT, "stable_ms"}, .takes_yaml = true),
@@ -97,7 +100,7 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/proxy/routes", CALL, EACH, exposed_get, WATCHES(ROUTES)),
 
     ROUTE(GET, "/v1/services", READ, EACH, services_list, .interest = services_interest,
-          .parameters = {"supervisor", "owner", PAGES}),
+          .parameters = {"supervisor", "owner", "specs", PAGES}),
     ROUTE(GET, SERVICE, READ, CHILD, services_get, .interest = service_interest),
     ROUTE(PUT, SERVICE, DEPLOY, CHILD, manifests_apply, .goal = GOAL_DEPLOYED,
           .parameters = {"adopt", WAIT, "stable_ms", "force"}, .takes_yaml = true),

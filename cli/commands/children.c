@@ -101,7 +101,7 @@ static void show_replicas(struct api *api, const struct resource *resource)
 {
     g_autofree char *path = resource_replicas_path(resource);
     g_auto(api_response) list = {0};
-    if (!pages_get(api, path, 0, 0, &list)) return;
+    if (!pages_get(api, path, &list)) return;
     JSON_EACH (replica, pages_items(&list))
         show_state_line(name_of(replica), replica);
 }

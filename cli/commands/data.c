@@ -48,8 +48,7 @@ static int run_data(const struct invocation *call)
     g_autoptr(cJSON) list = cJSON_CreateObject();
     cJSON *items = cJSON_AddArrayToObject(list, "items");
     g_auto(api_response) nodes = {0};
-    if (call->count == 0 && !pages_get(call->api, "/v1/nodes", 0, 0, &nodes))
-        return api_fail(&nodes);
+    if (call->count == 0 && !pages_get(call->api, "/v1/nodes", &nodes)) return api_fail(&nodes);
     int exit_code = call->count > 0 ? list_node(call->api, call->arguments[0], items) : EXIT_DONE;
     if (exit_code != EXIT_DONE) return exit_code;
     JSON_EACH (node, pages_items(&nodes))

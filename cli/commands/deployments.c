@@ -31,7 +31,7 @@ static int add_rollouts(struct api *api, const char *name, bool or_latest, GPtrA
 {
     g_autofree char *path = api_path("/v1/deployments?about=", name, "");
     g_auto(api_response) list = {0};
-    if (!pages_get(api, path, 0, 0, &list)) return api_fail(&list);
+    if (!pages_get(api, path, &list)) return api_fail(&list);
     const cJSON *latest = cJSON_GetArrayItem(pages_items(&list), 0);
     guint before = ids->len;
     JSON_EACH (item, pages_items(&list))

@@ -6,6 +6,7 @@
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
+#include "lib/model/json/yaml.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -35,13 +36,17 @@ static const struct cli_option ps_options[] = {
     {0},
 };
 
-static char *list_path(void)
+static char *list_path(bool with_specs)
 {
-    const struct api_filter filters[] = {
-        {"service", options.service}, {"supervisor", options.supervisor},
-        {"group", options.group},     {"node", options.node},
-        {"state", options.state},     {"prefix", options.prefix},
-        {"about", options.about},     {0}};
+    const struct api_filter filters[] = {{"service", options.service},
+                                         {"supervisor", options.supervisor},
+                                         {"group", options.group},
+                                         {"node", options.node},
+                                         {"state", options.state},
+                                         {"prefix", options.prefix},
+                                         {"about", options.about},
+                                         {"specs", with_specs ? "true" : NULL},
+                                         {0}};
     return api_list_path("/v1/children", filters);
 }
 
@@ -77,7 +82,7 @@ const struct command jobs_command = {
     .description = "Lists the children that run to completion, once or on a schedule.",
     .run = run_listing,
     .data = &(const struct listing){"/v1/children", child_columns, .problems_first = true,
-                                    .filter = is_job},
+                                    .filter = is_job, .has_specs = true},
 };
 
 static const struct column wide_columns[] = {
@@ -111,15 +116,6 @@ static const struct column replica_columns[] = {
     {"REASON", "reason", cell_text},       {0},
 };
 
-static char *children_table(cJSON *items, bool wide)
-{
-    sort_problems_first(items);
-    struct table *table = columns_table(wide ? wide_columns : child_columns, items);
-    char *text = table_format(table, terminal_has_colours(), wide ? 0 : terminal_width());
-    table_free(table);
-    return text;
-}
-
 /* The servers keep `meta` packed and have no index of it, so this filter is the client's. */
 static bool has_wanted_meta(const cJSON *child)
 {
@@ -131,102 +127,182 @@ static bool has_wanted_meta(const cJSON *child)
     return true;
 }
 
-/* Warns of each service of these children that is left on mixed revisions. The warning goes to
- * stderr, so that the table remains a table. */
-static void warn_of_mixed(struct api *api, const cJSON *children)
+/* One pass over the list. It keeps only the cells of the table, so that its memory does not depend
+ * on the size of the children's JSON. */
+struct pass {
+    const struct column *columns;
+    struct table *table;  /* NULL: the output is not a table */
+    GString *text;        /* any other output that is not printed yet */
+    GChecksum *checksum;  /* of the pages, with --watch */
+    GHashTable *services; /* the names of those whose replicas are listed */
+    struct usage_lookup usage;
+    bool folds_workers; /* an on-demand service has one row in place of its workers */
+    size_t pages, children;
+};
+
+static void pass_init(struct pass *pass, struct api *api)
 {
-    g_autoptr(GHashTable) listed = g_hash_table_new(g_str_hash, g_str_equal);
-    JSON_EACH (item, children)
-        if (replica_service(item) != NULL) g_hash_table_add(listed, (char *)replica_service(item));
-    g_auto(api_response) services = {0};
-    if (g_hash_table_size(listed) == 0 || !pages_get(api, "/v1/services", 0, 0, &services)) return;
+    g_autofree char *path = list_path(false);
+    *pass = (struct pass){.columns =
+                              global_options.output == OUTPUT_WIDE ? wide_columns : child_columns,
+                          .text = g_string_new(NULL),
+                          .checksum = g_checksum_new(G_CHECKSUM_SHA256),
+                          .services = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL),
+                          .usage = {.api = api,
+                                    .query = {.node = options.node,
+                                              .service = options.service,
+                                              .about = options.about}},
+                          .folds_workers = strchr(path, '=') == NULL && options.meta == NULL};
+    if (output_is_for_people()) pass->table = columns_table(pass->columns, NULL);
+}
+
+static void pass_clear(struct pass *pass)
+{
+    table_free(pass->table);
+    g_string_free(pass->text, TRUE);
+    g_checksum_free(pass->checksum);
+    g_hash_table_unref(pass->services);
+    usage_lookup_finish(&pass->usage);
+}
+
+static void add_row(struct pass *pass, const cJSON *item)
+{
+    columns_add_row(pass->table, pass->columns, item);
+    table_rank_row(pass->table, state_rank(json_string(item, "state")));
+}
+
+/* Appends an item of the document {"items":[…],"next_cursor":null}, as JSON or YAML. */
+static void append_item(struct pass *pass, cJSON *child)
+{
+    if (global_options.yaml) {
+        g_autoptr(cJSON) list = cJSON_CreateObject();
+        cJSON_AddItemReferenceToArray(cJSON_AddArrayToObject(list, "items"), child);
+        g_autofree char *yaml = yaml_write(list);
+        size_t repeated = pass->children == 0 ? 0 : strlen("---\nitems:\n");
+        g_string_append(pass->text, yaml + repeated);
+        return;
+    }
+    g_autofree char *json = cJSON_PrintUnformatted(child);
+    g_string_append(pass->text, pass->children == 0 ? "{\"items\":[" : ",");
+    g_string_append(pass->text, json);
+}
+
+static void add_child(struct pass *pass, cJSON *child)
+{
+    if (global_options.output == OUTPUT_JSON) {
+        append_item(pass, child);
+    } else if (global_options.output == OUTPUT_NAME) {
+        g_string_append_printf(pass->text, "%s\n", name_of(child));
+    } else if (!pass->folds_workers || json_string(child, "key") == NULL) {
+        if (global_options.output == OUTPUT_WIDE) usage_lookup_add(&pass->usage, child);
+        if (replica_service(child) != NULL)
+            g_hash_table_add(pass->services, g_strdup(replica_service(child)));
+        add_row(pass, child);
+    }
+    pass->children++;
+}
+
+static void add_page(cJSON *page, void *data)
+{
+    struct pass *pass = data;
+    pass->pages++;
+    if (options.watch) {
+        g_autofree char *json = cJSON_PrintUnformatted(page);
+        if (json != NULL) g_checksum_update(pass->checksum, (const guchar *)json, -1);
+    }
+    JSON_EACH (child, json_member(page, "items"))
+        if (options.meta == NULL || has_wanted_meta(child)) add_child(pass, child);
+    if (options.watch) return; /* it prints only a list that has changed */
+    fputs(pass->text->str, stdout);
+    g_string_truncate(pass->text, 0);
+}
+
+/* Warns of each listed service that is left on mixed revisions. The warning goes to stderr, so that
+ * the table remains a table. */
+static void warn_of_mixed(const struct pass *pass, const cJSON *services)
+{
     fflush(stdout);
-    JSON_EACH (item, pages_items(&services)) {
-        if (!json_true(item, "mixed") || !g_hash_table_contains(listed, name_of(item))) continue;
+    JSON_EACH (item, services) {
+        if (!json_true(item, "mixed") || !g_hash_table_contains(pass->services, name_of(item)))
+            continue;
         g_autofree char *detail = service_mixed_detail(item), *advice = service_mixed_advice(item);
         fprintf(stderr, "warning: service %s has %s; %s\n", name_of(item), detail, advice);
     }
 }
 
-/* Replaces the workers of each on-demand service with one row, unless the list is filtered. */
-static void fold_workers(struct api *api, cJSON *items)
+static void add_on_demand_rows(struct pass *pass, const cJSON *services)
 {
-    g_autofree char *path = list_path();
-    g_auto(api_response) services = {0};
-    if (strchr(path, '=') != NULL || options.meta != NULL ||
-        !pages_get(api, "/v1/services", 0, 0, &services))
-        return;
-    for (cJSON *child = cJSON_GetArrayItem(items, 0), *next = NULL; child != NULL; child = next) {
-        next = child->next;
-        if (json_string(child, "key") != NULL)
-            cJSON_Delete(cJSON_DetachItemViaPointer(items, child));
-    }
-    JSON_EACH (service, pages_items(&services)) {
+    JSON_EACH (service, services) {
         if (!json_true(service, "on_demand")) continue;
         g_autofree char *summary =
             g_strdup_printf("on demand: %.0f awake, %.0f asleep", json_number(service, "replicas"),
                             json_number(service, "sleeping"));
-        cJSON *row = cJSON_Duplicate(service, true);
-        cJSON_AddStringToObject(row, "reason", summary);
-        cJSON_AddItemToArray(items, row);
+        cJSON_AddStringToObject(service, "reason", summary);
+        add_row(pass, service);
+        g_hash_table_add(pass->services, g_strdup(name_of(service)));
     }
 }
 
-static void print_children(struct api *api, struct api_response *response)
+static bool is_mixed_or_on_demand(const cJSON *service)
 {
-    if (options.meta != NULL) pages_filter(response, has_wanted_meta);
-    cJSON *items = json_member(response->json, "items");
-    switch (global_options.output) {
-    case OUTPUT_JSON: show_json_text(response->body); break;
-    case OUTPUT_NAME:
-        JSON_EACH (item, items)
-            printf("%s\n", name_of(item));
-        break;
-    case OUTPUT_TABLE:
-    case OUTPUT_WIDE: {
-        struct usage_query query = {
-            .node = options.node, .service = options.service, .about = options.about};
-        if (global_options.output == OUTPUT_WIDE) usage_add_to_children(api, &query, items);
-        fold_workers(api, items);
-        g_autofree char *text = children_table(items, global_options.output == OUTPUT_WIDE);
-        if (options.watch && terminal_has_colours()) fputs("\033[H\033[2J\033[3J", stdout);
-        fputs(text, stdout);
-        warn_of_mixed(api, items);
-        if (options.watch && !terminal_has_colours()) putchar('\n');
-        break;
-    }
-    }
-    fflush(stdout);
+    return json_true(service, "mixed") || json_true(service, "on_demand");
 }
 
-static int watch_children(struct api *api, const char *path)
+static int print_table(struct api *api, struct pass *pass)
 {
-    uint64_t index = 0;
-    g_autofree char *shown = NULL;
-    for (;;) {
-        g_auto(api_response) response = {0};
-        if (!pages_get(api, path, index, WATCH_QUERY_MS, &response)) return api_fail(&response);
-        bool changed = g_strcmp0(response.body, shown) != 0;
-        g_free(shown);
-        shown = g_strdup(response.body);
-        index = MAX(response.index, 1);
-        bool many = cJSON_GetArraySize(pages_items(&response)) > 1000;
-        if (changed) print_children(api, &response);
-        if (ferror(stdout)) return EXIT_FAILED;
-        if (many) index = 0;
-        g_usleep((many ? WATCH_PAGES_MS : WATCH_PAUSE_MS) * 1000);
+    bool wide = global_options.output == OUTPUT_WIDE;
+    g_auto(api_response) services = {0};
+    if (pass->folds_workers || g_hash_table_size(pass->services) > 0) {
+        const char *path = wide ? "/v1/services?specs" : "/v1/services";
+        if (!pages_get_under(api, path, "items", is_mixed_or_on_demand, &services))
+            return api_fail(&services);
     }
+    if (pass->folds_workers) add_on_demand_rows(pass, pages_items(&services));
+    usage_lookup_finish(&pass->usage);
+    table_sort(pass->table);
+    g_autofree char *text =
+        table_format(pass->table, terminal_has_colours(), wide ? 0 : terminal_width());
+    if (options.watch && terminal_has_colours()) fputs("\033[H\033[2J\033[3J", stdout);
+    fputs(text, stdout);
+    warn_of_mixed(pass, pages_items(&services));
+    if (options.watch && !terminal_has_colours()) putchar('\n');
+    return EXIT_DONE;
+}
+
+static int print_rest(struct api *api, struct pass *pass)
+{
+    if (pass->table != NULL) return print_table(api, pass);
+    fputs(pass->text->str, stdout);
+    if (global_options.output != OUTPUT_JSON) return EXIT_DONE;
+    if (pass->children == 0) show_json_text("{\"items\":[],\"next_cursor\":null}");
+    else puts(global_options.yaml ? "next_cursor: null" : "],\"next_cursor\":null}");
+    return EXIT_DONE;
 }
 
 static int run_ps(const struct invocation *call)
 {
     options.about = call->arguments[0];
-    g_autofree char *path = list_path();
-    if (options.watch) return watch_children(call->api, path);
-    g_auto(api_response) response = {0};
-    if (!pages_get(call->api, path, 0, 0, &response)) return api_fail(&response);
-    print_children(call->api, &response);
-    return EXIT_DONE;
+    g_autofree char *path =
+        list_path(global_options.output == OUTPUT_JSON || global_options.output == OUTPUT_WIDE);
+    g_autofree char *shown = NULL;
+    uint64_t index = 0;
+    for (;;) {
+        __attribute__((cleanup(pass_clear))) struct pass pass;
+        pass_init(&pass, call->api);
+        g_auto(api_response) response = {0};
+        if (!pages_each(call->api, path, index, WATCH_QUERY_MS, add_page, &pass, &response))
+            return api_fail(&response);
+        const char *checksum = g_checksum_get_string(pass.checksum);
+        int exit_code = EXIT_DONE;
+        if (g_strcmp0(checksum, shown) != 0) exit_code = print_rest(call->api, &pass);
+        fflush(stdout);
+        if (!options.watch || exit_code != EXIT_DONE) return exit_code;
+        if (ferror(stdout)) return EXIT_FAILED;
+        g_free(shown);
+        shown = g_strdup(checksum);
+        index = pass.pages > 1 ? 0 : MAX(response.index, 1);
+        g_usleep((pass.pages > 1 ? WATCH_PAGES_MS : WATCH_PAUSE_MS) * 1000);
+    }
 }
 
 const struct command ps_command = {
@@ -261,7 +337,7 @@ static int print_service(struct api *api, const struct resource *resource)
     }
     g_autofree char *path = resource_replicas_path(resource);
     g_auto(api_response) replicas = {0};
-    if (!pages_get(api, path, 0, 0, &replicas)) return api_fail(&replicas);
+    if (!pages_get(api, path, &replicas)) return api_fail(&replicas);
     cJSON *items = json_member(replicas.json, "items");
     usage_add_to_children(api, &(struct usage_query){.service = resource->name}, items);
     show_service(resource->service);

@@ -84,8 +84,7 @@ static bool confirm_merged_end(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children?stale&about=", name, "");
     g_auto(api_response) list = {0};
-    if (!pages_get(api, path, 0, 0, &list) || cJSON_GetArraySize(pages_items(&list)) == 0)
-        return false;
+    if (!pages_get(api, path, &list) || cJSON_GetArraySize(pages_items(&list)) == 0) return false;
     JSON_EACH (replica, pages_items(&list))
         if (!has_finished(replica)) return false;
     fprintf(stderr, "brood: '%s' has ended: every replica has completed or failed\n", name);

@@ -41,7 +41,8 @@ static int run_services(const struct invocation *call)
     const struct api_filter filters[] = {
         {"owner", options.owner}, {"supervisor", options.supervisor}, {0}};
     g_autofree char *path = api_list_path("/v1/services", filters);
-    return show_list(call->api, &(struct listing){.path = path, .columns = service_columns});
+    return show_list(
+        call->api, &(struct listing){.path = path, .has_specs = true, .columns = service_columns});
 }
 
 const struct command services_command = {

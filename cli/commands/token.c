@@ -72,7 +72,7 @@ static void warn_if_open(const cJSON *self)
 static int find_id(struct api *api, const char *word, char **id)
 {
     g_auto(api_response) list = {0};
-    if (!pages_get_under(api, "/v1/tokens", "items", &list)) return api_fail(&list);
+    if (!pages_get(api, "/v1/tokens", &list)) return api_fail(&list);
     const cJSON *found = NULL;
     unsigned count = 0;
     JSON_EACH (token, pages_items(&list)) {

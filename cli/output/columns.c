@@ -3,6 +3,12 @@
 #include "cli/output/show.h"
 #include <string.h>
 
+void columns_add_row(struct table *table, const struct column *columns, const cJSON *item)
+{
+    for (const struct column *column = columns; column->heading != NULL; column++)
+        column->cell(table, column->field == NULL ? item : json_member_at(item, column->field));
+}
+
 struct table *columns_table(const struct column *columns, const cJSON *items)
 {
     g_autoptr(GPtrArray) headings = g_ptr_array_new();
@@ -10,10 +16,8 @@ struct table *columns_table(const struct column *columns, const cJSON *items)
         g_ptr_array_add(headings, (char *)column->heading);
     g_ptr_array_add(headings, NULL);
     struct table *table = table_new((const char *const *)headings->pdata);
-    JSON_EACH (item, items) {
-        for (const struct column *column = columns; column->heading != NULL; column++)
-            column->cell(table, column->field == NULL ? item : json_member_at(item, column->field));
-    }
+    JSON_EACH (item, items)
+        columns_add_row(table, columns, item);
     return table;
 }
 

@@ -23,6 +23,8 @@ struct column {
 
 /* One row for each item of an array or object, which may be NULL. For table_free. */
 struct table *columns_table(const struct column *columns, const cJSON *items);
+/* Adds a row to a table that has these columns. */
+void columns_add_row(struct table *table, const struct column *columns, const cJSON *item);
 
 cell_function cell_text;
 cell_function cell_number;   /* a missing one shows as 0 */

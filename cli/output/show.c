@@ -119,9 +119,12 @@ int show_list(struct api *api, const struct listing *listing)
 {
     const char *key = listing->key != NULL ? listing->key : "items";
     g_auto(api_response) response = {0};
-    if (!pages_get_under(api, listing->path, key, &response)) return api_fail(&response);
+    g_autoptr(GString) path = g_string_new(listing->path);
+    if (listing->has_specs && global_options.output == OUTPUT_JSON)
+        g_string_append(path, strchr(path->str, '?') == NULL ? "?specs" : "&specs");
+    if (!pages_get_under(api, path->str, key, listing->filter, &response))
+        return api_fail(&response);
     cJSON *items = json_member(response.json, key);
-    if (listing->filter != NULL) pages_filter(&response, listing->filter);
     if (global_options.output == OUTPUT_JSON) {
         show_json_text(response.body);
     } else if (global_options.output == OUTPUT_NAME) {

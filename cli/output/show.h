@@ -19,7 +19,8 @@ struct listing {
     const struct column *columns;
     const char *key;                   /* of the array in a page; NULL: "items" */
     bool problems_first;               /* the order of the table; see sort_problems_first */
-    bool (*filter)(const cJSON *item); /* see pages_filter; NULL: all items */
+    bool (*filter)(const cJSON *item); /* which items are shown; NULL: all */
+    bool has_specs; /* -o json requests whole specs, so that its output can be applied */
 };
 /* Gets all pages of the list, and prints it as -o says. Returns the exit code. */
 int show_list(struct api *api, const struct listing *listing);

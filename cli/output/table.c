@@ -1,24 +1,22 @@
 #include "cli/output/table.h"
 #include <glib.h>
 #include <stdarg.h>
+#include <stdlib.h>
 
 #define GAP 2
 
 struct cell {
     char *text;
     unsigned colour;
+    unsigned rank; /* of its row; only in the first column */
 };
 
 struct table {
     char **headings;
     unsigned columns;
     GArray *cells;
+    GStringChunk *texts; /* of the cells, many of which are equal */
 };
-
-static void cell_clear(void *cell)
-{
-    g_free(((struct cell *)cell)->text);
-}
 
 struct table *table_new(const char *const *headings)
 {
@@ -27,7 +25,7 @@ struct table *table_new(const char *const *headings)
     table->headings = g_strdupv((char **)headings);
     table->columns = g_strv_length(table->headings);
     table->cells = g_array_new(FALSE, FALSE, sizeof(struct cell));
-    g_array_set_clear_func(table->cells, cell_clear);
+    table->texts = g_string_chunk_new(4096);
     return table;
 }
 
@@ -35,6 +33,7 @@ void table_free(struct table *table)
 {
     if (table == NULL) return;
     g_array_unref(table->cells);
+    g_string_chunk_free(table->texts);
     g_strfreev(table->headings);
     g_free(table);
 }
@@ -60,7 +59,9 @@ char *text_for_terminal(const char *text)
 void table_add_coloured(struct table *table, const char *text, unsigned colour)
 {
     struct cell cell = {.colour = colour};
-    cell.text = text == NULL || *text == '\0' ? g_strdup("-") : text_for_terminal(text);
+    g_autofree char *shown =
+        text == NULL || *text == '\0' ? g_strdup("-") : text_for_terminal(text);
+    cell.text = g_string_chunk_insert_const(table->texts, shown);
     g_array_append_val(table->cells, cell);
 }
 
@@ -76,6 +77,25 @@ void table_add_format(struct table *table, const char *format, ...)
     g_autofree char *text = g_strdup_vprintf(format, arguments);
     va_end(arguments);
     table_add(table, text);
+}
+
+static int compare_rows(const void *first, const void *second)
+{
+    const struct cell *left = first, *right = second;
+    if (left->rank != right->rank) return left->rank < right->rank ? -1 : 1;
+    return g_strcmp0(left->text, right->text);
+}
+
+void table_rank_row(struct table *table, unsigned rank)
+{
+    g_array_index(table->cells, struct cell, table->cells->len - table->columns).rank = rank;
+}
+
+void table_sort(struct table *table)
+{
+    if (table->cells->len == 0) return;
+    qsort(table->cells->data, table->cells->len / table->columns,
+          table->columns * sizeof(struct cell), compare_rows);
 }
 
 /* Columns that a letter takes on the screen. */

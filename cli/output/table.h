@@ -15,6 +15,10 @@ void table_add_format(struct table *table, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* The same in a colour: an SGR number, such as 31 for red; 0 is none. */
 void table_add_coloured(struct table *table, const char *text, unsigned colour);
+/* Sets the rank of the row that has just been completed. The default is 0. */
+void table_rank_row(struct table *table, unsigned rank);
+/* Sorts the rows by their rank, and then by their first column. */
+void table_sort(struct table *table);
 /* The rows under their headings, each with a line end, without spaces at line ends. Newly
  * allocated. The last column is cut at `width` columns of the screen (0: never). */
 char *table_format(const struct table *table, bool coloured, unsigned width);

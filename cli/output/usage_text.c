@@ -28,27 +28,44 @@ static void warn_of_nodes(const cJSON *nodes, GHashTable *hosts)
     }
 }
 
-void usage_add_to_children(struct api *api, const struct usage_query *query, cJSON *children)
+static void load_report(struct usage_lookup *lookup)
 {
-    g_autoptr(GHashTable) by_name = g_hash_table_new(g_str_hash, g_str_equal);
-    g_autoptr(GHashTable) hosts = g_hash_table_new(g_str_hash, g_str_equal);
-    JSON_EACH (item, children) {
-        if (json_string(item, "node") == NULL || json_number(item, "pid") <= 0) continue;
-        g_hash_table_insert(by_name, (char *)json_string_or_empty(item, "name"), item);
-        g_hash_table_add(hosts, (char *)json_string(item, "node"));
-    }
-    if (g_hash_table_size(by_name) == 0) return;
-    g_auto(api_response) response = {0};
-    if (!usage_get_report(api, query, &response)) {
-        fprintf(stderr, "warning: cannot get the resource usage: %s\n", response.error);
+    lookup->by_name = g_hash_table_new(g_str_hash, g_str_equal);
+    lookup->hosts = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    if (!usage_get_report(lookup->api, &lookup->query, &lookup->report)) {
+        fprintf(stderr, "warning: cannot get the resource usage: %s\n", lookup->report.error);
         return;
     }
-    warn_of_nodes(json_member(response.json, "nodes"), hosts);
-    JSON_EACH (item, json_member(response.json, "children")) {
-        cJSON *child = g_hash_table_lookup(by_name, json_string_or_empty(item, "name"));
-        if (child != NULL && json_string(item, "at") != NULL)
-            json_put(child, "usage", cJSON_Duplicate(item, true));
+    JSON_EACH (item, json_member(lookup->report.json, "children")) {
+        if (json_string(item, "at") != NULL)
+            g_hash_table_insert(lookup->by_name, (char *)json_string_or_empty(item, "name"), item);
     }
+}
+
+void usage_lookup_add(struct usage_lookup *lookup, cJSON *child)
+{
+    if (json_string(child, "node") == NULL || json_number(child, "pid") <= 0) return;
+    if (lookup->by_name == NULL) load_report(lookup);
+    g_hash_table_add(lookup->hosts, g_strdup(json_string(child, "node")));
+    const cJSON *usage = g_hash_table_lookup(lookup->by_name, json_string_or_empty(child, "name"));
+    if (usage != NULL) json_put(child, "usage", cJSON_Duplicate(usage, true));
+}
+
+void usage_lookup_finish(struct usage_lookup *lookup)
+{
+    if (lookup->by_name == NULL) return;
+    warn_of_nodes(json_member(lookup->report.json, "nodes"), lookup->hosts);
+    g_clear_pointer(&lookup->by_name, g_hash_table_unref);
+    g_clear_pointer(&lookup->hosts, g_hash_table_unref);
+    api_response_clear(&lookup->report);
+}
+
+void usage_add_to_children(struct api *api, const struct usage_query *query, cJSON *children)
+{
+    struct usage_lookup lookup = {.api = api, .query = *query};
+    JSON_EACH (child, children)
+        usage_lookup_add(&lookup, child);
+    usage_lookup_finish(&lookup);
 }
 
 /* These format integers, because printf's decimal point depends on the locale. */

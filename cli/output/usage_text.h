@@ -20,6 +20,17 @@ bool usage_get_report(struct api *api, const struct usage_query *query,
  * known. Warns on stderr of each of their nodes that did not respond. */
 void usage_add_to_children(struct api *api, const struct usage_query *query, cJSON *children);
 
+/* The same for one child at a time. Set `api` and `query`, and leave the other members zero. */
+struct usage_lookup {
+    struct api *api;
+    struct usage_query query;
+    struct api_response report; /* fetched for the first child that has a process */
+    GHashTable *by_name, *hosts;
+};
+void usage_lookup_add(struct usage_lookup *lookup, cJSON *child);
+/* Prints the warnings, and frees the report. */
+void usage_lookup_finish(struct usage_lookup *lookup);
+
 /* Pure. Each takes a number, and returns a newly allocated text: "-" if the value is not known. */
 char *usage_cpu_text(const cJSON *millis);  /* "12.5%"; 100% is one processor */
 char *usage_bytes_text(const cJSON *bytes); /* "0B", "340KiB", "1.5GiB" */

@@ -3,7 +3,7 @@
 #include "controlplane/blobs/blob_store.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"

@@ -4,7 +4,7 @@
 #include "http/api/about.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/render.h"
 #include "http/response.h"
 #include "http/waiting.h"
@@ -65,9 +65,6 @@ void children_get(struct request *request)
 
 /* ------------------------------------------------------------------ all */
 
-/* Records per hold of the read lock. */
-#define SCAN_BATCH 1000
-
 static bool passes_filter(const struct waiter_interest *filter, const struct child_record *child)
 {
     return (filter->prefix == NULL || g_str_has_prefix(child->name, filter->prefix)) &&
@@ -76,18 +73,6 @@ static bool passes_filter(const struct waiter_interest *filter, const struct chi
            (filter->supervisor == NULL ||
             strcmp(child->spec->supervisor, filter->supervisor) == 0) &&
            (filter->group == NULL || child_in_group(child, filter->group));
-}
-
-/* False: the list is full. */
-static bool add_views(struct list *list, const GArray *views)
-{
-    for (guint i = 0; i < views->len; i++) {
-        const struct child_view *view = &g_array_index(views, struct child_view, i);
-
-        if (!list_has_room(list)) return false;
-        list_add(list, view->child->name, render_child_text(view->child, view->node));
-    }
-    return true;
 }
 
 bool children_parse_state(struct request *request, int *state)
@@ -132,66 +117,110 @@ static bool selects_all_sleepers(const struct waiter_interest *filter)
            (filter->state < 0 || filter->state == BROOD__CHILD_STATE__STOPPED);
 }
 
-/* References to the next SCAN_BATCH children of the service (NULL: of the cluster). */
+/* References to the next SLICES_STEP_RECORDS children of the service (NULL: of the cluster). */
 static GPtrArray *read_batch(const struct state *state, const struct request *request,
                              const char *service, const char *after, bool with_sleepers)
 {
     if (with_sleepers &&
         access_name(state, request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL))
-        return state_service_page(state, service, after, SCAN_BATCH);
+        return state_service_page(state, service, after, SLICES_STEP_RECORDS);
     GPtrArray *batch = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     EACH_CHILD (child, service == NULL ? walk_children(state, after)
                                        : walk_replicas(state, service, after)) {
         g_ptr_array_add(batch, child_ref(child));
-        if (batch->len == SCAN_BATCH) break;
+        if (batch->len == SLICES_STEP_RECORDS) break;
     }
     return batch;
 }
 
-void children_list(struct request *request)
-{
-    struct waiter_interest filter;
+struct listing {
     struct list list;
-    bool room = true, failed_run = false;
-    uint64_t index = 0;
+    struct waiter_interest filter;
+    bool failed_run, with_sleepers, with_specs;
+    GArray *found;  /* struct child_view: the matches in the last batch */
+    guint rendered; /* of these */
+    bool is_last_batch;
+};
 
-    if (!children_interest(request, &filter) || !children_check_supervisor(request) ||
-        !about_read(request, ABOUT_OPTIONAL) || !request_flag(request, "failed_run", &failed_run) ||
-        !list_open(&list, request))
-        return;
-    bool with_sleepers = selects_all_sleepers(&filter) && request->about == NULL && !failed_run;
-    if (request->about != NULL && request->about->kind == SELECTS(SERVICE) &&
-        filter.service == NULL)
-        filter.service = request->about->name; /* uses the index */
-    g_autofree char *resume = g_strdup(list.after);
-    for (bool first = true; room && (first || resume != NULL); first = false) {
-        g_autofree char *after = g_steal_pointer(&resume);
-        g_autoptr(GArray) found = child_views_new();
-        const struct state *state = request_read_lock(request);
-        size_t scanned = 0;
-        if (first) index = request->shown_index;
-        g_autoptr(GPtrArray) batch =
-            read_batch(state, request, filter.service, after, with_sleepers);
-        EACH_POINTER (const struct child_record, child, batch) {
-            /* Names come in order, so no later name can have the prefix. */
-            if (filter.prefix != NULL &&
-                strncmp(child->name, filter.prefix, strlen(filter.prefix)) > 0)
-                break;
-            if (passes_filter(&filter, child) && selection_has_child(request->about, child) &&
-                (!failed_run || child->rare->failed_run != 0) &&
-                access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) {
-                struct child_view view = child_view_acquire(state, child);
-                g_array_append_val(found, view);
-            }
-            if (++scanned < SCAN_BATCH) continue;
-            resume = g_strdup(child->name);
+static void listing_free(void *data)
+{
+    struct listing *listing = data;
+    list_clear(&listing->list);
+    g_array_unref(listing->found);
+    g_free(listing);
+}
+
+static void find_next_batch(struct request *request, struct listing *listing)
+{
+    const struct waiter_interest *filter = &listing->filter;
+    g_array_set_size(listing->found, 0);
+    listing->rendered = 0;
+    const struct state *state = request_read_lock_again(request);
+    if (request->shown_index == 0) request->shown_index = state_revision(state);
+    g_autoptr(GPtrArray) batch =
+        read_batch(state, request, filter->service, listing->list.after, listing->with_sleepers);
+    listing->is_last_batch = batch->len < SLICES_STEP_RECORDS;
+    EACH_POINTER (const struct child_record, child, batch) {
+        /* Names come in order, so no later name can have the prefix. */
+        if (filter->prefix != NULL &&
+            strncmp(child->name, filter->prefix, strlen(filter->prefix)) > 0) {
+            listing->is_last_batch = true;
             break;
         }
-        request_read_unlock(request);
-        room = add_views(&list, found);
+        if (passes_filter(filter, child) && selection_has_child(request->about, child) &&
+            (!listing->failed_run || child->rare->failed_run != 0) &&
+            access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) {
+            struct child_view view = child_view_acquire(state, child);
+            g_array_append_val(listing->found, view);
+        }
     }
-    request->shown_index = index; /* later changes may be missing from the first batch */
-    list_respond(&list);
+    request_read_unlock(request);
+    if (listing->is_last_batch) return;
+    const struct child_record *last = batch->pdata[batch->len - 1];
+    list_advance(&listing->list, last->name);
+}
+
+static bool list_step(struct request *request)
+{
+    struct listing *listing = request->data;
+    if (listing->rendered == listing->found->len) {
+        if (listing->is_last_batch) return false;
+        find_next_batch(request, listing);
+        return true;
+    }
+    if (!list_has_room(&listing->list)) return false;
+    const struct child_view *view =
+        &g_array_index(listing->found, struct child_view, listing->rendered);
+    list_add(&listing->list, view->child->name, render_listed_child(view, listing->with_specs));
+    listing->rendered++;
+    return true;
+}
+
+static void respond_listing(struct request *request)
+{
+    struct listing *listing = request->data;
+    list_respond(&listing->list);
+}
+
+void children_list(struct request *request)
+{
+    struct listing *listing = g_new0(struct listing, 1);
+    struct waiter_interest *filter = &listing->filter;
+    listing->found = child_views_new();
+    request_set_data(request, listing, listing_free);
+    if (!children_interest(request, filter)) return;
+    if (!children_check_supervisor(request)) return;
+    if (!about_read(request, ABOUT_OPTIONAL)) return;
+    if (!request_flag(request, "failed_run", &listing->failed_run)) return;
+    if (!request_flag(request, "specs", &listing->with_specs)) return;
+    if (!list_open(&listing->list, request)) return;
+    listing->with_sleepers =
+        selects_all_sleepers(filter) && request->about == NULL && !listing->failed_run;
+    if (request->about != NULL && request->about->kind == SELECTS(SERVICE) &&
+        filter->service == NULL)
+        filter->service = request->about->name; /* uses the index */
+    request->shown_index = 0;                   /* the first batch sets it */
+    slices_run(request, list_step, respond_listing);
 }
 
 /* ------------------------------------------------------------------ write */

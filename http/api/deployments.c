@@ -5,7 +5,7 @@
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
 #include "http/http_thread.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/render.h"
 #include "http/response.h"
 #include "http/waiting.h"
@@ -183,31 +183,42 @@ static bool check_state_filter(struct request *request)
                             "rolled_back or aborted");
 }
 
-void deployments_list(struct request *request)
+static bool is_listed(const struct request *request, const struct state *state,
+                      const struct deployment *deployment)
 {
-    struct list list;
-    if (!check_state_filter(request) || !about_read(request, ABOUT_HISTORY) ||
-        !list_open(&list, request))
-        return;
-    uint64_t below = list.after != NULL ? deployment_number(list.after) : UINT64_MAX;
-    const struct state *state = request_read_lock(request);
+    const char *wanted = request_parameter(request, "state");
+    return (wanted == NULL || state_from_name(wanted) == (int)deployment->head->state) &&
+           deployment_concerns(deployment, request_parameter(request, "owner"),
+                               request_parameter(request, "supervisor")) &&
+           selection_has_deployment(request->about, deployment) &&
+           access_deployment(state, request->caller.rules, BROOD__RULE__RIGHT__READ,
+                             deployment->head->create_index, NULL);
+}
+
+static bool list_next(struct request *request)
+{
+    struct list *list = request->data;
+    uint64_t below = list->after != NULL ? deployment_number(list->after) : UINT64_MAX;
+    size_t examined = 0;
+    const struct state *state = request_read_lock_again(request);
     EACH_DEPLOYMENT (deployment, state, below) {
-        const Brood__Deployment *head = deployment->head;
-        const char *wanted = request_parameter(request, "state");
-        if (!deployment_concerns(deployment, request_parameter(request, "owner"),
-                                 request_parameter(request, "supervisor")) ||
-            !selection_has_deployment(request->about, deployment) ||
-            (wanted != NULL && state_from_name(wanted) != (int)head->state))
-            continue;
-        if (!access_deployment(state, request->caller.rules, BROOD__RULE__RIGHT__READ,
-                               head->create_index, NULL))
-            continue;
-        if (!list_has_room(&list)) break;
-        message_autofree Brood__Deployment *message = summary_of(state, deployment);
-        list_add_message(&list, head->id, &message->base);
+        if (is_listed(request, state, deployment)) {
+            if (!list_has_room(list)) break;
+            message_autofree Brood__Deployment *message = summary_of(state, deployment);
+            list_add_message(list, message->id, &message->base);
+        }
+        list_advance(list, deployment->head->id);
+        examined += 1 + deployment->change_count + deployment->step_count;
+        if (examined >= SLICES_STEP_RECORDS) break;
     }
     request_read_unlock(request);
-    list_respond(&list);
+    return examined >= SLICES_STEP_RECORDS;
+}
+
+void deployments_list(struct request *request)
+{
+    if (!check_state_filter(request)) return;
+    if (about_read(request, ABOUT_HISTORY)) list_run(request, list_next);
 }
 
 /* ------------------------------------------------------------------ requests */

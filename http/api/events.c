@@ -7,6 +7,7 @@
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
+#include "http/list.h"
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"

@@ -1,9 +1,12 @@
 /* export.c — GET /v1/export: the workloads as manifests for POST /v1/apply. Applying them changes
  * nothing in this cluster, and starts nothing in a new one that is stopped or finished here.
- * The exception is a revision that a release holds back: its predecessor is exported instead. */
+ * The exception is a revision that a release holds back: its predecessor is exported instead.
+ *
+ * References to the workloads are collected in slices, and encoded while the client reads. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/response.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
@@ -28,47 +31,70 @@ struct entry {
 
 struct section {
     struct supervisor_record *supervisor; /* NULL: its settings are not exported */
-    GArray *entries;
+    GSequence *entries; /* those that are not written yet, in the order of compare_entries */
 };
 
 struct export
 {
-    const struct state *state;
+    const struct state *state; /* valid while the read lock is held */
     const Brood__Token *token;
     const char *supervisor; /* NULL: any */
-    GArray *sections;       /* one for each supervisor */
-    GHashTable *entries;    /* supervisor's name → the entries of its section */
+    bool as_yaml;
+    GTree *sections; /* by the supervisor's name; those that are not written yet */
+    char *after;     /* the last name that was collected */
+
+    bool has_begun, has_manifests;
+    int32_t manifest_size; /* children in the manifest that is being written; 0: there is none */
 };
 
 /* ------------------------------------------------------------------ collecting */
 
-static void entry_clear(void *data)
+static void entry_free(void *data)
 {
     struct entry *entry = data;
     spec_unref(entry->spec);
     service_unref(entry->service);
     g_ptr_array_unref(entry->children);
     message_free(entry->update);
+    g_free(entry);
 }
 
-static void section_clear(void *data)
+static void section_free(void *data)
 {
     struct section *section = data;
     supervisor_unref(section->supervisor);
-    g_array_unref(section->entries);
+    g_sequence_free(section->entries);
+    g_free(section);
 }
 
-static GArray *add_section(struct export *export, const struct supervisor_record *supervisor)
+static void export_free(void *data)
 {
-    struct section section = {supervisor != NULL ? supervisor_ref(supervisor) : NULL,
-                              g_array_new(FALSE, FALSE, sizeof(struct entry))};
-    g_array_set_clear_func(section.entries, entry_clear);
-    g_array_append_val(export->sections, section);
-    return section.entries;
+    struct export *export = data;
+    g_tree_unref(export->sections);
+    g_free(export->after);
+    g_free(export);
 }
 
-static void add_entry(const struct export *export, GArray *entries, const struct workload *workload,
-                      const struct spec *spec)
+static struct section *add_section(struct export *export, const char *name)
+{
+    struct section *section = g_new0(struct section, 1);
+    section->entries = g_sequence_new(entry_free);
+    g_tree_insert(export->sections, g_strdup(name), section);
+    return section;
+}
+
+/* The order in which a supervisor starts them. A service has the place of its first replica. */
+static int compare_entries(const void *a, const void *b, void *data)
+{
+    (void)data;
+    const GPtrArray *left = ((const struct entry *)a)->children,
+                    *right = ((const struct entry *)b)->children;
+    if (left->len == 0 || right->len == 0) return (left->len == 0) - (right->len == 0);
+    return child_compare_order(left->pdata[0], right->pdata[0]);
+}
+
+static void add_entry(const struct export *export, struct section *section,
+                      const struct workload *workload, const struct spec *spec)
 {
     struct entry entry = {
         .spec = spec_ref(spec),
@@ -79,18 +105,23 @@ static void add_entry(const struct export *export, GArray *entries, const struct
     for (guint i = 0; i < entry.children->len; i++)
         child_ref(entry.children->pdata[i]);
     g_ptr_array_set_free_func(entry.children, (GDestroyNotify)child_unref);
-    g_array_append_val(entries, entry);
+    g_sequence_insert_sorted(section->entries, g_memdup2(&entry, sizeof entry), compare_entries,
+                             NULL);
 }
 
-static void visit_supervisor(const struct supervisor_record *supervisor, struct export *export)
+/* Finds or adds the supervisor's section. Returns NULL if the supervisor is not exported. */
+static struct section *section_of(struct export *export, const char *name)
 {
-    if (supervisor->removing ||
-        (export->supervisor != NULL && strcmp(export->supervisor, supervisor->name) != 0))
-        return;
-    bool is_shown =
-        access_supervisor(export->token, BROOD__RULE__RIGHT__READ, supervisor->name, NULL);
-    g_hash_table_insert(export->entries, supervisor->name,
-                        add_section(export, is_shown ? supervisor : NULL));
+    const struct supervisor_record *supervisor = state_supervisor(export->state, name);
+    if (supervisor == NULL || supervisor->removing ||
+        (export->supervisor != NULL && strcmp(export->supervisor, name) != 0))
+        return NULL;
+    struct section *section = g_tree_lookup(export->sections, name);
+    if (section != NULL) return section;
+    section = add_section(export, name);
+    if (access_supervisor(export->token, BROOD__RULE__RIGHT__READ, name, NULL))
+        section->supervisor = supervisor_ref(supervisor);
+    return section;
 }
 
 /* A job that was started directly and deletes itself is not part of the configuration. */
@@ -102,27 +133,42 @@ static bool is_one_off(const struct workload *workload)
     return message->has_retain_ms;
 }
 
-static void visit_name(const struct export *export, const char *name)
+static void visit_name(struct export *export, const char *name)
 {
     struct workload workload;
     if (!state_workload(export->state, name, &workload) || is_one_off(&workload)) return;
     g_autoptr(spec_scope) spec = trial_accepted_spec(export->state, &workload, NULL);
-    GArray *entries = g_hash_table_lookup(export->entries, spec->supervisor);
-    if (entries != NULL &&
+    struct section *section = section_of(export, spec->supervisor);
+    if (section != NULL &&
         access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, name, NULL))
-        add_entry(export, entries, &workload, spec);
+        add_entry(export, section, &workload, spec);
 }
 
-static void collect_all(struct export *export)
+/* Services and children are merged by name, so that a workload that gains or loses its count
+ * between two steps is still visited exactly once. */
+static bool collect_next(struct request *request)
 {
-    export->entries = g_hash_table_new(g_str_hash, g_str_equal);
-    EACH_SUPERVISOR (supervisor, export->state, NULL)
-        visit_supervisor(supervisor, export);
-    EACH_SERVICE (service, export->state, NULL)
-        visit_name(export, service->name);
-    EACH_CHILD (child, walk_children(export->state, NULL))
-        if (state_service(export->state, child->name) == NULL) visit_name(export, child->name);
-    g_hash_table_unref(export->entries);
+    struct export *export = request->data;
+    export->state = request_read_lock_again(request);
+    g_autofree char *after = g_steal_pointer(&export->after);
+    struct record_walk services = walk_services(export->state, after);
+    struct record_walk children = walk_children(export->state, after);
+    const struct service_record *service = services.next(&services);
+    const struct child_record *child = children.next(&children);
+    const char *name = NULL;
+    for (unsigned i = 0; i < SLICES_STEP_RECORDS && (service != NULL || child != NULL); i++) {
+        if (service != NULL && (child == NULL || strcmp(service->name, child->name) <= 0)) {
+            name = service->name;
+            service = services.next(&services);
+        } else {
+            name = child->name;
+        }
+        if (child != NULL && strcmp(child->name, name) == 0) child = children.next(&children);
+        visit_name(export, name);
+    }
+    export->after = g_strdup(name);
+    request_read_unlock(request);
+    return service != NULL || child != NULL;
 }
 
 /* `revision` is 0 for that of trial_accepted_spec. */
@@ -140,7 +186,7 @@ static bool collect_one(struct export *export, const char *name, uint64_t revisi
         return state_no_child(export->state, name, "/name", fault);
     if (revision == 0) {
         g_autoptr(spec_scope) spec = trial_accepted_spec(export->state, &workload, NULL);
-        add_entry(export, add_section(export, NULL), &workload, spec);
+        add_entry(export, add_section(export, ""), &workload, spec);
         return true;
     }
     g_autoptr(GArray) history = history_list(&workload.newest);
@@ -148,7 +194,7 @@ static bool collect_one(struct export *export, const char *name, uint64_t revisi
     if (found == NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "/revision",
                          "revision %" G_GUINT64_FORMAT " of '%s' not found", revision, name);
-    add_entry(export, add_section(export, NULL), &workload, found->spec);
+    add_entry(export, add_section(export, ""), &workload, found->spec);
     return true;
 }
 
@@ -189,12 +235,11 @@ static void add_initial_state(cJSON *object, const struct entry *entry)
     if (replicas->child != NULL) json_put(object, "initial_state", g_steal_pointer(&replicas));
 }
 
-/* Returns JSON text as a raw item, which takes a fraction of the memory of a tree. */
 static cJSON *encode_entry(const struct entry *entry, const struct section *section)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(entry->spec);
     g_clear_pointer(&spec->service, g_free);
-    g_autoptr(cJSON) object = json_encode_set_fields(&spec->base);
+    cJSON *object = json_encode_set_fields(&spec->base);
     if (section->supervisor != NULL) cJSON_DeleteItemFromObject(object, "supervisor");
     if (spec->schedule != NULL) cJSON_DeleteItemFromObject(object, "restart");
     if (entry->service != NULL && entry->service->count == COUNT_PER_NODE)
@@ -208,21 +253,12 @@ static cJSON *encode_entry(const struct entry *entry, const struct section *sect
     if (entry->start_first != (entry->update != NULL && entry->update->start_first))
         cJSON_AddBoolToObject(object, "start_first", entry->start_first);
     add_initial_state(object, entry);
-    g_autofree char *text = cJSON_PrintUnformatted(object);
-    return cJSON_CreateRaw(text);
+    return object;
 }
 
-/* The order in which a supervisor starts them. A service has the place of its first replica. */
-static int compare_entries(const void *a, const void *b)
-{
-    const GPtrArray *left = ((const struct entry *)a)->children,
-                    *right = ((const struct entry *)b)->children;
-    if (left->len == 0 || right->len == 0) return (left->len == 0) - (right->len == 0);
-    return child_compare_order(left->pdata[0], right->pdata[0]);
-}
-
-/* Returns the new manifest's array of children. */
-static cJSON *add_manifest(cJSON *manifests, const struct supervisor_record *supervisor)
+/* A manifest with the supervisor's settings, if it is not NULL. Its last member is `children`,
+ * which takes ownership of `entry`, or is empty if that is NULL. */
+static cJSON *manifest_new(cJSON *entry, const struct supervisor_record *supervisor)
 {
     cJSON *manifest =
         supervisor != NULL ? json_encode_set_fields(&supervisor->spec->base) : cJSON_CreateObject();
@@ -231,74 +267,129 @@ static cJSON *add_manifest(cJSON *manifests, const struct supervisor_record *sup
     /* A default `strategy` stays: a manifest without any setting would not restore the defaults. */
     if (json_is(manifest, "on_limit", "stop_child"))
         cJSON_DeleteItemFromObject(manifest, "on_limit");
-    cJSON_AddItemToArray(manifests, manifest);
-    return cJSON_AddArrayToObject(manifest, "children");
+    cJSON *children = cJSON_AddArrayToObject(manifest, "children");
+    if (entry != NULL) cJSON_AddItemToArray(children, entry);
+    return manifest;
 }
 
-/* A large supervisor needs several manifests. */
-static void encode_section(cJSON *manifests, const struct section *section)
-{
-    cJSON *children = add_manifest(manifests, section->supervisor);
-    int32_t total = 0;
-    g_array_sort(section->entries, compare_entries);
-    EACH_ELEMENT (const struct entry, entry, section->entries) {
-        int32_t size = entry->service != NULL ? MAX(entry->service->count, 1) : 1;
-        total += size;
-        if (total > LIMIT_MANIFEST_CHILDREN) {
-            children = add_manifest(manifests, section->supervisor);
-            total = size;
-        }
-        cJSON_AddItemToArray(children, encode_entry(entry, section));
-    }
-}
+/* ------------------------------------------------------------------ writing */
 
-static void respond(struct request *request, const GArray *sections, bool as_yaml)
+#define JSON_LIST_END "]}"
+#define YAML_LIST_START "---\nchildren:\n"
+
+/* Writes a manifest up to the end of its first entry, of which it takes ownership. */
+static void begin_manifest(struct export *export, const struct section *section, cJSON *entry,
+                           GString *out)
 {
-    g_autoptr(cJSON) document = cJSON_CreateObject();
-    cJSON *manifests = cJSON_AddArrayToObject(document, "manifests");
-    EACH_ELEMENT (const struct section, section, sections) {
-        if (section->supervisor != NULL || section->entries->len > 0)
-            encode_section(manifests, section);
-    }
-    if (!as_yaml) {
-        response_json(request, MHD_HTTP_OK, cJSON_PrintUnformatted(document));
+    g_autoptr(cJSON) manifest = manifest_new(entry, section->supervisor);
+    if (export->as_yaml) {
+        g_autofree char *yaml = readable_yaml(manifest);
+        g_string_append(out, yaml);
         return;
     }
-    GString *yaml = g_string_new(NULL);
-    JSON_EACH (manifest, manifests) {
-        g_autofree char *text = readable_yaml(manifest);
-        g_string_append(yaml, text);
+    g_autofree char *json = cJSON_PrintUnformatted(manifest);
+    if (export->has_manifests) g_string_append_c(out, ',');
+    g_string_append_len(out, json, (gssize)(strlen(json) - strlen(JSON_LIST_END)));
+    export->has_manifests = true;
+}
+
+/* Writes another entry, and takes ownership of it. */
+static void continue_manifest(const struct export *export, cJSON *entry, GString *out)
+{
+    g_autoptr(cJSON) manifest = manifest_new(entry, NULL);
+    if (export->as_yaml) {
+        g_autofree char *yaml = readable_yaml(manifest);
+        g_assert(g_str_has_prefix(yaml, YAML_LIST_START));
+        g_string_append(out, yaml + strlen(YAML_LIST_START));
+        return;
     }
-    response_text(request, MHD_HTTP_OK, "application/yaml", g_string_free(yaml, FALSE));
+    g_autofree char *json = cJSON_PrintUnformatted(entry);
+    g_string_append_c(out, ',');
+    g_string_append(out, json);
+}
+
+static void end_manifest(struct export *export, GString *out)
+{
+    if (!export->as_yaml) g_string_append(out, JSON_LIST_END);
+    export->manifest_size = 0;
+}
+
+/* Writes and removes the section's first entry. A large supervisor needs several manifests. */
+static void write_entry(struct export *export, struct section *section, GString *out)
+{
+    GSequenceIter *first = g_sequence_get_begin_iter(section->entries);
+    const struct entry *entry = g_sequence_get(first);
+    int32_t size = entry->service != NULL ? MAX(entry->service->count, 1) : 1;
+    if (export->manifest_size > 0 && export->manifest_size + size > LIMIT_MANIFEST_CHILDREN)
+        end_manifest(export, out);
+    cJSON *object = encode_entry(entry, section);
+    if (export->manifest_size == 0) begin_manifest(export, section, object, out);
+    else continue_manifest(export, object, out);
+    export->manifest_size += size;
+    g_sequence_remove(first);
+}
+
+static bool write_next(struct request *request, GString *out)
+{
+    struct export *export = request->data;
+    if (!export->has_begun && !export->as_yaml) g_string_append(out, "{\"manifests\":[");
+    export->has_begun = true;
+    GTreeNode *first = g_tree_node_first(export->sections);
+    if (first == NULL) {
+        if (!export->as_yaml) g_string_append(out, JSON_LIST_END);
+        return false;
+    }
+    struct section *section = g_tree_node_value(first);
+    if (!g_sequence_is_empty(section->entries)) {
+        write_entry(export, section, out);
+        return true;
+    }
+    if (export->manifest_size > 0) {
+        end_manifest(export, out);
+    } else if (section->supervisor != NULL) {
+        begin_manifest(export, section, NULL, out);
+        end_manifest(export, out);
+    }
+    g_tree_remove(export->sections, g_tree_node_key(first));
+    return true;
+}
+
+static void respond(struct request *request)
+{
+    const struct export *export = request->data;
+    slices_respond(request, export->as_yaml ? "application/yaml" : "application/json", write_next);
 }
 
 void export_get(struct request *request)
 {
     const char *name = request_parameter(request, "name");
     const char *format = request_parameter(request, "format");
-    bool as_yaml = g_strcmp0(format, "yaml") == 0;
-    struct export export = {.token = request->caller.rules,
-                            .supervisor = request_parameter(request, "supervisor")};
     struct fault fault = {.code = FAULT_NONE};
     uint64_t revision = 0;
     if (!request_number(request, "revision", 1, UINT64_MAX, &revision) ||
         !children_check_supervisor(request))
         return;
-    g_autoptr(GArray) sections = export.sections =
-        g_array_new(FALSE, FALSE, sizeof(struct section));
-    g_array_set_clear_func(sections, section_clear);
-    export.state = request_read_lock(request);
-    if (format != NULL && !as_yaml && strcmp(format, "json") != 0)
+    struct export *export = g_new0(struct export, 1);
+    export->token = request->caller.rules;
+    export->supervisor = request_parameter(request, "supervisor");
+    export->as_yaml = g_strcmp0(format, "yaml") == 0;
+    export->sections = g_tree_new_full(compare_keys, NULL, g_free, section_free);
+    request_set_data(request, export, export_free);
+    export->state = request_read_lock(request);
+    if (format != NULL && !export->as_yaml && strcmp(format, "json") != 0)
         fault_set(&fault, FAULT_INVALID, "/format",
                   "query parameter 'format' must be json or yaml");
-    else if (name != NULL && export.supervisor != NULL)
+    else if (name != NULL && export->supervisor != NULL)
         fault_set(&fault, FAULT_INVALID, "/supervisor",
                   "query parameters 'name' and 'supervisor' cannot be used together");
-    else if (name != NULL) collect_one(&export, name, revision, &fault);
+    else if (name != NULL) collect_one(export, name, revision, &fault);
     else if (revision != 0)
         fault_set(&fault, FAULT_INVALID, "/revision", "query parameter 'revision' requires 'name'");
-    else collect_all(&export);
+    else
+        EACH_SUPERVISOR (supervisor, export->state, NULL)
+            section_of(export, supervisor->name);
     request_read_unlock(request);
-    if (fault.code == FAULT_NONE) respond(request, sections, as_yaml);
-    else response_fault(request, &fault);
+    if (fault.code != FAULT_NONE) response_fault(request, &fault);
+    else if (name != NULL) respond(request);
+    else slices_run(request, collect_next, respond);
 }

@@ -3,7 +3,7 @@
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/render.h"
 #include "http/response.h"
 #include "raft_fsm/store/data_locations.h"
@@ -12,26 +12,32 @@
 
 /* ------------------------------------------------------------------ the list */
 
+static bool list_next_group(struct request *request)
+{
+    struct list *list = request->data;
+    size_t members = 0, running = 0;
+    const struct state *state = request_read_lock_again(request);
+    const char *group = state_group_after(state, list->after);
+    if (group == NULL) {
+        request_read_unlock(request);
+        return false;
+    }
+    EACH_CHILD (child, walk_members(state, group, NULL)) {
+        if (!access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) continue;
+        members += 1;
+        running += child->state == BROOD__CHILD_STATE__RUNNING;
+    }
+    list_advance(list, group);
+    request_read_unlock(request);
+    if (members == 0) return true;
+    if (!list_has_room(list)) return false;
+    list_add(list, list->after, render_group(list->after, members, running));
+    return true;
+}
+
 void groups_list(struct request *request)
 {
-    struct list list;
-    if (!list_open(&list, request)) return;
-    /* What is shown of a group is short, so groups are rendered under the lock. */
-    const struct state *state = request_read_lock(request);
-    for (const char *group = list.after; (group = state_group_after(state, group)) != NULL;) {
-        size_t members = 0, running = 0;
-        EACH_CHILD (child, walk_members(state, group, NULL)) {
-            if (!access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL))
-                continue;
-            members += 1;
-            running += child->state == BROOD__CHILD_STATE__RUNNING;
-        }
-        if (members == 0) continue;
-        if (!list_has_room(&list)) break;
-        list_add(&list, group, render_group(group, members, running));
-    }
-    request_read_unlock(request);
-    list_respond(&list);
+    list_run(request, list_next_group);
 }
 
 /* ------------------------------------------------------------------ members */
@@ -50,17 +56,23 @@ struct scan {
     size_t room;   /* one more than the page holds, to detect a next page */
 };
 
+static struct child_view member_view(const struct state *state, const struct child_record *child)
+{
+    struct child_view member = child_view_acquire(state, child);
+    /* A bound child keeps its address while it has no assignment, because it can run nowhere else.
+     */
+    if (member.node == NULL && child_bound_node(child) != NULL) {
+        const struct node_record *node = state_node(state, child_bound_node(child));
+        if (node != NULL) member.node = node_ref(node);
+    }
+    return member;
+}
+
 static bool scan_member(const struct child_record *child, struct scan *scan)
 {
     if (scan->wanted >= 0 && (int)child->state != scan->wanted) return true;
     if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
-    struct child_view member = child_view_acquire(scan->state, child);
-    /* A bound child keeps its address while it has no assignment, because it can run nowhere else.
-     */
-    if (member.node == NULL && child_bound_node(child) != NULL) {
-        const struct node_record *node = state_node(scan->state, child_bound_node(child));
-        if (node != NULL) member.node = node_ref(node);
-    }
+    struct child_view member = member_view(scan->state, child);
     g_array_append_val(scan->found, member);
     return scan->found->len < scan->room;
 }
@@ -182,37 +194,53 @@ void names_members(struct request *request)
     }
 }
 
-void names_list(struct request *request)
+/* Names per hold of the read lock, under which they are also rendered. */
+#define BATCH_NAMES 200
+
+static void list_child(struct list *list, const struct state *state,
+                       const struct child_record *child)
 {
-    g_autoptr(GArray) found = child_views_new();
-    g_autoptr(GPtrArray) registered = g_ptr_array_new_with_free_func((GDestroyNotify)name_unref);
-    struct scan scan = {.token = request->caller.rules, .found = found, .wanted = -1};
-    struct list list;
-    if (!list_open(&list, request)) return;
-    scan.room = list.limit + 1;
-    scan.state = request_read_lock(request);
-    EACH_CHILD (child, walk_children(scan.state, list.after))
-        if (!scan_member(child, &scan)) break;
-    for (const struct name_record *name = state_name_after(scan.state, list.after);
-         name != NULL && registered->len < scan.room;
-         name = state_name_after(scan.state, name->name))
-        if (access_registered(scan.token, BROOD__RULE__RIGHT__READ, name->name, NULL))
-            g_ptr_array_add(registered, name_ref(name));
-    request_read_unlock(request);
-    /* Merges the two sorted arrays. */
-    const struct child_view *views = (void *)found->data;
-    struct name_record *const *names = (void *)registered->pdata;
-    for (guint i = 0, j = 0; (i < found->len || j < registered->len) && list_has_room(&list);) {
-        if (j == registered->len ||
-            (i < found->len && strcmp(views[i].child->name, names[j]->name) < 0)) {
-            list_add(&list, views[i].child->name, render_name_text(views[i].child, views[i].node));
-            i++;
-        } else {
-            list_add(&list, names[j]->name, render_external_name(names[j]));
-            j++;
+    if (!access_child(list->request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) return;
+    if (!list_has_room(list)) return;
+    struct child_view view = member_view(state, child);
+    list_add(list, child->name, render_name_text(child, view.node));
+    child_view_clear(&view);
+}
+
+static void list_registered(struct list *list, const struct name_record *record)
+{
+    if (!access_registered(list->request->caller.rules, BROOD__RULE__RIGHT__READ, record->name,
+                           NULL))
+        return;
+    if (list_has_room(list)) list_add(list, record->name, render_external_name(record));
+}
+
+/* Merges the children and the registered names, which are both sorted. */
+static bool list_next_names(struct request *request)
+{
+    struct list *list = request->data;
+    const struct state *state = request_read_lock_again(request);
+    struct record_walk children = walk_children(state, list->after);
+    const struct child_record *child = children.next(&children);
+    const struct name_record *registered = state_name_after(state, list->after);
+    for (unsigned i = 0; i < BATCH_NAMES && !list->more; i++) {
+        if (child != NULL && (registered == NULL || strcmp(child->name, registered->name) < 0)) {
+            list_child(list, state, child);
+            list_advance(list, child->name);
+            child = children.next(&children);
+        } else if (registered != NULL) {
+            list_registered(list, registered);
+            list_advance(list, registered->name);
+            registered = state_name_after(state, registered->name);
         }
     }
-    list_respond(&list);
+    request_read_unlock(request);
+    return !list->more && (child != NULL || registered != NULL);
+}
+
+void names_list(struct request *request)
+{
+    list_run(request, list_next_names);
 }
 
 /* ------------------------------------------------------------------ join, leave */

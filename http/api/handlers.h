@@ -15,7 +15,7 @@ route_interest group_interest, name_members_interest;
 /* supervisors.c */
 route_handler supervisors_list, supervisors_get, supervisors_put, supervisors_delete;
 /* children.c */
-route_handler children_list, children_get, children_put, children_create, children_act;
+route_handler children_list, search_get, children_get, children_put, children_create, children_act;
 route_handler children_restart, children_move, children_signal;
 route_handler runs_get;
 route_interest children_interest;

@@ -1,7 +1,7 @@
 /* keys.c — lists and looks up the keys of an on-demand service, without waking their workers. */
 #include "http/api/keys.h"
 #include "http/api/handlers.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/response.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/keys.h"
@@ -55,8 +55,7 @@ static bool add_batch(struct list *list, const struct state *state, const char *
 {
     g_autoptr(GPtrArray) workers = state_service_page(state, service, list->after, BATCH_KEYS);
     EACH_POINTER (const struct child_record, worker, workers) {
-        g_free(list->after);
-        list->after = g_strdup(worker->name);
+        list_advance(list, worker->name);
         if (worker->removing || child_key(worker) == NULL) continue;
         if (!list_has_room(list)) return false;
         list_add(list, worker->name, render_worker(state, worker));
@@ -64,23 +63,19 @@ static bool add_batch(struct list *list, const struct state *state, const char *
     return workers->len == BATCH_KEYS;
 }
 
+static bool list_next(struct request *request)
+{
+    struct fault fault;
+    bool more = false;
+    const struct state *state = request_read_lock_again(request);
+    bool is_valid = check_service(request, state, &fault);
+    if (is_valid) more = add_batch(request->data, state, request->arguments[0]);
+    request_read_unlock(request);
+    if (!is_valid) response_fault(request, &fault);
+    return more;
+}
+
 void keys_list(struct request *request)
 {
-    struct list list;
-    struct fault fault;
-    if (!list_open(&list, request)) return;
-    request->shown_index = request_revision(request);
-    bool is_valid = true;
-    for (bool more = true; more && is_valid;) {
-        const struct state *state = request_read_lock_again(request);
-        is_valid = check_service(request, state, &fault);
-        if (is_valid) more = add_batch(&list, state, request->arguments[0]);
-        request_read_unlock(request);
-    }
-    if (is_valid) {
-        list_respond(&list);
-    } else {
-        list_clear(&list);
-        response_fault(request, &fault);
-    }
+    list_run(request, list_next);
 }

@@ -2,7 +2,7 @@
 #include "controlplane/decide/rebalance.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/render.h"
 #include "http/response.h"
 #include "http/waiting.h"

@@ -141,8 +141,55 @@ static char *add_worker_limits(struct problem_list *list, struct http_thread *th
     return NULL;
 }
 
-Brood__ClusterProblems *problems_find(struct request *request, const Brood__Token *viewer,
-                                      Brood__ClusterProblem__Severity lowest)
+struct finder {
+    const Brood__Token *viewer;
+    Brood__ClusterProblem__Severity lowest;
+    problems_found *found;
+    bool as_leader;
+    struct problem_list *list;
+    struct problem_search *search; /* NULL once it has ended */
+    char *service;                 /* the last one that add_worker_limits has examined */
+};
+
+static void finder_free(void *data)
+{
+    struct finder *finder = data;
+    g_clear_pointer(&finder->search, problem_search_free);
+    if (finder->list != NULL) message_free(problem_list_finish(finder->list, finder->lowest));
+    g_free(finder->service);
+    g_free(finder);
+}
+
+static bool find_next(struct request *request)
+{
+    struct finder *finder = request->data;
+    bool more = true;
+    const struct state *state = request_read_lock_again(request);
+    if (finder->search == NULL) {
+        g_autofree char *after = finder->service;
+        finder->service =
+            add_worker_limits(finder->list, request->thread, state, finder->viewer, after);
+        more = finder->service != NULL;
+    } else if (!problem_search_step(finder->search, state)) {
+        g_clear_pointer(&finder->search, problem_search_free);
+    }
+    request_read_unlock(request);
+    return more;
+}
+
+static void finish_finding(struct request *request)
+{
+    struct finder *finder = request->data;
+    message_autofree Brood__ClusterProblems *problems =
+        problem_list_finish(g_steal_pointer(&finder->list), finder->lowest);
+    problems_found *found = finder->found;
+    bool is_complete = http_thread_status(request->thread)->leads && finder->as_leader;
+    request_clear_data(request);
+    found(request, problems, is_complete);
+}
+
+void problems_find(struct request *request, const Brood__Token *viewer,
+                   Brood__ClusterProblem__Severity lowest, problems_found *found)
 {
     struct problem_list *list = problem_list_new(viewer);
     problem_list_select(list, request->about);
@@ -151,23 +198,22 @@ Brood__ClusterProblems *problems_find(struct request *request, const Brood__Toke
     if (request->thread->status.leads) add_leader_view(list, request->thread, state, viewer);
     request_read_unlock(request);
 
-    uint64_t index = request->shown_index;
-    struct problem_search *search = problem_search_new(
+    struct finder finder = {.viewer = viewer,
+                            .lowest = lowest,
+                            .found = found,
+                            .as_leader = request->thread->status.leads,
+                            .list = list};
+    finder.search = problem_search_new(
         list, viewer, shared_state_steady_ms(request->thread->plane->state), clock_wall_ms());
-    for (bool more = true; more;) {
-        more = problem_search_step(search, request_read_lock(request));
-        request_read_unlock(request);
-    }
-    problem_search_free(search);
-    char *service = NULL;
-    do {
-        g_autofree char *after = service;
-        state = request_read_lock(request);
-        service = add_worker_limits(list, request->thread, state, viewer, after);
-        request_read_unlock(request);
-    } while (service != NULL);
-    request->shown_index = index; /* later changes may be missing from the first steps */
-    return problem_list_finish(list, lowest);
+    request_set_data(request, g_memdup2(&finder, sizeof finder), finder_free);
+    slices_run(request, find_next, finish_finding);
+}
+
+static void respond_problems(struct request *request, const Brood__ClusterProblems *problems,
+                             bool is_complete)
+{
+    (void)is_complete;
+    response_message(request, MHD_HTTP_OK, &problems->base);
 }
 
 void problems_list(struct request *request)
@@ -181,9 +227,8 @@ void problems_list(struct request *request)
         return;
     }
     http_thread_status(request->thread);
-    message_autofree Brood__ClusterProblems *problems =
-        problems_find(request, request->caller.rules, (Brood__ClusterProblem__Severity)lowest);
-    response_message(request, MHD_HTTP_OK, &problems->base);
+    problems_find(request, request->caller.rules, (Brood__ClusterProblem__Severity)lowest,
+                  respond_problems);
 }
 
 static char *summarize(const struct state *state, const Brood__Token *viewer)
@@ -216,12 +261,11 @@ static char *summarize_selection(const struct state *state, const Brood__Token *
         total, total < children->len ? "; this report covers only the token's scope" : "");
 }
 
-void problems_status(struct request *request)
+static void respond_status(struct request *request, const Brood__ClusterProblems *found,
+                           bool is_complete)
 {
-    if (!about_read(request, ABOUT_OPTIONAL)) return;
-    http_thread_status(request->thread);
     message_autofree Brood__ClusterStatus *status = message_new(&brood__cluster_status__descriptor);
-    const struct state *state = request_read_lock(request);
+    const struct state *state = request_read_lock_again(request);
     status->summary = request->about != NULL
                           ? summarize_selection(state, request->caller.rules, request->about)
                           : summarize(state, request->caller.rules);
@@ -230,13 +274,18 @@ void problems_status(struct request *request)
     status->tolerance = cluster_leases_tolerance(request->thread, state);
     request_read_unlock(request);
 
-    message_autofree Brood__ClusterProblems *found =
-        problems_find(request, request->caller.rules, SEVERITY(INFO));
-    Brood__ClusterStatus response = *status;       /* borrows from both messages */
-    response.ok = request->thread->status.leads && /* no other server's list is complete */
-                  (found->n_items == 0 || found->items[0]->severity != SEVERITY(ERROR));
+    Brood__ClusterStatus response = *status; /* borrows from both messages */
+    response.ok =
+        is_complete && (found->n_items == 0 || found->items[0]->severity != SEVERITY(ERROR));
     response.problems = found->items;
     response.n_problems = found->n_items;
     MESSAGE_BORROW(&response, counts, found);
     response_message(request, MHD_HTTP_OK, &response.base);
+}
+
+void problems_status(struct request *request)
+{
+    if (!about_read(request, ABOUT_OPTIONAL)) return;
+    http_thread_status(request->thread);
+    problems_find(request, request->caller.rules, SEVERITY(INFO), respond_status);
 }

@@ -6,10 +6,13 @@
 #include "controlplane/decide/problem_list.h"
 #include "http/request.h"
 
-/* The problems of at least the severity `lowest` that `viewer` may read (NULL: all), as this server
- * knows them; for message_free. Takes the read lock several times. */
-Brood__ClusterProblems *problems_find(struct request *request, const Brood__Token *viewer,
-                                      Brood__ClusterProblem__Severity lowest);
+/* Borrows `problems`. They are complete only if this server was the leader during the search. */
+typedef void problems_found(struct request *request, const Brood__ClusterProblems *problems,
+                            bool is_complete);
+/* Finds the problems of at least the severity `lowest` that `viewer` may read (NULL: all), as this
+ * server knows them. Works in slices (slices.h), and uses request->data until it calls `found`. */
+void problems_find(struct request *request, const Brood__Token *viewer,
+                   Brood__ClusterProblem__Severity lowest, problems_found *found);
 /* Adds the problems of this server itself. The caller holds the read lock. */
 void problems_add_own(struct problem_list *list, struct http_thread *thread,
                       const struct state *state);

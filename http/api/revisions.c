@@ -1,7 +1,7 @@
 /* revisions.c — the specs that a workload has had. */
 #include "http/api/handlers.h"
 #include "http/api/services.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/render.h"
 #include "http/response.h"
 #include "lib/base/message.h"

@@ -2,7 +2,7 @@
 #include "raft_fsm/store/runs.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/response.h"
 
 static void respond_all(struct request *request, const struct child_record *child)

@@ -4,11 +4,12 @@
 #include "http/api/services.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/render.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/deployments.h"
@@ -66,13 +67,12 @@ bool services_interest(struct request *request, struct waiter_interest *interest
     return true;
 }
 
-/* For message_free; NULL if there is no more. */
-static Brood__Service *describe_next(struct request *request, const char *after)
+Brood__Service *services_describe_next(struct request *request, const char *after)
 {
     const char *supervisor = request_parameter(request, "supervisor");
     const char *owner = request_parameter(request, "owner");
     Brood__Service *found = NULL;
-    const struct state *state = request_read_lock(request);
+    const struct state *state = request_read_lock_again(request);
     EACH_SERVICE (service, state, after) {
         if ((supervisor == NULL || strcmp(supervisor, service->spec->supervisor) == 0) &&
             (owner == NULL || g_strcmp0(owner, service->spec->owner) == 0) &&
@@ -85,33 +85,23 @@ static Brood__Service *describe_next(struct request *request, const char *after)
     return found;
 }
 
-void services_each(struct request *request, const char *after, service_message_visitor visit,
-                   void *data)
+static bool list_next(struct request *request)
 {
-    Brood__Service *service = describe_next(request, after);
-    uint64_t index = request->shown_index;
-    while (service != NULL) {
-        Brood__Service *next = visit(service, data) ? describe_next(request, service->name) : NULL;
-        message_free(service);
-        service = next;
-    }
-    request->shown_index = index; /* later changes may be missing from the first services */
-}
-
-static bool list_one(const Brood__Service *service, void *data)
-{
-    struct list *list = data;
+    struct list *list = request->data;
+    bool with_specs = false;
+    if (!request_flag(request, "specs", &with_specs)) return false;
+    message_autofree Brood__Service *service = services_describe_next(request, list->after);
+    if (service == NULL) return false;
     if (!list_has_room(list)) return false;
-    list_add_message(list, service->name, &service->base);
+    if (with_specs) list_add_message(list, service->name, &service->base);
+    else list_add(list, service->name, json_encode_summary(&service->base, NULL));
+    list_advance(list, service->name);
     return true;
 }
 
 void services_list(struct request *request)
 {
-    struct list list;
-    if (!children_check_supervisor(request) || !list_open(&list, request)) return;
-    services_each(request, list.after, list_one, &list);
-    list_respond(&list);
+    if (children_check_supervisor(request)) list_run(request, list_next);
 }
 
 /* ------------------------------------------------------------------ all replicas at once */

@@ -7,12 +7,9 @@
 /* Responds with 404, and says so if the name is a child's. */
 void services_respond_not_found(struct request *request, const char *name);
 
-/* Calls `visit` for each service that the caller may read and that matches the request's
- * ?supervisor and ?owner, in the order of names, from the first after `after` (NULL: all), until it
- * returns false. The message is borrowed. The read lock is held for one service at a time, and not
- * during `visit`. */
-typedef bool (*service_message_visitor)(const Brood__Service *service, void *data);
-void services_each(struct request *request, const char *after, service_message_visitor visit,
-                   void *data);
+/* Describes the first service after the name `after` (NULL: the first of all) that the caller may
+ * read and that matches the request's ?supervisor and ?owner. Returns NULL if there is none, and
+ * otherwise a message for message_free. Takes the read lock. */
+Brood__Service *services_describe_next(struct request *request, const char *after);
 
 #endif

@@ -1,7 +1,7 @@
 /* supervisors.c — named sets of children: list, read, write, remove. */
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/render.h"
 #include "http/response.h"
 #include "http/waiting.h"

@@ -10,7 +10,30 @@
 
 #include <string.h>
 
-#define SCAN_BATCH 1000 /* records per hold of the read lock */
+struct scan {
+    const Brood__Token *token;
+    const char *supervisor, *service, *group, *port; /* NULL: any */
+    char *after;                                     /* where the next batch begins */
+    GArray *found;    /* struct child_view; that of an agent has no child */
+    guint written;    /* of these */
+    bool has_targets; /* whether any has been written */
+};
+
+static void scan_free(void *data)
+{
+    struct scan *scan = data;
+    g_array_unref(scan->found);
+    g_free(scan->after);
+    g_free(scan);
+}
+
+static struct scan *scan_begin(struct request *request)
+{
+    struct scan *scan = g_new0(struct scan, 1);
+    scan->found = child_views_new();
+    request_set_data(request, scan, scan_free);
+    return scan;
+}
 
 /* ------------------------------------------------------------------ the format */
 
@@ -37,8 +60,7 @@ static void labels_set_node(GTree *labels, const struct node_record *node)
     }
 }
 
-/* `out` is a JSON array without its closing bracket. */
-static void append_target(GString *out, const char *address, GTree *labels)
+static void append_target(GString *out, struct scan *scan, const char *address, GTree *labels)
 {
     message_autofree Brood__TargetGroup *group = message_new(&brood__target_group__descriptor);
     MESSAGE_APPEND(group, targets, g_strdup(address));
@@ -49,45 +71,48 @@ static void append_target(GString *out, const char *address, GTree *labels)
         MESSAGE_APPEND(group, labels, entry);
     }
     g_autofree char *text = json_encode_text(&group->base, NULL);
-    if (out->len > 1) g_string_append_c(out, ',');
+    g_string_append_c(out, scan->has_targets ? ',' : '[');
+    scan->has_targets = true;
     g_string_append(out, text);
-}
-
-static void respond(struct request *request, GString *out)
-{
-    g_string_append_c(out, ']');
-    response_json(request, MHD_HTTP_OK, g_string_free(out, FALSE));
 }
 
 /* ------------------------------------------------------------------ children */
 
-struct scan {
-    const struct state *state;
-    const Brood__Token *token;
-    const char *supervisor, *service, *group; /* NULL: any */
-    GArray *found;                            /* struct child_view */
-    size_t scanned;
-    char *after; /* where the next batch begins; NULL after the last one */
-};
+static bool has_port(const struct child_record *child, const char *label)
+{
+    for (size_t i = 0; i < child->port_count; i++)
+        if (label == NULL || strcmp(child->ports[i].label, label) == 0) return true;
+    return false;
+}
 
 static bool is_target(const struct scan *scan, const struct child_record *child)
 {
-    return child->state == BROOD__CHILD_STATE__RUNNING && child->ready && child->port_count > 0 &&
+    return child->state == BROOD__CHILD_STATE__RUNNING && child->ready &&
+           has_port(child, scan->port) &&
            (scan->supervisor == NULL || strcmp(child->spec->supervisor, scan->supervisor) == 0) &&
            (scan->service == NULL || g_strcmp0(child->spec->service, scan->service) == 0) &&
            (scan->group == NULL || child_in_group(child, scan->group)) &&
            access_child(scan->token, BROOD__RULE__RIGHT__METRICS, child, NULL);
 }
 
-static bool scan_child(const struct child_record *child, struct scan *scan)
+static bool scan_children(struct request *request)
 {
-    if (is_target(scan, child)) {
-        struct child_view view = child_view_acquire(scan->state, child);
-        g_array_append_val(scan->found, view);
+    struct scan *scan = request->data;
+    g_autofree char *after = g_steal_pointer(&scan->after);
+    size_t scanned = 0;
+    const struct state *state = request_read_lock_again(request);
+    EACH_CHILD (child, walk_children(state, after)) {
+        if (is_target(scan, child)) {
+            struct child_view view = child_view_acquire(state, child);
+            g_array_append_val(scan->found, view);
+        }
+        scanned++;
+        if (scanned < SLICES_STEP_RECORDS) continue;
+        scan->after = g_strdup(child->name);
+        break;
     }
-    if (++scan->scanned % SCAN_BATCH != 0) return true;
-    scan->after = g_strdup(child->name);
-    return false;
+    request_read_unlock(request);
+    return scan->after != NULL;
 }
 
 static GTree *labels_of_child(const struct child_view *view)
@@ -109,8 +134,9 @@ static GTree *labels_of_child(const struct child_view *view)
 }
 
 /* One target for each port, or for the one with the label `port`. */
-static void append_child(GString *out, const struct child_view *view, const char *port)
+static void append_child(GString *out, struct scan *scan, const struct child_view *view)
 {
+    const char *port = scan->port;
     const char *host = view->node != NULL ? view->node->registration->address : NULL;
     if (host == NULL || *host == '\0') return;
     bool needs_brackets = strchr(host, ':') != NULL && *host != '[';
@@ -120,47 +146,58 @@ static void append_child(GString *out, const struct child_view *view, const char
         g_autofree char *address = g_strdup_printf(needs_brackets ? "[%s]:%u" : "%s:%u", host,
                                                    view->child->ports[i].number);
         labels_set(labels, "", "port", view->child->ports[i].label);
-        append_target(out, address, labels);
+        append_target(out, scan, address, labels);
     }
+}
+
+/* ------------------------------------------------------------------ the responses */
+
+static bool write_next(struct request *request, GString *out)
+{
+    struct scan *scan = request->data;
+    if (scan->written == scan->found->len) {
+        g_string_append(out, scan->has_targets ? "]" : "[]");
+        return false;
+    }
+    struct child_view *view = &g_array_index(scan->found, struct child_view, scan->written);
+    if (view->child != NULL) {
+        append_child(out, scan, view);
+    } else {
+        g_autoptr(GTree) labels = labels_new();
+        labels_set_node(labels, view->node);
+        append_target(out, scan, view->node->registration->http, labels);
+    }
+    child_view_clear(view);
+    scan->written++;
+    return true;
+}
+
+static void respond(struct request *request)
+{
+    slices_respond(request, "application/json", write_next);
 }
 
 /* A filter that matches nothing is no error: after an error, Prometheus keeps its old targets. */
 void targets_children(struct request *request)
 {
-    GString *out = g_string_new("[");
-    struct scan scan = {.token = request->caller.rules,
-                        .supervisor = request_parameter(request, "supervisor"),
-                        .service = request_parameter(request, "service"),
-                        .group = request_parameter(request, "group")};
-    uint64_t index = request_revision(request);
-    do {
-        g_autofree char *after = g_steal_pointer(&scan.after);
-        g_autoptr(GArray) found = scan.found = child_views_new();
-        scan.state = request_read_lock(request);
-        EACH_CHILD (child, walk_children(scan.state, after))
-            if (!scan_child(child, &scan)) break;
-        request_read_unlock(request);
-        for (guint i = 0; i < found->len; i++)
-            append_child(out, &g_array_index(found, struct child_view, i),
-                         request_parameter(request, "port"));
-    } while (scan.after != NULL);
-    request->shown_index = index; /* later changes may be missing from the first batches */
-    respond(request, out);
+    struct scan *scan = scan_begin(request);
+    scan->token = request->caller.rules;
+    scan->supervisor = request_parameter(request, "supervisor");
+    scan->service = request_parameter(request, "service");
+    scan->group = request_parameter(request, "group");
+    scan->port = request_parameter(request, "port");
+    request->shown_index = request_revision(request);
+    slices_run(request, scan_children, respond);
 }
-
-/* ------------------------------------------------------------------ agents */
 
 void targets_agents(struct request *request)
 {
-    g_autoptr(GPtrArray) nodes = g_ptr_array_new_with_free_func((GDestroyNotify)node_unref);
-    EACH_NODE (node, request_read_lock(request), NULL)
-        if (!node_is_gone(node) && node_has_agent(node)) g_ptr_array_add(nodes, node_ref(node));
-    request_read_unlock(request);
-    GString *out = g_string_new("[");
-    EACH_POINTER (const struct node_record, node, nodes) {
-        g_autoptr(GTree) labels = labels_new();
-        labels_set_node(labels, node);
-        append_target(out, node->registration->http, labels);
+    struct scan *scan = scan_begin(request);
+    EACH_NODE (node, request_read_lock(request), NULL) {
+        if (node_is_gone(node) || !node_has_agent(node)) continue;
+        struct child_view view = {.node = node_ref(node)};
+        g_array_append_val(scan->found, view);
     }
-    respond(request, out);
+    request_read_unlock(request);
+    respond(request);
 }

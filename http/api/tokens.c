@@ -3,7 +3,7 @@
 #include "http/api/authority.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
-#include "http/reading.h"
+#include "http/list.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/base/random.h"

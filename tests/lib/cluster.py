@@ -295,7 +295,7 @@ class Cluster:
         while True:
             more = f"&cursor={urllib.parse.quote(cursor)}" if cursor else ""
             page = self.api(
-                "GET", f"/v1/children?limit=1000{query and '&' + query}{more}", **options
+                "GET", f"/v1/children?specs&limit=1000{query and '&' + query}{more}", **options
             )
             items += page["items"]
             cursor = page["next_cursor"]

@@ -57,6 +57,8 @@ char *json_encode_text(const ProtobufCMessage *message, size_t *size);
  * messages leave out their null and empty fields, which decodes to the same message in half the
  * time. */
 char *json_encode_for_agent(const ProtobufCMessage *message, size_t *size);
+/* Like json_encode_text, but a ChildSpec has only the few short fields that lists show. */
+char *json_encode_summary(const ProtobufCMessage *message, size_t *size);
 
 /* Like json_encode, but omits the fields that are not set. */
 cJSON *json_encode_set_fields(const ProtobufCMessage *message);

@@ -6,7 +6,7 @@
 #include <glib.h>
 #include <math.h>
 
-enum form { FORM_FULL, FORM_FOR_AGENT, FORM_SET_FIELDS };
+enum form { FORM_FULL, FORM_FOR_AGENT, FORM_SET_FIELDS, FORM_SUMMARY };
 
 struct text {
     char *data;
@@ -263,6 +263,30 @@ static bool is_given(const ProtobufCFieldDescriptor *field, const ProtobufCMessa
             JSON_CONST_MEMBER(void *, message, field->offset) != field->default_value);
 }
 
+#define SUMMARY_ENV_BYTES 256
+
+/* A summary has no `command`, so that it is refused if someone applies it as a spec. */
+static bool is_in_summary(const ProtobufCFieldDescriptor *field, const Brood__ChildSpec *spec)
+{
+    switch (field->offset) {
+    case offsetof(Brood__ChildSpec, name):
+    case offsetof(Brood__ChildSpec, supervisor):
+    case offsetof(Brood__ChildSpec, service):
+    case offsetof(Brood__ChildSpec, owner):
+    case offsetof(Brood__ChildSpec, description):
+    case offsetof(Brood__ChildSpec, groups):
+    case offsetof(Brood__ChildSpec, restart):
+    case offsetof(Brood__ChildSpec, schedule): return true;
+    case offsetof(Brood__ChildSpec, env): {
+        size_t bytes = 0;
+        EACH_REPEATED (const Brood__StringEntry, entry, spec, env)
+            bytes += strlen(entry->key) + strlen(entry->value);
+        return bytes <= SUMMARY_ENV_BYTES;
+    }
+    default: return false;
+    }
+}
+
 static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
                       const ProtobufCMessage *message)
 {
@@ -302,8 +326,10 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
         return;
     }
     bool omits_unset = text->form == FORM_FOR_AGENT && text->size > 0;
+    bool summarises = text->form == FORM_SUMMARY && type == &brood__child_spec__descriptor;
     char before = '{';
     EACH_IN (const ProtobufCFieldDescriptor, field, type->fields, type->n_fields) {
+        if (summarises && !is_in_summary(field, (const Brood__ChildSpec *)message)) continue;
         if (json_field_hidden(field) || is_absent_value(field, message)) continue;
         /* Defaults are written out: those of an agent of another release may differ. */
         if (omits_unset && field->default_value == NULL && !is_set(field, message)) continue;
@@ -334,6 +360,11 @@ char *json_encode_text(const ProtobufCMessage *message, size_t *size)
 char *json_encode_for_agent(const ProtobufCMessage *message, size_t *size)
 {
     return encode(message, FORM_FOR_AGENT, size);
+}
+
+char *json_encode_summary(const ProtobufCMessage *message, size_t *size)
+{
+    return encode(message, FORM_SUMMARY, size);
 }
 
 static cJSON *encode_tree(const ProtobufCMessage *message, enum form form)

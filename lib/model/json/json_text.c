@@ -109,10 +109,8 @@ static void new_line(GString *out, size_t depth)
         g_string_append(out, "  ");
 }
 
-char *json_text_indent(const char *text, size_t size, size_t *indented_size)
+void json_text_indent_part(GString *out, const char *text, size_t size, size_t *depth)
 {
-    GString *out = g_string_sized_new(size * 2);
-    size_t depth = 0;
     bool quoted = false;
 
     for (size_t i = 0; i < size; i++) {
@@ -127,17 +125,26 @@ char *json_text_indent(const char *text, size_t size, size_t *indented_size)
             g_string_append_c(out, text[++i]);
         } else if (c == '{' || c == '[') {
             g_string_append_c(out, c);
-            new_line(out, ++depth);
+            *depth += 1;
+            new_line(out, *depth);
         } else if (c == '}' || c == ']') {
-            new_line(out, depth > 0 ? --depth : 0);
+            if (*depth > 0) *depth -= 1;
+            new_line(out, *depth);
             g_string_append_c(out, c);
         } else {
             g_string_append_c(out, c);
             quoted = c == '"';
-            if (c == ',') new_line(out, depth);
+            if (c == ',') new_line(out, *depth);
             if (c == ':') g_string_append_c(out, ' ');
         }
     }
+}
+
+char *json_text_indent(const char *text, size_t size, size_t *indented_size)
+{
+    GString *out = g_string_sized_new(size * 2);
+    size_t depth = 0;
+    json_text_indent_part(out, text, size, &depth);
     g_string_append_c(out, '\n');
     *indented_size = out->len;
     return g_string_free(out, FALSE);

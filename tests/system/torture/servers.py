@@ -69,7 +69,7 @@ class RestartingServer(Server):
         `index`."""
         pages, cursor = [], ""
         while True:
-            page = self.get(f"/v1/children?stale&min_index={index}&limit=1000{cursor}", 20)
+            page = self.get(f"/v1/children?specs&stale&min_index={index}&limit=1000{cursor}", 20)
             expect(page.status == 200, f"server {self.number} does not list its children: {page}")
             pages.append(page.body)
             following = page.json["next_cursor"]

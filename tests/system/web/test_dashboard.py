@@ -711,7 +711,7 @@ def wait_service(trial, state, ready):
 
 
 def scripts_of_replicas(trial):
-    replicas = trial.api.ask("GET", "/v1/children?service=dash-web")["items"]
+    replicas = trial.api.ask("GET", "/v1/children?specs&service=dash-web")["items"]
     return [replica["spec"]["command"][2].split(";")[0] for replica in replicas]
 
 

@@ -27,7 +27,7 @@ ALLOWED = {
     "GET /v1, GET /healthz",
     " ".join(CALLERS[1:]): "GET tokens/self, GET routes, POST session, DELETE session",
     "read operate elsewhere here admin": """
-        GET usage, GET export, GET names,
+        GET usage, GET export, GET names, GET search,
         GET children, GET supervisors, GET groups, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
         GET problems, GET status""",

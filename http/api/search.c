@@ -1,0 +1,290 @@
+/* search.c — GET /v1/search: filters, counts and sorts the children, and returns one range of the
+ * result. This lets a table show any part of a large cluster without fetching the rest. */
+#include "http/api/children.h"
+#include "http/api/handlers.h"
+#include "http/list.h"
+#include "http/response.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/runs.h"
+
+#include <string.h>
+
+#define STATE(name) BROOD__CHILD_STATE__##name
+#define QUERY_BYTES 256
+#define BATCH_CHILDREN 200 /* a text search may unpack the spec of each */
+
+enum order { BY_NAME, BY_STATE, BY_NODE, BY_PID, BY_RESTARTS, BY_SINCE, BY_REASON, BY_JOB };
+static const char *const order_names[] = {"name",  "state",  "node", "pid", "restarts",
+                                          "since", "reason", "job",  NULL};
+
+enum kind { KIND_ANY, KIND_JOB, KIND_KEYLESS };
+static const char *const kind_names[] = {"any", "job", "keyless", NULL};
+
+struct search {
+    /* The parameters. NULL and -1 match any child. */
+    char **words, **names;
+    const char *node, *supervisor, *workload;
+    int state, kind, order;
+    bool descending, with_specs;
+    uint64_t offset, limit;
+
+    char *after;     /* where the next batch begins */
+    GSequence *kept; /* the first offset + limit matches so far, in order */
+    size_t by_state[CHILD_STATES], matches;
+    size_t children, expected, running;
+
+    GString *text;
+    uint64_t written; /* items in the text */
+};
+
+static void search_free(void *data)
+{
+    struct search *search = data;
+    g_strfreev(search->words);
+    g_strfreev(search->names);
+    g_free(search->after);
+    g_sequence_free(search->kept);
+    if (search->text != NULL) g_string_free(search->text, TRUE);
+    g_free(search);
+}
+
+/* ------------------------------------------------------------------ the order */
+
+static uint64_t state_rank(Brood__ChildState state)
+{
+    static const Brood__ChildState problems_first[] = {
+        STATE(FAILED),  STATE(LOST),      STATE(BACKOFF),  STATE(UNKNOWN),
+        STATE(PENDING), STATE(STARTING),  STATE(STOPPING), STATE(RUNNING),
+        STATE(STOPPED), STATE(SCHEDULED), STATE(COMPLETED)};
+    G_STATIC_ASSERT(G_N_ELEMENTS(problems_first) == CHILD_STATES);
+    for (size_t rank = 0; rank < CHILD_STATES; rank++)
+        if (problems_first[rank] == state) return rank;
+    return CHILD_STATES;
+}
+
+static uint64_t number_of(const struct child_record *child, int order)
+{
+    switch (order) {
+    case BY_STATE: return state_rank(child->state);
+    case BY_PID: return (uint64_t)child->pid;
+    case BY_RESTARTS: return child_restarts(child);
+    case BY_SINCE: return MAX(child->started_at_ms, child->exit_at_ms);
+    default:
+        if (child->rare->failed_run != 0) return 0;
+        return child->spec->scheduled ? 1 : 2;
+    }
+}
+
+static int compare_by(const struct child_record *left, const struct child_record *right, int order)
+{
+    if (order == BY_NAME) return strcmp(left->name, right->name);
+    if (order == BY_NODE) return g_strcmp0(left->node, right->node);
+    if (order == BY_REASON) return strcmp(left->reason, right->reason);
+    uint64_t first = number_of(left, order), second = number_of(right, order);
+    return (first > second) - (first < second);
+}
+
+static int compare_children(const void *left, const void *right, void *data)
+{
+    const struct search *search = data;
+    int result = compare_by(left, right, search->order);
+    if (result == 0) return compare_by(left, right, BY_NAME);
+    return search->descending ? -result : result;
+}
+
+/* ------------------------------------------------------------------ matching */
+
+static bool has_words(const struct child_record *child, char **words)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    g_autoptr(GString) text = g_string_new(NULL);
+    if (child->pid != 0) g_string_printf(text, "%d", (int)child->pid);
+    g_autoptr(GPtrArray) fields = child_groups(child);
+    const char *const others[] = {child->name,   child->spec->supervisor, child->node,
+                                  child->reason, spec->description,       child_key(child)};
+    for (size_t i = 0; i < G_N_ELEMENTS(others); i++)
+        if (others[i] != NULL) g_ptr_array_add(fields, (char *)others[i]);
+    EACH_POINTER (const char, field, fields) {
+        g_string_append_c(text, ' ');
+        g_string_append(text, field);
+    }
+    g_string_ascii_down(text);
+    for (char **word = words; *word != NULL; word++)
+        if (strstr(text->str, *word) == NULL) return false;
+    return true;
+}
+
+/* Applies every filter except ?state. */
+static bool matches(const struct search *search, const struct child_record *child)
+{
+    const struct spec *spec = child->spec;
+    if (search->kind == KIND_JOB && !spec_is_job(spec) && !spec->scheduled) return false;
+    if (search->kind == KIND_KEYLESS && child->is_worker) return false;
+    if (search->supervisor != NULL && strcmp(spec->supervisor, search->supervisor) != 0)
+        return false;
+    const char *workload = spec->service != NULL ? spec->service : child->name;
+    if (search->workload != NULL && strcmp(workload, search->workload) != 0) return false;
+    const char *node = child->node != NULL ? child->node : child_bound_node(child);
+    if (search->node != NULL && g_strcmp0(node, search->node) != 0) return false;
+    return search->words == NULL || has_words(child, search->words);
+}
+
+static bool is_expected_to_run(const struct child_record *child)
+{
+    if (child->state == STATE(FAILED)) return !spec_is_job(child->spec);
+    return child->state != STATE(STOPPED) && child->state != STATE(COMPLETED) &&
+           child->state != STATE(SCHEDULED);
+}
+
+static void examine(const struct request *request, const struct child_record *child)
+{
+    struct search *search = request->data;
+    if (!access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) return;
+    search->children++;
+    search->expected += is_expected_to_run(child);
+    search->running += child->state == STATE(RUNNING);
+    if (!matches(search, child)) return;
+    search->by_state[child->state]++;
+    if (search->state >= 0 && (int)child->state != search->state) return;
+    search->matches++;
+    if (search->matches > search->offset + search->limit) {
+        GSequenceIter *last = g_sequence_iter_prev(g_sequence_get_end_iter(search->kept));
+        if (compare_children(child, g_sequence_get(last), search) > 0) return;
+        g_sequence_remove(last);
+    }
+    g_sequence_insert_sorted(search->kept, child_ref(child), compare_children, search);
+}
+
+static bool examine_next_batch(struct request *request)
+{
+    struct search *search = request->data;
+    g_autofree char *after = g_steal_pointer(&search->after);
+    size_t examined = 0;
+    EACH_CHILD (child, walk_children(request_read_lock_again(request), after)) {
+        examine(request, child);
+        examined++;
+        if (examined < BATCH_CHILDREN) continue;
+        search->after = g_strdup(child->name);
+        break;
+    }
+    request_read_unlock(request);
+    return search->after != NULL;
+}
+
+static bool examine_named(struct request *request)
+{
+    const struct search *search = request->data;
+    const struct state *state = request_read_lock_again(request);
+    for (char **name = search->names; *name != NULL; name++) {
+        const struct child_record *child = state_child(state, *name);
+        bool is_repeated = g_strv_contains((const char *const *)name + 1, *name);
+        if (child != NULL && !is_repeated) examine(request, child);
+    }
+    request_read_unlock(request);
+    return false;
+}
+
+/* ------------------------------------------------------------------ the response */
+
+static bool write_next_item(struct request *request)
+{
+    struct search *search = request->data;
+    GSequenceIter *next =
+        g_sequence_get_iter_at_pos(search->kept, (int)(search->offset + search->written));
+    if (g_sequence_iter_is_end(next) || search->text->len >= LIST_PAGE_BYTES) return false;
+    struct child_view view =
+        child_view_acquire(request_read_lock_again(request), g_sequence_get(next));
+    request_read_unlock(request);
+    g_autofree char *item = render_listed_child(&view, search->with_specs);
+    child_view_clear(&view);
+    if (search->written > 0) g_string_append_c(search->text, ',');
+    g_string_append(search->text, item);
+    search->written++;
+    return true;
+}
+
+static void respond(struct request *request)
+{
+    struct search *search = request->data;
+    GString *text = g_steal_pointer(&search->text);
+    g_string_append_printf(
+        text, "],\"matches\":%zu,\"children\":%zu,\"expected\":%zu,\"running\":%zu,\"by_state\":{",
+        search->matches, search->children, search->expected, search->running);
+    const char *separator = "";
+    for (int state = 0; state < CHILD_STATES; state++) {
+        if (search->by_state[state] == 0) continue;
+        g_string_append_printf(text, "%s\"%s\":%zu", separator,
+                               render_child_state((Brood__ChildState)state),
+                               search->by_state[state]);
+        separator = ",";
+    }
+    g_string_append(text, "}}");
+    request_clear_data(request);
+    response_json(request, MHD_HTTP_OK, g_string_free(text, FALSE));
+}
+
+static void write_items(struct request *request)
+{
+    struct search *search = request->data;
+    search->text = g_string_new("{\"items\":[");
+    slices_run(request, write_next_item, respond);
+}
+
+/* ------------------------------------------------------------------ the parameters */
+
+/* Sets `*choice` to the value's position in `names`. False after responding with a problem. */
+static bool read_choice(struct request *request, const char *parameter, const char *const *names,
+                        int *choice)
+{
+    const char *value = request_parameter(request, parameter);
+    if (value == NULL) return true;
+    for (int i = 0; names[i] != NULL; i++) {
+        if (strcmp(names[i], value) != 0) continue;
+        *choice = i;
+        return true;
+    }
+    g_autofree char *field = g_strconcat("/", parameter, NULL);
+    g_autofree char *known = g_strjoinv(", ", (char **)names);
+    return response_problem(request, FAULT_INVALID, field, "query parameter '%s' must be one of %s",
+                            parameter, known);
+}
+
+static bool read_words_and_names(struct request *request, struct search *search)
+{
+    const char *query = request_parameter(request, "q");
+    if (query != NULL) {
+        if (strlen(query) > QUERY_BYTES)
+            return response_problem(request, FAULT_INVALID, "/q",
+                                    "query parameter 'q' must have at most %d bytes", QUERY_BYTES);
+        g_autofree char *lower = g_ascii_strdown(query, -1);
+        search->words = g_strsplit(lower, " ", -1);
+    }
+    const char *names = request_parameter(request, "names");
+    if (names == NULL) return true;
+    search->names = g_strsplit(names, ",", -1);
+    if (g_strv_length(search->names) <= BATCH_CHILDREN) return true;
+    return response_problem(request, FAULT_INVALID, "/names",
+                            "query parameter 'names' must have at most %d names", BATCH_CHILDREN);
+}
+
+void search_get(struct request *request)
+{
+    struct search *search = g_new0(struct search, 1);
+    search->node = request_parameter(request, "node");
+    search->supervisor = request_parameter(request, "supervisor");
+    search->workload = request_parameter(request, "workload");
+    search->limit = LIMIT_LIST_DEFAULT;
+    search->kept = g_sequence_new((GDestroyNotify)child_unref);
+    request_set_data(request, search, search_free);
+    if (!read_words_and_names(request, search)) return;
+    if (!children_parse_state(request, &search->state)) return;
+    if (!read_choice(request, "kind", kind_names, &search->kind)) return;
+    if (!read_choice(request, "sort", order_names, &search->order)) return;
+    if (!request_flag(request, "descending", &search->descending)) return;
+    if (!request_flag(request, "specs", &search->with_specs)) return;
+    if (!request_number(request, "offset", 0, LIMIT_CHILDREN, &search->offset)) return;
+    if (!request_number(request, "limit", 1, LIMIT_LIST_MAX, &search->limit)) return;
+    request->shown_index = request_revision(request);
+    slices_run(request, search->names != NULL ? examine_named : examine_next_batch, write_items);
+}
