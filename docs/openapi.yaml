@@ -4522,7 +4522,7 @@ components:
       type: "object"
       required: ["items", "next_cursor"]
       properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Child"}}
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/ListedChild"}}
         next_cursor: {"type": "string", "nullable": true}
     ChildRestartRequest:
       type: "object"
@@ -5160,6 +5160,173 @@ components:
         cpu_millis: {"type": "integer", "format": "int64", "minimum": 10, "maximum": 1000000, "nullable": true, "description": "The CPU limit, in thousandths of a CPU."}
         pids: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4194304, "nullable": true, "description": "The maximum number of processes and threads."}
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
+    ListedChild:
+      type: "object"
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key"]
+      properties:
+        spec: {"$ref": "#/components/schemas/ListedSpec"}
+        revision: {"type": "integer", "format": "int64", "description": "The revision of its workload that the child has."}
+        desired: {"type": "string", "enum": ["running", "stopped"]}
+        running_revision: {"type": "integer", "format": "int64", "nullable": true, "description": "An older revision that keeps running until its node has the new artifacts, or until the job has finished."}
+        schedule:
+          type: "object"
+          description: "The progress of its schedule; null if it has none."
+          required: ["next_due_at", "last_due_at", "paused", "error", "started", "skipped", "missed"]
+          properties:
+            next_due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "null until the leader has computed it."}
+            last_due_at: {"type": "string", "format": "date-time", "nullable": true}
+            paused: {"type": "boolean"}
+            error: {"type": "string", "nullable": true, "description": "Why the leader cannot compute due times."}
+            started: {"type": "integer", "format": "int64", "description": "Due times that have started a run."}
+            skipped: {"type": "integer", "format": "int64"}
+            missed: {"type": "integer", "format": "int64"}
+          nullable: true
+        state: {"$ref": "#/components/schemas/ChildState"}
+        reason: {"type": "string", "description": "Why the child is not running."}
+        node: {"type": "string", "nullable": true}
+        epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Increases with each placement."}
+        incarnation: {"type": "integer", "format": "int64", "nullable": true, "description": "Counts the starts within one epoch."}
+        fence: {"type": "integer", "format": "int64", "nullable": true, "description": "The fencing token, for external resources: epoch · 65536 + incarnation."}
+        pid: {"type": "integer", "format": "int64", "nullable": true}
+        ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number."}
+        address: {"type": "string", "nullable": true}
+        restarts: {"type": "integer", "format": "int64"}
+        last_exit:
+          type: "object"
+          required: ["code", "signal", "oom", "at"]
+          properties:
+            code: {"type": "integer", "format": "int64", "nullable": true}
+            signal: {"type": "string", "nullable": true}
+            oom: {"type": "boolean"}
+            at: {"type": "string", "format": "date-time", "nullable": true}
+          nullable: true
+        started_at: {"type": "string", "format": "date-time", "nullable": true}
+        restart_at: {"type": "string", "format": "date-time", "nullable": true}
+        ready: {"type": "boolean"}
+        status_text: {"type": "string", "description": "The text that the child sent as STATUS= to NOTIFY_SOCKET."}
+        containment: {"type": "string", "enum": ["cgroup", "weak", null], "nullable": true}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
+        limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none."}
+        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook", null], "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again."}
+        tried_nodes: {"type": "array", "items": {"type": "string"}, "description": "Nodes on which the child could not start, since it last ran or its spec changed."}
+        groups: {"type": "array", "items": {"type": "string"}, "description": "Groups from the spec and groups joined at run time."}
+        unkillable: {"type": "boolean", "description": "One of the child's processes has survived SIGKILL; see reason."}
+        handoff: {"type": "string", "enum": ["asked", null], "nullable": true, "description": "Set while a planned stop waits for the process's state."}
+        handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, or lost its state in its last planned stop."}
+        waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness", "dependents", "sleep"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
+        reload:
+          type: "object"
+          description: "The newest reload in the current epoch."
+          required: ["index", "state", "reason"]
+          properties:
+            index: {"type": "integer", "format": "int64"}
+            state: {"type": "string", "enum": ["pending", "done", "failed"]}
+            reason: {"type": "string"}
+          nullable: true
+        name: {"type": "string", "description": "The same as spec.name."}
+        meta: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The same as spec.meta."}
+        deployed: {"type": "boolean", "description": "It is a manifest entry without `count`, so it has an update policy, and its removal can be undone."}
+        move_waits: {"type": "boolean", "description": "The replica will move once the availability budget of its service allows it, or a drain is waiting for the job to finish."}
+        move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica's node is silent."}
+        binding:
+          type: "object"
+          description: "null if the child is not bound to its data, or has not been placed yet."
+          required: ["node", "waits", "rebind"]
+          properties:
+            node: {"type": "string", "description": "The node that has its data."}
+            waits: {"type": "boolean", "description": "The child should run, but that node or a state directory is unavailable; see reason."}
+            rebind: {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement."}
+          nullable: true
+        run: {"$ref": "#/components/schemas/RunOrNull"}
+        failed_run: {"$ref": "#/components/schemas/RunOrNull"}
+        succeeded_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When a run last succeeded."}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+        key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
+    ListedService:
+      type: "object"
+      description: "A template, and a number of replicas that run it (docs/guides/services.md)."
+      required: ["state", "name", "spec", "revision", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index", "single", "deployed"]
+      properties:
+        state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
+        name: {"type": "string"}
+        spec: {"$ref": "#/components/schemas/ListedSpec"}
+        revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`."}
+        count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match. With `on_demand`, the workers that are ready or cannot run."}
+        per_node: {"type": "boolean"}
+        on_demand: {"type": "boolean"}
+        sleeping: {"type": "integer", "format": "int64", "description": "Workers that sleep. The other numbers do not include them."}
+        state_bytes: {"type": "integer", "format": "int64", "description": "The total size of the states that are stored for its workers."}
+        update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
+        start_first: {"type": "boolean"}
+        desired: {"type": "string", "enum": ["running", "stopped"]}
+        replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
+        ready: {"type": "integer", "format": "int64", "description": "How many of those replicas are ready."}
+        outdated: {"type": "integer", "format": "int64", "description": "Replicas that have an earlier revision."}
+        surplus: {"type": "integer", "format": "int64", "description": "Replicas in excess of `count`."}
+        mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no deployment is changing that."}
+        deployment: {"type": "string", "nullable": true, "description": "The running or paused deployment that changes it."}
+        ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it."}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+        single: {"type": "boolean", "description": "The workload has no `count`, so its only instance has the same name."}
+        deployed: {"type": "boolean", "description": "false for a child that no manifest has changed. Its removal cannot be undone."}
+    ListedSpec:
+      type: "object"
+      description: "A summary of the spec, or the whole spec if the request has `specs`."
+      required: ["name", "supervisor", "restart"]
+      properties:
+        name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
+        supervisor: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
+        description: {"type": "string", "maxLength": 1024, "description": "Free text."}
+        groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
+        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
+        owner: {"type": "string", "nullable": true, "description": "The child's source, normally the manifest's `owner`."}
+        service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
+        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
+        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the agent's user."}
+        umask: {"type": "string", "description": "The file mode creation mask, in octal."}
+        env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
+        env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
+        secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`."}
+        ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
+        expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
+        may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
+        channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
+        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The time for calls to finish in a planned stop, and then again for the hand-off. 0 disables hand-offs."}
+        artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
+        restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job."}
+        success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Successful exit codes besides 0."}
+        success_signals: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "Fatal signals that count as success."}
+        retries: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 100, "nullable": true, "description": "How often a failing child is retried before it is `failed`. The default is 0 for jobs, and otherwise unlimited."}
+        backoff: {"$ref": "#/components/schemas/StoredBackoff"}
+        restart_limit: {"$ref": "#/components/schemas/StoredRestartLimit"}
+        stop_signal: {"type": "string", "description": "The signal that stops the child."}
+        stop_mode: {"type": "string", "enum": ["main", "all"], "description": "With `main`, the main process gets the signal first, and the other processes get it after the main process has exited. With `all`, all processes get it at once."}
+        shutdown_ms: {"type": "integer", "format": "int64", "minimum": -1, "maximum": 2592000000, "description": "How long the processes have to exit before they are killed. `shutdown_ms: -1` waits without a limit. A change also applies to a stop in progress."}
+        stop_delay_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long a ready child keeps running after it is removed from discovery, so that clients can switch to other replicas. The stop hooks and the signal follow. There is no delay after a failed check or when the lease expires, and a drain's deadline shortens it."}
+        stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. When its node is drained or shuts down, those on the same node are stopped after it. In a manifest, the default is derived from `after`."}
+        ready: {"$ref": "#/components/schemas/StoredReadyCheck"}
+        health: {"$ref": "#/components/schemas/StoredHealthCheck"}
+        time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "A job's attempt that runs longer is stopped and fails."}
+        keep_runs: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "The number of finished runs to keep."}
+        retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. A manifest entry without `initial_state` ignores this field. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
+        schedule: {"$ref": "#/components/schemas/StoredSchedule"}
+        on_demand: {"$ref": "#/components/schemas/StoredOnDemand"}
+        placement: {"$ref": "#/components/schemas/StoredPlacement"}
+        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data or on the only node, and fences others."}
+        limits: {"$ref": "#/components/schemas/StoredLimits"}
+        logs: {"$ref": "#/components/schemas/StoredLogLimits"}
+        directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
+        process: {"$ref": "#/components/schemas/StoredProcessSpec"}
+        sandbox: {"$ref": "#/components/schemas/StoredSandbox"}
+        api: {"$ref": "#/components/schemas/StoredApiAccess"}
+        hooks: {"$ref": "#/components/schemas/StoredHooks"}
+        reload: {"$ref": "#/components/schemas/StoredReloadSpec"}
     LiveChild:
       type: "object"
       required: ["name"]
@@ -5903,7 +6070,7 @@ components:
       type: "object"
       required: ["items", "next_cursor"]
       properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Service"}}
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/ListedService"}}
         next_cursor: {"type": "string", "nullable": true}
     ServicePatch:
       type: "object"

@@ -161,7 +161,7 @@ async function childAction(kind, name) {
     resume: `${name} is resumed.`
   };
   const done = outcomes[kind] ?? `${name} is being ${participles[kind] ?? 'removed'}.`;
-  if (await perform(send, done)) store.touchChild(name);
+  if (await perform(send, done)) store.searches.refresh();
 }
 
 const drain_effects = {
@@ -319,19 +319,13 @@ function updateProblem(item, problem) {
   button.onclick = () => problemAction(problem.action);
 }
 
-// Not a child that was stopped or has completed, nor a job between two runs.
-function isExpectedToRun({state, spec}) {
-  const isJob = spec.restart === 'temporary';
-  return !['stopped', 'completed', 'scheduled'].includes(state) && !(isJob && state === 'failed');
-}
-
 let announced = '';
 function drawHealth(problems, total) {
   const health = healthOf(store, problems);
   document.getElementById('health').dataset.level = health.level;
   setText(document.getElementById('health-word'), health.word);
   setText(document.getElementById('count-children'),
-      store.loaded ? formatNumber(store.children.size) : '');
+      store.totals ? formatNumber(store.totals.children) : '');
   const clusterName = store.cluster?.name ?? location.host;
   setText(document.getElementById('cluster-name'), clusterName);
   const title = `${clusterName} · brood`;
@@ -340,13 +334,12 @@ function drawHealth(problems, total) {
   const servers = store.cluster?.servers ?? [];
   const leader = store.leaderless ? null : store.cluster?.leader?.id;
   const up = servers.filter((server) => server.reachable !== false).length;
-  const expected = [...store.children.values()].filter(isExpectedToRun);
-  const running = expected.filter((child) => child.state === 'running').length;
+  const {running, expected} = store.totals ?? {};
   const facts = store.away ? [`last response at ${clockTime(store.heardAt)}`] : [
     leader ? `leader: server ${leader}` : '',
     leader ? `${up}/${servers.length} servers up` : plural(servers.length, 'server'),
     nodesFact(store.nodes),
-    `${formatNumber(running)}/${formatNumber(expected.length)} children running`
+    store.totals && `${formatNumber(running)}/${formatNumber(expected)} children running`
   ].filter(Boolean);
   const box = document.getElementById('health-facts');
   if (box.children.length !== facts.length)
@@ -413,8 +406,8 @@ document.addEventListener('keydown', (event) => {
       history.replaceState(null, '', childAddress(child.name, drawer.tab));
       followAddress();
     }
-  } else if (event.key === 'Enter' && event.target === document.body && table.selected >= 0) {
-    table.open(table.view[table.selected].spec.name);
+  } else if (event.key === 'Enter' && event.target === document.body && table.selectedName) {
+    table.open(table.selectedName);
   }
 });
 
@@ -425,6 +418,7 @@ store.addEventListener('change', ({detail}) => {
   if (detail.has('children') || all) {
     table.refresh();
     drawJobs(store);
+    if (store.searches.result('deployed')) deployments.draw();
     drawer.refresh();
   }
   if (all) {

@@ -65,7 +65,6 @@ export class ChildDrawer extends Drawer {
 
   enterTab() {
     this.#drawn = null;
-    this.#store.touchChild(this.name);
     if (this.tab === 'logs') {
       this.#logs = new LogView(this.name);
       this.parts.panel.replaceChildren(this.#logs.node);
@@ -75,6 +74,7 @@ export class ChildDrawer extends Drawer {
   }
 
   leaveTab() {
+    this.#store.searches.watch('child', null);
     this.#logs?.close();
     this.#logs = null;
     this.#watchUsage(false);
@@ -83,7 +83,9 @@ export class ChildDrawer extends Drawer {
   // Called whenever children have changed.
   refresh() {
     if (!this.isOpen) return;
-    const child = this.#store.children.get(this.name);
+    const found = this.#store.searches.watch('child', {names: this.name, specs: true});
+    if (!found) return;
+    const [child] = found.items;
     this.#watchUsage(this.tab === 'overview' && Boolean(child?.pid));
     if (!child) {
       this.#drawMissing();
@@ -100,7 +102,6 @@ export class ChildDrawer extends Drawer {
   }
 
   #drawMissing() {
-    if (!this.#store.loaded) return;
     this.#drawn = null;
     this.drawHead({reason: 'Child not found. It may have been removed, or be a sleeping worker.'});
     if (this.tab !== 'timeline' && this.tab !== 'logs') this.parts.panel.replaceChildren();

@@ -1,5 +1,5 @@
-// children.js — the table of children: search, filters, sorting, and a window of rows, so that
-// 10,000 cost no more than 50.
+// children.js — the table of children: search, filters, sorting, and a window of rows. The server
+// does the search, and only the rows around the window are fetched.
 
 import {absoluteTime, childAddress, element, formatAge, formatNumber, reasonOf, serverUrl, setText, stateElement, stateSince} from './format.js';
 
@@ -14,40 +14,29 @@ const no_filters = {
   supervisor: ''
 };
 const spare_rows = 8; // above and below what is seen
+const block_rows = 50; // rows are fetched in multiples of this, so most scrolling needs no request
 
 const since = (child, store) => stateSince(child, store.stateChanges.get(child.name));
 
 const columns = [
-  {id: 'name', label: 'Name', value: (child) => child.spec.name},
-  {id: 'state', label: 'State', value: (child) => states.indexOf(child.state)},
-  {id: 'node', label: 'Node', value: (child) => child.node ?? ''},
-  {id: 'pid', label: 'PID', value: (child) => child.pid ?? 0, number: true},
-  {
-    id: 'restarts',
-    label: 'Restarts',
-    value: (child) => child.restarts ?? 0,
-    number: true,
-    descending: true
-  },
-  {
-    id: 'since',
-    label: 'Since',
-    value: (child, store) => Date.parse(since(child, store) ?? '') || 0,
-    number: true,
-    descending: true
-  },
-  {id: 'reason', label: 'Reason', value: (child) => reasonOf(child)},
+  {id: 'name', label: 'Name'},
+  {id: 'state', label: 'State'},
+  {id: 'node', label: 'Node'},
+  {id: 'pid', label: 'PID', number: true},
+  {id: 'restarts', label: 'Restarts', number: true, descending: true},
+  {id: 'since', label: 'Since', number: true, descending: true},
+  {id: 'reason', label: 'Reason'},
 ];
 
 export class ChildrenTable {
   filters = no_filters;
   sort = {column: 'name', descending: false};
-  view = []; // the children that match, in order
-  selected = -1; // index into view
+  selectedName = '';
 
   #store;
   #rows = new Map(); // name → its <tr>, for those in the window
-  #texts = new WeakMap();
+  #found = {items: [], offset: 0, matches: 0, children: 0, by_state: {}};
+  #range = {offset: 0, limit: block_rows};
   #body = document.getElementById('children-body');
   #table = document.getElementById('children-table');
   #above = element(
@@ -55,7 +44,6 @@ export class ChildrenTable {
   #below = element(
       'tr', {class: 'spacer', role: 'presentation'}, element('td', {colspan: columns.length}));
   #frame = 0;
-  #selectedName = '';
 
   constructor(store, {open, filtersChanged}) {
     this.#store = store;
@@ -120,65 +108,26 @@ export class ChildrenTable {
 
   // ---- what is shown
 
-  #textOf(child) {
-    let text = this.#texts.get(child);
-    if (text === undefined) {
-      const spec = child.spec;
-      text =
-          [
-            spec.name, spec.supervisor, child.node, child.reason, spec.description, child.pid,
-            child.key, ...(child.groups ?? [])
-          ].join('\n')
-              .toLowerCase();
-      this.#texts.set(child, text);
-    }
-    return text;
+  #search() {
+    const {query, state, node, supervisor} = this.filters;
+    const q = query.trim();
+    // An on-demand service has its card. Its workers appear only in a narrowed list.
+    const kind = q || node ? '' : 'keyless';
+    const {column: sort, descending} = this.sort;
+    return this.#store.searches.watch(
+        'table', {q, state, node, supervisor, kind, sort, descending, ...this.#range});
   }
 
-  #matches() {
-    const {query, node, supervisor} = this.filters;
-    const words = query.toLowerCase().split(/\s+/).filter(Boolean);
-    const found = [];
-    for (const child of this.#store.children.values()) {
-      // An on-demand service has its card. Its workers appear only in a narrowed list.
-      if (child.key && !node && words.length === 0) continue;
-      if (node && child.node !== node) continue;
-      if (supervisor && child.spec.supervisor !== supervisor) continue;
-      if (words.length > 0) {
-        const text = this.#textOf(child);
-        if (!words.every((word) => text.includes(word))) continue;
-      }
-      found.push(child);
-    }
-    return found;
-  }
-
-  // Filters, sorts and redraws.
+  // Requests what the filters select, and draws the latest result.
   refresh() {
-    const matching = this.#matches();
-    const counts = new Map();
-    for (const child of matching) counts.set(child.state, (counts.get(child.state) ?? 0) + 1);
-    this.#drawChips(counts, matching.length);
-    const {state} = this.filters;
-    const shown = state ? matching.filter((child) => child.state === state) : matching;
-    const value = columns.find((column) => column.id === this.sort.column).value;
-    const sign = this.sort.descending ? -1 : 1;
-    const keys = new Map(shown.map((child) => [child, value(child, this.#store)]));
-    const byName = (a, b) => (a.spec.name < b.spec.name ? -1 : a.spec.name > b.spec.name ? 1 : 0);
-    shown.sort((a, b) => {
-      const left = keys.get(a);
-      const right = keys.get(b);
-      return left < right ? -sign : left > right ? sign : byName(a, b);
-    });
-    this.view = shown;
-    this.selected = this.#selectedName
-        ? shown.findIndex((child) => child.spec.name === this.#selectedName)
-        : -1;
-    const total = this.#store.children.size;
+    this.#found = this.#search() ?? this.#found;
+    const {matches, children: total, by_state} = this.#found;
+    const counts = new Map(Object.entries(by_state));
+    this.#drawChips(counts, [...counts.values()].reduce((sum, count) => sum + count, 0));
     setText(document.getElementById('children-shown'),
-        shown.length === total ? formatNumber(total)
-                               : `${formatNumber(shown.length)} of ${formatNumber(total)}`);
-    this.#table.setAttribute('aria-rowcount', String(shown.length + 1));
+        matches === total ? formatNumber(total)
+                          : `${formatNumber(matches)} of ${formatNumber(total)}`);
+    this.#table.setAttribute('aria-rowcount', String(matches + 1));
     this.#drawEmpty(total);
     this.#fillSelect('filter-node', 'node', 'All nodes',
         new Set(
@@ -221,17 +170,17 @@ export class ChildrenTable {
       if (group.children[at] !== chip) group.insertBefore(chip, group.children[at] ?? null);
     });
     for (const chip of known.values()) chip.remove();
-    group.hidden = this.#store.children.size === 0;
+    group.hidden = this.#found.children === 0;
   }
 
   #drawEmpty(total) {
     const empty = document.getElementById('children-empty');
-    const onlyWorkers = this.view.length === 0 && !Object.values(this.filters).some(Boolean) &&
+    const onlyWorkers = this.#found.matches === 0 && !Object.values(this.filters).some(Boolean) &&
         [...this.#store.services.values()].some((service) => service.on_demand);
-    const kind = !this.#store.loaded ? 'loading'
+    const kind = !this.#store.totals ? 'loading'
         : onlyWorkers                ? 'workers'
         : total === 0                ? 'none'
-        : this.view.length === 0     ? 'unmatched'
+        : this.#found.matches === 0  ? 'unmatched'
                                      : '';
     this.#table.hidden = kind !== '';
     empty.hidden = kind === '';
@@ -271,16 +220,25 @@ export class ChildrenTable {
     return parseFloat(getComputedStyle(this.#table).getPropertyValue('--row')) || 36;
   }
 
+  #requestRows(first, end) {
+    const offset = Math.max(0, Math.floor((first - spare_rows) / block_rows)) * block_rows;
+    const limit = Math.ceil((end + spare_rows - offset) / block_rows) * block_rows;
+    this.#range = {offset, limit: Math.min(limit, 1000)};
+    this.#search();
+  }
+
   #drawWindow() {
     if (this.#table.hidden) return;
     const height = this.rowHeight();
     const top = this.#body.getBoundingClientRect().top;
-    const total = this.view.length;
-    const first =
-        Math.min(Math.max(0, Math.floor(-top / height) - spare_rows), Math.max(0, total - 1));
-    const last = Math.min(total, Math.ceil((innerHeight - top) / height) + spare_rows);
-    const shown = this.view.slice(first, Math.max(first, last));
-    const names = new Set(shown.map((child) => child.spec.name));
+    const total = this.#found.matches;
+    const wantedFirst = Math.max(0, Math.min(Math.floor(-top / height) - spare_rows, total - 1));
+    const wantedEnd = Math.max(wantedFirst, Math.ceil((innerHeight - top) / height) + spare_rows);
+    this.#requestRows(wantedFirst, Math.min(total, wantedEnd));
+    const {items, offset: start} = this.#found;
+    const first = Math.min(total, Math.max(wantedFirst, start));
+    const shown = items.slice(first - start, Math.max(0, wantedEnd - start));
+    const names = new Set(shown.map((child) => child.name));
     for (const [name, row] of this.#rows) {
       if (names.has(name)) continue;
       row.remove();
@@ -288,10 +246,10 @@ export class ChildrenTable {
     }
     let cursor = this.#above.nextSibling;
     shown.forEach((child, offset) => {
-      let row = this.#rows.get(child.spec.name);
+      let row = this.#rows.get(child.name);
       if (!row) {
-        row = this.#newRow(child.spec.name);
-        this.#rows.set(child.spec.name, row);
+        row = this.#newRow(child.name);
+        this.#rows.set(child.name, row);
       }
       this.#fillRow(row, child, first + offset);
       if (row === cursor) cursor = cursor.nextSibling;
@@ -314,7 +272,7 @@ export class ChildrenTable {
   #fillRow(row, child, index) {
     const [, state, node, pid, restarts, age, reason] = row.children;
     row.setAttribute('aria-rowindex', String(index + 2));
-    row.toggleAttribute('data-selected', index === this.selected);
+    row.toggleAttribute('data-selected', child.name === this.selectedName);
     row.toggleAttribute('data-striped', index % 2 === 1);
     if (row.dataset.state !== child.state) {
       row.dataset.state = child.state;
@@ -336,15 +294,17 @@ export class ChildrenTable {
 
   // Moves the selection by `step` and returns the child under it.
   select(step) {
-    if (this.view.length === 0) return null;
-    const from = this.selected < 0 ? (step > 0 ? -1 : this.view.length) : this.selected;
-    this.selectIndex(Math.min(this.view.length - 1, Math.max(0, from + step)));
-    return this.view[this.selected];
+    const {items, offset} = this.#found;
+    if (items.length === 0) return null;
+    let from = items.findIndex((child) => child.name === this.selectedName);
+    if (from < 0 && step < 0) from = items.length;
+    const to = Math.min(items.length - 1, Math.max(0, from + step));
+    this.selectedName = items[to].name;
+    this.#scrollToRow(offset + to);
+    return items[to];
   }
 
-  selectIndex(index) {
-    this.selected = index;
-    this.#selectedName = this.view[index]?.spec.name ?? '';
+  #scrollToRow(index) {
     const height = this.rowHeight();
     const top = this.#body.getBoundingClientRect().top + index * height;
     const header = document.querySelector('.top').offsetHeight + height;
@@ -354,8 +314,7 @@ export class ChildrenTable {
   }
 
   selectName(name) {
-    this.#selectedName = name;
-    this.selected = this.view.findIndex((child) => child.spec.name === name);
+    this.selectedName = name;
     this.draw();
   }
 }

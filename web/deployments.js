@@ -6,6 +6,7 @@ import {updateList} from './cluster.js';
 import {confirmAction, perform} from './dialogs.js';
 import {childLink, element, formatNumber, redraw, setText, stateElement, tickTimes, timeElement, workloadAddress} from './format.js';
 import {planList, sentenceList} from './plan.js';
+import {byNames} from './searches.js';
 
 const listed_max = 20;
 const detailed_max = 5; // each costs a request a second while it is under way
@@ -57,7 +58,7 @@ export class DeploymentsView {
     this.#loaded = loaded;
     document.getElementById('deployments-more').addEventListener('click', () => {
       this.#showsAll = !this.#showsAll;
-      this.#draw();
+      this.draw();
     });
   }
 
@@ -107,7 +108,10 @@ export class DeploymentsView {
       if (!detailed.includes(one) && !this.#opened.has(one.id)) return one;
       return {...(await read(pathOf(one.id))).body, detailed: true};
     }));
-    this.#draw();
+    // maySteer needs their supervisors and groups.
+    const workloads = may('deploy') ? [] : listed.flatMap((one) => one.workloads);
+    this.#store.searches.watch('deployed', byNames(workloads));
+    this.draw();
     this.#loaded();
   }
 
@@ -126,7 +130,7 @@ export class DeploymentsView {
     updateList(list, shown, ({id}) => id, newCard, (card, one) => this.#fill(card, one));
   }
 
-  #draw() {
+  draw() {
     const current = this.#deployments.filter((one, at) => at === 0 || isActive(one));
     const shown = this.#showsAll ? this.#deployments : current;
     this.#drawCards(document.getElementById('deployment-list'), shown);

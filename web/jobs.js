@@ -12,14 +12,11 @@ export function describeSchedule({spec, schedule}) {
 
 // Failed jobs come first, then scheduled ones.
 export function drawJobs(store) {
-  const rank = (job) => (job.failed_run ? 0 : job.schedule ? 1 : 2);
-  const jobs = [...store.children.values()]
-                   .filter((child) => child.schedule || child.spec.restart === 'temporary')
-                   .sort((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1));
-  const shown = jobs.slice(0, jobs_shown);
-  document.getElementById('jobs').hidden = jobs.length === 0;
+  const found = store.searches.watch('jobs', {kind: 'job', sort: 'job', limit: jobs_shown});
+  const {items: shown = [], matches = 0} = found ?? {};
+  document.getElementById('jobs').hidden = matches === 0;
   setText(document.getElementById('jobs-count'),
-      (jobs.length > shown.length ? `${shown.length} of ` : '') + formatNumber(jobs.length));
+      (matches > shown.length ? `${shown.length} of ` : '') + formatNumber(matches));
   redraw(document.getElementById('job-list'),
       shown.map((job) => [job.name, job.desired, job.run, job.schedule, job.spec.schedule]),
       () => [tableElement(['Name', 'Schedule', 'Last run', 'Next due'], shown.map(cellsOf))]);

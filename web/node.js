@@ -6,6 +6,7 @@ import {leaseText} from './cluster.js';
 import {Drawer, fieldItems, note} from './drawer.js';
 import {eventItem} from './events.js';
 import {childLink, element, formatBytes, formatCores, formatNumber, plural, redraw, stateElement, tableElement} from './format.js';
+import {byNames} from './searches.js';
 import {usageGraphs, watchUsage} from './usage.js';
 
 const children_shown = 50;
@@ -43,6 +44,8 @@ export class NodeDrawer extends Drawer {
   }
 
   leaveTab() {
+    this.#store.searches.watch('node', null);
+    this.#store.searches.watch('largest', null);
     this.#stopUsage?.();
     this.#usage = new Map();
     this.#overview = null;
@@ -105,6 +108,13 @@ export class NodeDrawer extends Drawer {
 
   // The largest in memory come first: that order is stable, while CPU changes with every sample.
   #drawChildren() {
+    const {searches} = this.#store;
+    const largest = [...this.#usage.values()].sort((a, b) => b.memory_bytes - a.memory_bytes);
+    const found = searches.watch('node', {node: this.name, limit: children_shown});
+    if (!found) return;
+    const {matches} = found;
+    searches.watch(
+        'largest', matches > children_shown ? byNames(largest.map(({name}) => name)) : null);
     const all = [...this.#store.children.values()]
                     .filter((child) => (child.node ?? child.binding?.node) === this.name)
                     .map(({name, state}) => {
@@ -120,12 +130,11 @@ export class NodeDrawer extends Drawer {
         cpu === null ? '–' : formatCores(cpu), memory === null ? '–' : formatBytes(memory)];
     const box = this.#overview.children;
     if (box.contains(document.activeElement)) return; // a redraw would take the focus away
-    redraw(
-        box, [shown, all.length], () => all.length === 0 ? [note('This node has no children.')] : [
-          tableElement(['Child', 'State', 'CPU', 'Memory'], shown.map(cells)),
-          element('a', {href: `#/children?node=${encodeURIComponent(this.name)}`},
-              `Show ${plural(all.length, 'child', 'children')} in the table`)
-        ]);
+    redraw(box, [shown, matches], () => matches === 0 ? [note('This node has no children.')] : [
+      tableElement(['Child', 'State', 'CPU', 'Memory'], shown.map(cells)),
+      element('a', {href: `#/children?node=${encodeURIComponent(this.name)}`},
+          `Show ${plural(matches, 'child', 'children')} in the table`)
+    ]);
   }
 
   async #loadTimeline() {

@@ -3,10 +3,15 @@
 // Pure: no page, no requests.
 
 import {childAddress, clockTime, formatDuration, formatNumber, nodeAddress, plural, workloadAddress} from './format.js';
+import {byNames} from './searches.js';
 
 const group_min = 4; // so many problems with the same code become one line
 const names_max = 3; // in one line
-const levels = {error: 'bad', warning: 'warn', info: 'quiet'};
+const levels = {
+  error: 'bad',
+  warning: 'warn',
+  info: 'quiet'
+};
 
 // Returns [{key, level: 'bad'|'warn'|'quiet', title, reason}], the worst first. Optional fields:
 // `href`, `advice`, `restartAt`, `count` (the number of problems that the line stands for) and
@@ -45,6 +50,10 @@ function awayProblem({connection, cluster, heardAt}) {
 
 function serverProblems(store, now) {
   const {items, omitted, error} = store.problems;
+  // A problem's action depends on the state of its first child.
+  const ofChildren =
+      items.filter((item) => item.subject_type === 'child' || item.children.length > 0);
+  store.searches.watch('problems', byNames(ofChildren.map(firstChild)));
   const repeatsNoLeader = (item) => store.leaderless && item.code === 'no_leader';
   const lineOf = (item) => ({
     key: item.id,
@@ -183,7 +192,10 @@ function foldByCode(items, lineOf) {
       reason: `${first.subject}: ${first.detail}`,
       advice: first.advice,
       count,
-      action: first.subject_type !== 'server' && {kind: 'open', href, label: 'Show them'}
+      action: first.subject_type !== 'server' &&
+          {
+            kind: 'open', href, label: 'Show them'
+          }
     };
   });
 }

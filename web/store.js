@@ -1,8 +1,9 @@
-// store.js — what the page knows of the cluster: loaded once by pages, then kept current by the
+// store.js — what the page knows of the cluster: loaded once, then kept current by the
 // event stream, with a poll for what has no events (leases, reachability).
 
-import {childPath, read, readEvents, readPages, send, servicePath} from './api.js';
+import {read, readEvents, readPages, send, servicePath} from './api.js';
 import {serverNow} from './format.js';
+import {Searches} from './searches.js';
 import {mayStream, watchStreaming} from './tabs.js';
 
 const events_max = 2000; // kept for the list of recent events
@@ -15,7 +16,6 @@ const large_nodes = 100;
 const large_lists_ms = 60000;
 const large_children = 1000; // with more, the list of problems can be costly
 const large_problems_ms = 10000;
-const batch_max = 64; // more changed children than this are read as a list
 const retry_min_ms = 1000;
 const retry_max_ms = 10000;
 const removals = new Set(['removed']);
@@ -24,7 +24,17 @@ const placements = new Set(['assigned', 'released', 'removed']);
 const pollInterval = () => document.hidden ? poll_hidden_ms : poll_ms;
 
 export class Store extends EventTarget {
-  children = new Map();
+  children = new Map(); // only those that some search has found
+  searches = new Searches({
+    changed: () => {
+      this.children = this.searches.children();
+      this.#changed('children');
+    },
+    failed:
+        (why) => {
+          if (!this.away) this.#failed(why);
+        },
+  });
   services = new Map();
   missingService = ''; // the selected workload, if the server does not have it
   nodes = [];
@@ -41,8 +51,6 @@ export class Store extends EventTarget {
 
   #index = 0; // the last event seen, or the revision of the last load
   #loadedIndex = 0; // events up to here are history
-  #removedAt = new Map();
-  #dirty = new Set();
   #source = null;
   #timers = {};
   #retryMs = retry_min_ms;
@@ -63,6 +71,11 @@ export class Store extends EventTarget {
     return this.connection.state === 'reconnecting';
   }
 
+  // How many children the cluster has, how many of them should run, and how many do.
+  get totals() {
+    return this.searches.result('table');
+  }
+
   start() {
     this.#reload();
     this.#pollLater(poll_ms);
@@ -80,11 +93,6 @@ export class Store extends EventTarget {
   }
 
   // Read again soon what an action has just changed; the stream usually says it first.
-  touchChild(name) {
-    this.#dirty.add(name);
-    this.#flushLater(50);
-  }
-
   touchNodes(delayMs = 50) {
     this.#listsDue = 0;
     this.#pollLater(delayMs);
@@ -120,9 +128,9 @@ export class Store extends EventTarget {
 
   async #load() {
     try {
-      const index = await this.#loadChildren();
       this.#servicesStale = true;
-      await this.#poll();
+      const index = await this.#poll();
+      this.searches.refresh();
       this.#loadedIndex = index;
       const first = !this.loaded;
       this.loaded = true;
@@ -133,30 +141,6 @@ export class Store extends EventTarget {
     } catch (error) {
       this.#failed(error.message);
     }
-  }
-
-  async #loadChildren() {
-    const seen = new Set();
-    this.#removedAt.clear();
-    const page = await readPages('v1/children', (children) => {
-      for (const child of children) {
-        const name = child.spec.name;
-        seen.add(name);
-        if ((this.#removedAt.get(name) ?? -1) < child.modify_index) this.#putChild(child);
-      }
-      this.#changed('children');
-    });
-    this.#leaderlessIs(page.stale);
-    for (const [name, child] of this.children) {
-      if (!seen.has(name) && child.modify_index <= page.index) this.children.delete(name);
-    }
-    return page.index;
-  }
-
-  #putChild(child) {
-    const known = this.children.get(child.spec.name);
-    if (known && known.modify_index > child.modify_index) return;
-    this.children.set(child.spec.name, child);
   }
 
   #leaderlessIs(leaderless) {
@@ -192,6 +176,7 @@ export class Store extends EventTarget {
     this.#pollLater(this.#pollAgain ? poll_soon_ms : pollInterval());
   }
 
+  // Returns the revision from which events are needed to keep its results current.
   async #poll() {
     const cluster = await read('v1/cluster', {timeoutMs: 5000});
     this.heardAt = serverNow();
@@ -208,7 +193,8 @@ export class Store extends EventTarget {
     if (this.#servicesStale || (moved && offline)) await this.#loadServices();
     if (Date.now() >= this.#problemsDue) await this.#loadProblems();
     this.#changed('cluster');
-    if (this.loaded && moved && offline) await this.#loadChildren();
+    if (this.loaded && moved && offline) this.searches.refresh();
+    return cluster.index;
   }
 
   #listsAreDue() {
@@ -223,8 +209,9 @@ export class Store extends EventTarget {
       const nodes = [];
       await readPages('v1/nodes', (items) => nodes.push(...items));
       this.nodes = nodes;
-      this.supervisors =
-          (await read('v1/supervisors?limit=1000', {timeoutMs: 5000})).body.items ?? [];
+      const supervisors = [];
+      await readPages('v1/supervisors', (items) => supervisors.push(...items));
+      this.supervisors = supervisors;
     } catch (error) {
       this.#listsDue = 0;
       throw error;
@@ -238,7 +225,7 @@ export class Store extends EventTarget {
       if (error.status === 0) throw error;
       this.problems = {items: [], omitted: 0, error: error.message};
     }
-    const large = this.children.size > large_children || this.nodes.length > large_nodes;
+    const large = this.totals?.children > large_children || this.nodes.length > large_nodes;
     this.#problemsDue = large ? Date.now() + large_problems_ms : 0;
   }
 
@@ -288,6 +275,7 @@ export class Store extends EventTarget {
         if (this.connection.state !== 'live' || this.#gone) {
           this.#connectionIs('live');
           this.#changed('deployments');
+          this.searches.refresh();
         }
         this.#gone = false;
         await readEvents(response, (message) => this.#receive(message));
@@ -359,7 +347,7 @@ export class Store extends EventTarget {
       this.#servicesStale = true;
       this.#pollLater(poll_soon_ms);
     }
-    if (event.topic === 'child') this.#childChanged(event);
+    if (event.topic === 'child') this.searches.refresh();
     else if (event.topic === 'deployment') this.#changed('deployments');
     else if (event.topic === 'name') this.#pollLater(150);
     else if (event.topic !== 'service') this.touchNodes(150);
@@ -380,84 +368,11 @@ export class Store extends EventTarget {
     this.#changed('events');
   }
 
-  // A child that is not known yet may be a new replica.
+  // A child that is not on the screen may be a replica.
   #mayChangeServices({topic, name}) {
     if (topic === 'service' || name === this.#selectedService) return true;
     if (this.services.size === 0) return false;
     if (topic !== 'child') return topic === 'deployment' || topic === 'node';
     return !this.children.has(name) || Boolean(this.children.get(name).spec.service);
-  }
-
-  // The row shows at once what the event says; the rest (restarts, exit, times) is fetched.
-  #childChanged(event) {
-    const child = this.children.get(event.name);
-    if (removals.has(event.type)) {
-      this.children.delete(event.name);
-      this.#removedAt.set(event.name, event.index);
-      this.#changed('children');
-      return;
-    }
-    if (child && event.state && event.index > child.modify_index) {
-      this.children.set(event.name, {
-        ...child,
-        state: event.state,
-        reason: event.reason ?? '',
-        node: event.node ?? child.node,
-        epoch: event.epoch || child.epoch,
-        incarnation: event.incarnation || child.incarnation,
-        pid: event.state === 'running' ? event.pid ?? child.pid : null
-      });
-      this.#changed('children');
-    }
-    this.#dirty.add(event.name);
-    this.#flushLater(120);
-  }
-
-  // ---- changed children, fetched in batches
-
-  #flushLater(delayMs) {
-    this.#timers.flush ??= setTimeout(async () => {
-      const names = [...this.#dirty];
-      this.#dirty.clear();
-      await this.#fetchChildren(names);
-      this.#timers.flush = null;
-      // The more children change, the longer the pause between fetches.
-      if (this.#dirty.size > 0) this.#flushLater(Math.min(2000, 120 + 8 * names.length));
-    }, delayMs);
-  }
-
-  async #fetchChildren(names) {
-    try {
-      if (names.length > batch_max) {
-        await this.#loadChildren();
-      } else {
-        const queue = [...names];
-        const worker = async () => {
-          while (queue.length > 0) await this.#fetchChild(queue.pop());
-        };
-        await Promise.all([worker(), worker(), worker()]);
-      }
-    } catch (error) {
-      if (error.status === 0) this.#failed(error.message);
-      else
-        for (const name of names) this.#dirty.add(name);
-    }
-    this.#changed('children');
-  }
-
-  async #fetchChild(name) {
-    try {
-      // The server that has sent the event knows as much as the leader.
-      const here = this.connection.state === 'live' ? `?stale&min_index=${this.#index}` : '';
-      const response = await read(childPath(name) + here);
-      // Like the server's list, this one omits sleeping workers, of which there can be a million.
-      const {key, state, desired} = response.body;
-      if (key && state === 'stopped' && desired === 'stopped') this.children.delete(name);
-      else if ((this.#removedAt.get(name) ?? -1) < response.body.modify_index)
-        this.children.set(name, response.body);
-    } catch (error) {
-      if (error.status !== 404) throw error;
-      this.children.delete(name);
-    }
   }
 }

@@ -2,13 +2,14 @@
 // replicas, log, spec and revisions.
 
 import {may} from './access.js';
-import {read, servicePath} from './api.js';
+import {read, readPages, servicePath} from './api.js';
 import {Drawer, note} from './drawer.js';
 import {Editor} from './editor.js';
 import {childLink, commandText, element, formatNumber, reasonOf, redraw, stateElement, tableElement, timeElement} from './format.js';
 import {KeysView} from './keys.js';
 import {LogView} from './logs.js';
 import {diffList} from './plan.js';
+import {byNames} from './searches.js';
 import {buttonsOf, factsOf, readyText, serviceAction} from './services.js';
 import {totalUsage, usageGraphs, watchUsage} from './usage.js';
 
@@ -40,6 +41,8 @@ export class WorkloadDrawer extends Drawer {
   }
 
   leaveTab() {
+    this.#store.searches.watch('replicas', null);
+    this.#store.searches.watch('canaries', null);
     this.#content?.close?.();
     this.#content = null;
   }
@@ -109,20 +112,24 @@ class Overview {
         deployment && !deployment.ended_at && !deployment.promoted && !deployment.rolling_back;
     const steps = onTrial ? deployment.children.filter((step) => step.canary) : [];
     const canaries = new Set(steps.map((step) => step.name));
+    const {searches} = this.#store;
+    const found =
+        searches.watch('replicas', {workload: service.name, sort: 'state', limit: replicas_shown});
+    if (!found) return;
+    const {matches} = found;
+    searches.watch('canaries', matches > replicas_shown ? byNames([...canaries]) : null);
     const all = [...this.#store.children.values()]
                     .filter((child) => (child.spec.service ?? child.name) === service.name)
                     .map((child) => ({...child, spec: null, canary: canaries.has(child.name)}))
                     .sort((a, b) => b.canary - a.canary || a.ready - b.ready ||
                             by_name.compare(a.name, b.name));
     const shown = all.slice(0, replicas_shown);
-    redraw(this.#replicas, [shown, all.length], () => {
-      if (all.length === 0) return [note('There are no replicas.')];
+    redraw(this.#replicas, [shown, matches], () => {
+      if (matches === 0) return [note('There are no replicas.')];
       const headings = ['Replica', 'State', 'Node', 'Revision', 'Restarts'];
       const rest = element('a', {href: `#/children?q=${encodeURIComponent(service.name)}`},
-          `Find all ${formatNumber(all.length)} in the table of children`);
-      return [
-        tableElement(headings, shown.map(replicaCells)), all.length > shown.length ? rest : ''
-      ];
+          `Find all ${formatNumber(matches)} in the table of children`);
+      return [tableElement(headings, shown.map(replicaCells)), matches > shown.length ? rest : ''];
     });
   }
 }
@@ -142,17 +149,19 @@ class Revisions {
   node = element('div', {}, note('Loading…'));
 
   async draw(service) {
-    const {name, create_index, revision, ran_well, mixed, spec} = service;
+    const {name, create_index, revision, ran_well, mixed} = service;
     const key = [create_index, revision, ran_well, mixed].join();
     if (key === this.#key) return;
     this.#key = key;
     try {
-      const [revisions, deployments] = await Promise.all([
+      const deployments = [];
+      const [revisions] = await Promise.all([
         read(`${servicePath(name)}/revisions`),
-        read(`v1/deployments?limit=1000&supervisor=${encodeURIComponent(spec.supervisor)}`)
+        readPages(`v1/deployments?about=service/${encodeURIComponent(name)}`,
+            (page) => deployments.push(...page))
       ]);
       if (key !== this.#key) return;
-      const byId = new Map(deployments.body.items.map((one) => [one.id, one]));
+      const byId = new Map(deployments.map((one) => [one.id, one]));
       const items =
           revisions.body.items.map((one) => revisionItem(service, one, byId.get(one.deployment)));
       this.node.replaceChildren(element('ol', {class: 'cards'}, ...items));

@@ -31,6 +31,7 @@ from tests.bench import proxy_figures  # noqa: F401
 from tests.bench import raft_figures  # noqa: F401
 from tests.bench import rollout_figures  # noqa: F401
 from tests.bench import schedule_figures  # noqa: F401
+from tests.bench import read_figures  # noqa: F401
 from tests.bench import service_figures  # noqa: F401
 from tests.bench import snapshot_figures  # noqa: F401
 from tests.bench import start_figures  # noqa: F401

@@ -271,6 +271,7 @@ def test_search_and_filters_narrow_the_table(trial):
     )
     node = trial.api.child("dash-sleeper")["node"]
     trial.go(f"#/children?q=dash-&node={node}")
+    trial.wait_cell("dash-sleeper", "node", node)
     browser.wait(
         "return [...document.querySelectorAll('#children-body tr[data-name] .column-node')]"
         ".every((cell) => cell.textContent === arguments[0]);",
@@ -897,6 +898,8 @@ def test_a_long_table_renders_only_the_visible_rows(trial):
         )
         rows = browser.run("return document.querySelectorAll('#children-body tr').length;")
         expect(rows < 80, f"{rows} rows are in the page")
+        trial.shot("long-table")
+        browser.run("performance.clearResourceTimings();")
         last = sorted(
             child["spec"]["name"]
             for child in trial.api.ask("GET", "/v1/children?limit=1000")["items"]
@@ -909,6 +912,10 @@ def test_a_long_table_renders_only_the_visible_rows(trial):
             last,
             what="the last row is there when scrolled to",
         )
+        urls = browser.run("return performance.getEntriesByType('resource').map((e) => e.name);")
+        assert not [url for url in urls if "/v1/children?" in url]
+        ranges = [re.search(r"/v1/search.*offset=\d+&limit=(\d+)", url) for url in urls]
+        assert max(int(found[1]) for found in ranges if found) <= 150
     finally:
         for name in names:
             trial.api.ask("DELETE", f"/v1/children/{name}")

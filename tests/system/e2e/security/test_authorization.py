@@ -354,6 +354,14 @@ def check_reads(cluster, shop):
         return [item["name"] for item in cluster.api("GET", path, headers=shop)[key]]
 
     expect_equal(listed("/v1/children"), ["web"], "its children")
+    for query in ("", "?names=web,ledger,teller"):
+        found = cluster.api("GET", f"/v1/search{query}", headers=shop)
+        assert [item["name"] for item in found["items"]] == ["web"]
+        assert found["children"] == found["matches"] == sum(found["by_state"].values()) == 1
+    # Blocking queries share their responses, but not with another token.
+    for _ in range(2):
+        assert len(cluster.api("GET", "/v1/children?index=1")["items"]) > 1
+        assert listed("/v1/children?index=1") == ["web"]
     expect_equal(
         cluster.api("GET", "/v1/children?limit=1", headers=shop)["next_cursor"],
         None,
