@@ -37,6 +37,9 @@ struct survey {
     GPtrArray *nodes; /* struct surveyed_node, sorted by name */
     guint next;       /* the first that has not been asked */
     unsigned calls;
+    guint nodes_written, nodes_finished; /* a node is finished once its children are written */
+    size_t next_child;                   /* of the first node that is not finished */
+    bool has_children;
 };
 
 static void free_node(void *data)
@@ -109,45 +112,69 @@ static void select_nodes(struct survey *survey, const struct state *state)
 /* ------------------------------------------------------------------ the response */
 
 /* An agent is trusted only about the children that are assigned to its node. */
-static void add_children(const struct surveyed_node *node, const struct state *state,
-                         GPtrArray *children)
+static bool is_shown(const struct surveyed_node *node, const Brood__ChildUsage *usage)
 {
-    for (size_t i = 0; node->usage != NULL && i < node->usage->n_children; i++) {
-        Brood__ChildUsage *usage = node->usage->children[i];
-        const struct child_record *child = state_child(state, usage->name);
-        if (is_wanted(node->survey, child) && strcmp(child->node, node->record->name) == 0 &&
-            strcmp(usage->node, child->node) == 0)
-            g_ptr_array_add(children, usage);
+    struct request *request = node->survey->request;
+    const struct child_record *child = state_child(request_read_lock_again(request), usage->name);
+    bool shown = is_wanted(node->survey, child) && strcmp(child->node, node->record->name) == 0 &&
+                 strcmp(usage->node, child->node) == 0;
+    request_read_unlock(request);
+    return shown;
+}
+
+static void write_item(GString *out, const ProtobufCMessage *item, bool follows_another)
+{
+    g_autofree char *text = json_encode_text(item, NULL);
+    if (follows_another) g_string_append_c(out, ',');
+    g_string_append(out, text);
+}
+
+static void write_next_node(struct survey *survey, GString *out)
+{
+    const struct surveyed_node *node = survey->nodes->pdata[survey->nodes_written];
+    Brood__NodeUsage failed = BROOD__NODE_USAGE__INIT;
+    failed.name = node->record->name;
+    failed.error = node->error;
+    const Brood__NodeUsage *usage = node->usage != NULL ? node->usage->nodes[0] : &failed;
+    write_item(out, &usage->base, survey->nodes_written > 0);
+    survey->nodes_written++;
+}
+
+static bool write_next(struct request *request, GString *out)
+{
+    struct survey *survey = request->data;
+    if (survey->nodes_written == 0) g_string_append(out, "{\"nodes\":[");
+    if (survey->nodes_written < survey->nodes->len) {
+        write_next_node(survey, out);
+        return true;
     }
+    if (survey->nodes_finished == 0 && survey->next_child == 0)
+        g_string_append(out, "],\"children\":[");
+    if (survey->nodes_finished == survey->nodes->len) {
+        g_string_append(out, "]}");
+        return false;
+    }
+    struct surveyed_node *node = survey->nodes->pdata[survey->nodes_finished];
+    if (node->usage == NULL || survey->next_child == node->usage->n_children) {
+        g_clear_pointer(&node->usage, message_free);
+        survey->nodes_finished++;
+        survey->next_child = 0;
+        return true;
+    }
+    const Brood__ChildUsage *usage = node->usage->children[survey->next_child];
+    survey->next_child++;
+    if (!is_shown(node, usage)) return true;
+    write_item(out, &usage->base, survey->has_children);
+    survey->has_children = true;
+    return true;
 }
 
 static void respond(struct survey *survey)
 {
-    struct request *request = survey->request;
-    size_t count = survey->nodes->len;
-    g_autofree Brood__NodeUsage *failed = g_new(Brood__NodeUsage, count);
-    g_autofree Brood__NodeUsage **nodes = g_new(Brood__NodeUsage *, count);
-    g_autoptr(GPtrArray) children = g_ptr_array_new();
-
-    const struct state *state = request_read_lock(request);
-    for (size_t i = 0; i < count; i++) {
-        const struct surveyed_node *node = survey->nodes->pdata[i];
-        brood__node_usage__init(&failed[i]);
-        failed[i].name = node->record->name;
-        failed[i].error = node->error;
-        nodes[i] = node->usage != NULL ? node->usage->nodes[0] : &failed[i];
-        add_children(node, state, children);
-    }
-    request_read_unlock(request);
-
-    Brood__Usage response = BROOD__USAGE__INIT;
-    response.n_nodes = count;
-    response.nodes = nodes;
-    MESSAGE_BORROW_ARRAY(&response, children, children);
-    request->cancel = NULL;
-    admission_hold(request, SHARE_AGENT_CONNECTIONS, 0);
-    admission_hold(request, SHARE_AGENT_HANDSHAKES, 0);
-    response_message(request, MHD_HTTP_OK, &response.base);
+    survey->request->cancel = NULL;
+    admission_hold(survey->request, SHARE_AGENT_CONNECTIONS, 0);
+    admission_hold(survey->request, SHARE_AGENT_HANDSHAKES, 0);
+    slices_respond(survey->request, "application/json", write_next);
 }
 
 /* ------------------------------------------------------------------ asking the agents */

@@ -25,7 +25,7 @@ def test_files_with_different_policies_are_released_and_rolled_back_together(clu
         return json.loads(check(cluster, code, *arguments))
 
     def versions():
-        children = cluster.api("GET", "/v1/children")["items"]
+        children = cluster.api("GET", "/v1/children?specs")["items"]
         return [child["spec"]["command"][1] for child in children]
 
     first = release(DONE, web="1001", worker="1001")["deployment"]

@@ -309,7 +309,7 @@ def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster, count
         "all deployments have ended",
         lambda: not cluster.api("GET", "/v1/deployments?state=running")["items"],
     )
-    before = pids(cluster), cluster.api("GET", "/v1/services")["items"]
+    before = pids(cluster), cluster.api("GET", "/v1/services?specs")["items"]
     for command in (
         ("export",),
         ("export", "b", "c", "d", "each", "plain"),
@@ -328,7 +328,7 @@ def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster, count
         stdin=check(cluster, DONE, "export"),
     )
     expect_equal(
-        (pids(cluster), cluster.api("GET", "/v1/services")["items"]),
+        (pids(cluster), cluster.api("GET", "/v1/services?specs")["items"]),
         before,
         "processes and services",
     )

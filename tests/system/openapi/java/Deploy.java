@@ -22,7 +22,7 @@ public class Deploy {
         assert put.getSpec().getSecrets().get("PASSWORD").getSet() : put;
 
         ChildList list = children.listChildren(
-            null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, "db", null);
+            null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, "db", null);
         assert list.getItems().get(0).getSpec().getLimits().getMemoryBytes() == MEMORY_BYTES : list;
     }
 
