@@ -12,32 +12,73 @@
 
 /* ------------------------------------------------------------------ the list */
 
-static bool list_next_group(struct request *request)
+/* Members per hold of the read lock. A page of a group up to this size shows a single state. */
+#define BATCH_MEMBERS 2000
+
+struct census {
+    struct list list; /* its `after` is the group that is being counted, or the last one */
+    char *member;     /* after which the count continues; NULL between two groups */
+    size_t members, running;
+};
+
+static void census_free(void *data)
 {
-    struct list *list = request->data;
-    size_t members = 0, running = 0;
-    const struct state *state = request_read_lock_again(request);
-    const char *group = state_group_after(state, list->after);
-    if (group == NULL) {
-        request_read_unlock(request);
-        return false;
+    struct census *census = data;
+    list_clear(&census->list);
+    g_free(census->member);
+    g_free(census);
+}
+
+/* Returns false if no group is left. */
+static bool count_batch(struct census *census, const struct state *state, const Brood__Token *token)
+{
+    g_autofree char *after = g_steal_pointer(&census->member);
+    if (after == NULL) {
+        const char *group = state_group_after(state, census->list.after);
+        if (group == NULL) return false;
+        list_advance(&census->list, group);
+        census->members = census->running = 0;
     }
-    EACH_CHILD (child, walk_members(state, group, NULL)) {
-        if (!access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) continue;
-        members += 1;
-        running += child->state == BROOD__CHILD_STATE__RUNNING;
+    size_t examined = 0;
+    EACH_CHILD (child, walk_members(state, census->list.after, after)) {
+        if (access_child(token, BROOD__RULE__RIGHT__READ, child, NULL)) {
+            census->members += 1;
+            census->running += child->state == BROOD__CHILD_STATE__RUNNING;
+        }
+        examined++;
+        if (examined < BATCH_MEMBERS) continue;
+        census->member = g_strdup(child->name);
+        break;
     }
-    list_advance(list, group);
-    request_read_unlock(request);
-    if (members == 0) return true;
-    if (!list_has_room(list)) return false;
-    list_add(list, list->after, render_group(list->after, members, running));
     return true;
+}
+
+static bool census_step(struct request *request)
+{
+    struct census *census = request->data;
+    struct list *list = &census->list;
+    bool has_group = count_batch(census, request_read_lock_again(request), request->caller.rules);
+    request_read_unlock(request);
+    if (!has_group) return false;
+    if (census->member != NULL || census->members == 0) return true;
+    if (!list_has_room(list)) return false;
+    list_add(list, list->after, render_group(list->after, census->members, census->running));
+    return true;
+}
+
+static void respond_census(struct request *request)
+{
+    struct census *census = request->data;
+    list_respond(&census->list);
 }
 
 void groups_list(struct request *request)
 {
-    list_run(request, list_next_group);
+    struct census *census = g_new0(struct census, 1);
+    request_set_data(request, census, census_free);
+    if (!list_open(&census->list, request)) return;
+    request->shown_index = request_revision(request);
+    slices_run(request, census_step, respond_census);
 }
 
 /* ------------------------------------------------------------------ members */
@@ -49,12 +90,34 @@ bool group_interest(struct request *request, struct waiter_interest *interest)
 }
 
 struct scan {
-    const struct state *state;
-    const Brood__Token *token;
-    GArray *found; /* struct child_view */
-    int wanted;    /* Brood__ChildState, -1: any */
-    size_t room;   /* one more than the page holds, to detect a next page */
+    struct list list;
+    int wanted; /* Brood__ChildState, -1: any */
+    GArray
+        *found; /* struct child_view; up to one more than the page holds, to detect a next page */
+    bool continues; /* more members have to be examined */
+    bool exists, has_cursor, saw_readable;
 };
+
+static void scan_free(void *data)
+{
+    struct scan *scan = data;
+    list_clear(&scan->list);
+    g_array_unref(scan->found);
+    g_free(scan);
+}
+
+/* The request owns the scan. Returns NULL after responding with a problem. */
+static struct scan *scan_begin(struct request *request)
+{
+    struct scan *scan = g_new0(struct scan, 1);
+    scan->found = child_views_new();
+    request_set_data(request, scan, scan_free);
+    if (!children_parse_state(request, &scan->wanted)) return NULL;
+    if (!list_open(&scan->list, request)) return NULL;
+    list_set_key(&scan->list, "members", request->arguments[0]);
+    scan->has_cursor = scan->list.after != NULL;
+    return scan;
+}
 
 static struct child_view member_view(const struct state *state, const struct child_record *child)
 {
@@ -68,19 +131,46 @@ static struct child_view member_view(const struct state *state, const struct chi
     return member;
 }
 
-static bool scan_member(const struct child_record *child, struct scan *scan)
+static void scan_member(struct scan *scan, const struct state *state,
+                        const struct child_record *child)
 {
-    if (scan->wanted >= 0 && (int)child->state != scan->wanted) return true;
-    if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
-    struct child_view member = member_view(scan->state, child);
+    if (!access_child(scan->list.request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL))
+        return;
+    scan->saw_readable = true;
+    if (scan->wanted >= 0 && (int)child->state != scan->wanted) return;
+    struct child_view member = member_view(state, child);
     g_array_append_val(scan->found, member);
-    return scan->found->len < scan->room;
 }
 
-static void scan_group(struct scan *scan, const char *group, const char *after)
+static void scan_batch(struct scan *scan, const struct state *state, const char *group)
 {
-    EACH_CHILD (child, walk_members_and_replicas(scan->state, group, after))
-        if (!scan_member(child, scan)) break;
+    size_t examined = 0;
+    scan->continues = false;
+    EACH_CHILD (child, walk_members_and_replicas(state, group, scan->list.after)) {
+        scan_member(scan, state, child);
+        if (scan->found->len > scan->list.limit) return;
+        examined++;
+        if (examined < BATCH_MEMBERS) continue;
+        list_advance(&scan->list, child->name);
+        scan->continues = true;
+        return;
+    }
+}
+
+static bool scan_step(struct request *request)
+{
+    struct scan *scan = request->data;
+    struct list *list = &scan->list;
+    if (scan->continues) {
+        scan_batch(scan, request_read_lock_again(request), request->arguments[0]);
+        request_read_unlock(request);
+        return true;
+    }
+    if (list->count >= scan->found->len) return false;
+    if (!list_has_room(list)) return false;
+    const struct child_view *member = &g_array_index(scan->found, struct child_view, list->count);
+    list_add(list, member->child->name, render_name_text(member->child, member->node));
+    return true;
 }
 
 /* Also true while the replicas of a removed service are stopping. */
@@ -91,48 +181,40 @@ static bool is_service(const struct state *state, const char *name)
     return replicas.next(&replicas) != NULL;
 }
 
-/* Adds the members, and responds. */
-static void respond_members(struct list *list, const GArray *members)
+static void respond_members(struct request *request)
 {
-    for (guint i = 0; i < members->len && list_has_room(list); i++) {
-        const struct child_view *member = &g_array_index(members, struct child_view, i);
-        list_add(list, member->child->name, render_name_text(member->child, member->node));
-    }
-    list_respond(list);
+    struct scan *scan = request->data;
+    list_respond(&scan->list);
 }
 
 /* A group whose members are all hidden from the token must not look empty: a load balancer would
- * be left without backends. */
-static bool may_read_group(const struct state *state, const Brood__Token *token, const char *group,
-                           struct fault *fault)
+ * be left without backends. A later page may be empty, because the first has had members. */
+static void respond_group(struct request *request)
 {
-    EACH_CHILD (child, walk_members_and_replicas(state, group, NULL))
-        if (access_child(token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
-    return access_group(state, token, BROOD__RULE__RIGHT__READ, group, fault);
+    const struct scan *scan = request->data;
+    const char *group = request->arguments[0];
+    struct fault fault;
+    bool allowed = true;
+    if (!scan->saw_readable && !scan->has_cursor) {
+        allowed = access_group(request_read_lock_again(request), request->caller.rules,
+                               BROOD__RULE__RIGHT__READ, group, &fault);
+        request_read_unlock(request);
+    }
+    if (!allowed) response_fault(request, &fault);
+    else if (scan->exists) respond_members(request);
+    else response_problem(request, FAULT_NOT_FOUND, "", "group '%s' has no members", group);
 }
 
 void groups_get(struct request *request)
 {
     const char *group = request->arguments[0];
-    g_autoptr(GArray) found = child_views_new();
-    struct scan scan = {.token = request->caller.rules, .found = found};
-    struct list list;
-    if (!children_parse_state(request, &scan.wanted) || !list_open(&list, request)) return;
-    list_set_key(&list, "members", group);
-    scan.room = list.limit + 1;
-    scan.state = request_read_lock(request);
-    bool exists = state_member_count(scan.state, group) > 0 || is_service(scan.state, group);
-    scan_group(&scan, group, list.after);
-    struct fault fault;
-    bool allowed = found->len > 0 || may_read_group(scan.state, scan.token, group, &fault);
+    struct scan *scan = scan_begin(request);
+    if (scan == NULL) return;
+    const struct state *state = request_read_lock(request);
+    scan->exists = state_member_count(state, group) > 0 || is_service(state, group);
+    scan_batch(scan, state, group);
     request_read_unlock(request);
-    if (exists && allowed) {
-        respond_members(&list, found);
-        return;
-    }
-    list_clear(&list);
-    if (!allowed) response_fault(request, &fault);
-    else response_problem(request, FAULT_NOT_FOUND, "", "group '%s' has no members", group);
+    slices_run(request, scan_step, respond_group);
 }
 
 /* What a name resolves to. At most one field is set. */
@@ -172,26 +254,18 @@ bool name_members_interest(struct request *request, struct waiter_interest *inte
 void names_members(struct request *request)
 {
     const char *name = request->arguments[0];
-    g_autoptr(GArray) found = child_views_new();
-    struct scan scan = {.token = request->caller.rules, .found = found, .wanted = -1};
-    struct list list;
-    if (!list_open(&list, request)) return;
-    list_set_key(&list, "members", name);
-    scan.room = list.limit + 1;
-    scan.state = request_read_lock(request);
-    struct resolution to = resolve(scan.state, name);
+    struct scan *scan = scan_begin(request);
+    if (scan == NULL) return;
+    const struct state *state = request_read_lock(request);
+    struct resolution to = resolve(state, name);
     bool exists = to.is_group || to.child != NULL || to.registered != NULL;
-    if (to.is_group) scan_group(&scan, name, list.after);
-    else if (to.child != NULL && list.after == NULL) scan_member(to.child, &scan);
-    else if (to.registered != NULL && list.after == NULL)
-        list_add(&list, name, render_external_name(to.registered));
+    if (to.is_group) scan_batch(scan, state, name);
+    else if (to.child != NULL && !scan->has_cursor) scan_member(scan, state, to.child);
+    else if (to.registered != NULL && !scan->has_cursor)
+        list_add(&scan->list, name, render_external_name(to.registered));
     request_read_unlock(request);
-    if (exists) {
-        respond_members(&list, found);
-    } else {
-        list_clear(&list);
-        names_respond_not_found(request);
-    }
+    if (exists) slices_run(request, scan_step, respond_members);
+    else names_respond_not_found(request);
 }
 
 /* Names per hold of the read lock, under which they are also rendered. */

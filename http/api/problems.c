@@ -245,10 +245,15 @@ static char *summarize(const struct state *state, const Brood__Token *viewer)
 }
 
 /* Such as "service web, 2 of 3 running". */
-static char *summarize_selection(const struct state *state, const Brood__Token *viewer,
-                                 const struct selection *about)
+static char *summarize_selection(struct request *request)
 {
-    g_autoptr(GPtrArray) children = selection_children(about, state);
+    const struct selection *about = request->about;
+    const Brood__Token *viewer = request->caller.rules;
+    g_autoptr(GPtrArray) children = selection_children(about, request_read_lock_again(request));
+    EACH_POINTER (const struct child_record, child, children)
+        child_ref(child);
+    g_ptr_array_set_free_func(children, (GDestroyNotify)child_unref);
+    request_read_unlock(request); /* a token with many rules makes the checks below slow */
     unsigned total = 0, running = 0;
     EACH_POINTER (const struct child_record, child, children) {
         if (!access_child(viewer, BROOD__RULE__RIGHT__READ, child, NULL)) continue;
@@ -265,10 +270,9 @@ static void respond_status(struct request *request, const Brood__ClusterProblems
                            bool is_complete)
 {
     message_autofree Brood__ClusterStatus *status = message_new(&brood__cluster_status__descriptor);
+    if (request->about != NULL) status->summary = summarize_selection(request);
     const struct state *state = request_read_lock_again(request);
-    status->summary = request->about != NULL
-                          ? summarize_selection(state, request->caller.rules, request->about)
-                          : summarize(state, request->caller.rules);
+    if (request->about == NULL) status->summary = summarize(state, request->caller.rules);
     status->cluster_id = g_strdup(state_settings(state).cluster_id);
     status->cluster_name = g_strdup(state_settings(state).name);
     status->tolerance = cluster_leases_tolerance(request->thread, state);

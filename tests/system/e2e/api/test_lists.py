@@ -69,3 +69,13 @@ def test_watchers_get_current_responses_to_their_own_queries(cluster):
         with ThreadPoolExecutor(6) as pool:
             for prefix, listed in zip("ababab", pool.map(watch, "ababab")):
                 assert listed == [f"{prefix}{number + 1}" for number in range(count)]
+
+
+def test_a_large_group_is_counted_and_filtered_to_its_end(cluster):
+    for name in "abc":
+        cluster.apply([SLEEP | {"name": name, "count": 700, "groups": ["all"]}])
+    cluster.api("POST", "/v1/children/c-99/stop")
+    assert cluster.api("GET", "/v1/groups")["items"] == [
+        {"name": "all", "members": 2100, "running": 0}
+    ]
+    assert names(cluster.api("GET", "/v1/groups/all?state=stopped")["members"]) == ["c-99"]

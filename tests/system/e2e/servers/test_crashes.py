@@ -412,11 +412,8 @@ def test_killing_any_process_under_load_loses_no_write_or_child(cluster):
         )
     applied = cluster.get("/v1/children?limit=1").index
     for server in (1, 2, 3):
-        found = cluster.get(
-            f"/v1/children?stale&min_index={applied}&limit=1000&prefix=storm0",
-            server=server,
-            timeout=DEADLINE_S,
-        ).json["items"]
+        query = f"stale&min_index={applied}&prefix=storm0"
+        found = cluster.children(query, server=server, timeout=DEADLINE_S)
         indexes.append(
             {child["spec"]["name"]: (child["create_index"], child["revision"]) for child in found}
         )
