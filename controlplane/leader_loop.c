@@ -51,7 +51,7 @@ struct leader_loop {
     bool rebuild;            /* the work list, before the next round */
     /* Proposals of each kind; the next decision of a kind waits until all are applied. */
     unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight,
-        terms_in_flight, schedules_in_flight, keys_in_flight;
+        terms_in_flight, schedules_in_flight, keys_in_flight, deletions_in_flight;
     uint64_t evaluated_ms;  /* the last search for bad nodes */
     uint64_t sole_until_ms; /* until then, a node may know no other server than this one */
     uint64_t swept_ms;      /* the last sweep of unused records */
@@ -83,7 +83,9 @@ static void on_done(struct operation *operation)
     struct leader_loop *loop = proposal->loop;
     enum fault_code code = operation->result.fault.code;
     if (proposal->counter != NULL) *proposal->counter -= 1;
-    if (code == FAULT_UNAVAILABLE || code == FAULT_NO_LEADER) {
+    /* A nearly full disk refuses a deletion at every tick, which must not hold up placements. */
+    bool is_deletion = proposal->counter == &loop->deletions_in_flight;
+    if ((code == FAULT_UNAVAILABLE && !is_deletion) || code == FAULT_NO_LEADER) {
         loop->refused = true;
         /* If an expiry was refused, so were refreshes: every name gets its full ttl again. */
         if (proposal->counter == &loop->names_in_flight) name_leases_clear(loop->names);
@@ -580,6 +582,14 @@ static void tick_keys(struct leader_loop *loop, const struct state *state)
     propose_all(loop, commands, &loop->keys_in_flight);
 }
 
+static void tick_deletions(struct leader_loop *loop, const struct state *state)
+{
+    if (loop->deletions_in_flight > 0) return;
+    GPtrArray *commands = g_ptr_array_new();
+    reconciler_continue_deletion(state, commands);
+    propose_all(loop, commands, &loop->deletions_in_flight);
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct leader_loop *loop = timer->data;
@@ -614,6 +624,7 @@ static void on_tick(uv_timer_t *timer)
     tick_names_and_balance(loop, state);
     tick_rollouts(loop, state);
     tick_keys(loop, state);
+    tick_deletions(loop, state);
     uint64_t now_ms = shared_state_steady_ms(loop->state);
     if (loop->in_flight == 0 && reconciler_deadline_ms(loop->reconciler) <= now_ms) run_round(loop);
     if (loop->in_flight == 0) propose_reasons(loop);

@@ -32,6 +32,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/agent_responses.c controlplane/decide/agent_responses.h \
 	controlplane/decide/bad_nodes.c controlplane/decide/bad_nodes.h \
 	controlplane/decide/bootstrap.c controlplane/decide/bootstrap.h \
+	controlplane/decide/command_weight.c controlplane/decide/command_weight.h \
 	controlplane/decide/commands.c controlplane/decide/commands.h \
 	controlplane/decide/convergence.c controlplane/decide/convergence.h \
 	controlplane/decide/disk_reserve.c controlplane/decide/disk_reserve.h \

@@ -1,21 +1,25 @@
 #include "controlplane/proposals.h"
 #include "lib/base/message.h"
 
+#include "controlplane/decide/command_weight.h"
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
+#include "lib/model/arena.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/commands/key_timers.h"
+#include "lib/model/message_check.h"
 #include <pthread.h>
 #include <sys/random.h>
 
 /* Batch limits, unless a single entry is larger. A batch is sent as one message and applied in one
  * turn, and both delay heartbeats. */
-#define BATCH_MAX 512 /* entries; also children named, unless the queue is behind */
+#define BATCH_MAX                                                                                  \
+    512 /* entries; also their weight (command_weight.h), unless the queue is behind */
 #define BATCH_BYTES_MAX (128 * 1024)
 /* Once writes have waited this long (a slow disk), fewer commits matter more than short turns. */
 #define BEHIND_MS 250
+#define BEHIND_WEIGHT_MAX 4096
 #define QUORUM_TIMEOUT_MS 10000
 #define TRIAL_TIMEOUT_MS 2000 /* for the remaining voters to confirm the removal of a server */
 /* Renewals alone cost a round of heartbeats at most once in a hundredth of the lease, within these
@@ -71,19 +75,6 @@ static void enqueue(struct proposals *proposals, struct operation *operation)
     if (wakes) uv_async_send(&proposals->wake);
 }
 
-/* What it costs to apply, as far as the command shows: a small one can name many children. */
-static size_t count_changes(const Brood__Command *command)
-{
-    switch (command->kind_case) {
-    case BROOD__COMMAND__KIND_APPLY_MANIFEST: return command->apply_manifest->n_children;
-    case BROOD__COMMAND__KIND_ASSIGN: return command->assign->n_items;
-    case BROOD__COMMAND__KIND_REPORT: return command->report->report->n_children;
-    case BROOD__COMMAND__KIND_FORGET: return command->forget->n_items;
-    case BROOD__COMMAND__KIND_ADVANCE_KEYS: return KEY_TIMERS_BATCH;
-    default: return 1;
-    }
-}
-
 static void note_command(struct operation *operation, const Brood__Command *command)
 {
     operation->command_kind = command->kind_case;
@@ -104,7 +95,7 @@ void proposals_submit(struct proposals *proposals, struct operation *operation,
     MESSAGE_SET(command, steady_ms, shared_state_steady_ms(proposals->state));
     operation->kind = OPERATION_WRITE;
     note_command(operation, command);
-    operation->changes = count_changes(command);
+    operation->weight = command_own_weight(command);
     operation->entry_size = entry_size(command);
     operation->entry = NULL;
     if (operation->entry_size <= LIMIT_MANIFEST_BYTES) {
@@ -305,20 +296,36 @@ static void flush_trials(struct proposals *proposals)
     }
 }
 
+/* Some weights depend on the state, which the submitting thread could not read. */
+static size_t weigh(const struct proposals *proposals, const struct operation *operation)
+{
+    if (operation->weight > 0) return operation->weight;
+    if (operation->entry_size > BATCH_BYTES_MAX) return BATCH_MAX; /* it is alone in any case */
+    struct entry_header header;
+    entry_read_header(operation->entry, operation->entry_size, &header);
+    ARENA_SCOPE(arena);
+    const Brood__Command *command = brood__command__unpack(&arena.allocator, (size_t)header.size,
+                                                           operation->entry + ENTRY_HEADER_SIZE);
+    struct fault fault;
+    if (command == NULL || !message_check(&command->base, &fault)) return 1; /* it has no effect */
+    return command_weight(raft_node_state(proposals->node), command);
+}
+
 static void propose_batch(struct proposals *proposals)
 {
     uint8_t *entries[BATCH_MAX];
-    size_t sizes[BATCH_MAX], count = 0, changes = 0, bytes = 0;
+    size_t sizes[BATCH_MAX], count = 0, weight = 0, bytes = 0;
     proposals->batch_first = proposals->next_sequence;
     const struct operation *oldest = g_queue_peek_head(&proposals->writes);
-    size_t changes_max = oldest->queued_ms + BEHIND_MS < clock_boot_ms() ? SIZE_MAX : BATCH_MAX;
+    size_t weight_max =
+        oldest->queued_ms + BEHIND_MS < clock_boot_ms() ? BEHIND_WEIGHT_MAX : BATCH_MAX;
     while (count < BATCH_MAX && proposals->writes.length > 0) {
         struct operation *operation = g_queue_peek_head(&proposals->writes);
         /* A membership change is checked only after all earlier writes have been applied. */
         bool alone = operation->server_id != 0;
-        changes += operation->changes;
+        weight += weigh(proposals, operation);
         bytes += operation->entry_size;
-        if (count > 0 && (alone || changes > changes_max || bytes > BATCH_BYTES_MAX)) break;
+        if (count > 0 && (alone || weight > weight_max || bytes > BATCH_BYTES_MAX)) break;
         pop(&proposals->writes);
         if (alone && !admit_server(proposals, operation)) {
             finish(operation);

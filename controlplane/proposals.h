@@ -21,7 +21,8 @@ struct operation {
     uint64_t queued_ms;
     /* Of a write: */
     uint8_t *entry; /* NULL: too large, or handed to Raft */
-    size_t entry_size, changes;
+    size_t entry_size;
+    size_t weight; /* see command_own_weight */
     Brood__Command__KindCase command_kind;
     uint64_t server_id, replaces_id; /* that it adds or removes; 0: none */
     uint64_t raft_index;             /* of the first entry after it came, if it is a trial */

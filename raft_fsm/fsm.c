@@ -132,6 +132,7 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     memset(result, 0, sizeof *result);
     state->revision += 1;
     state->made = 0;
+    state->begun_steps = 0;
     advance_time(state, command);
     result->revision = state->revision;
     if (!message_check(&command->base, &result->fault)) return;

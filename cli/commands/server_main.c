@@ -223,6 +223,9 @@ int server_main(const struct config *config, GError **error)
     /* Otherwise glibc raises both to the size of a snapshot, and keeps that much per thread. */
     mallopt(M_MMAP_THRESHOLD, 512 * 1024);
     mallopt(M_TRIM_THRESHOLD, 1024 * 1024);
+    /* Otherwise glibc defers merging the small blocks that another thread has freed, such as a
+     * million purged keys, and the loop's next large allocation merges them all. */
+    mallopt(M_MXFAST, 0);
     if (g_mkdir_with_parents(config->data_dir, 0700) != 0) {
         fail_errno(error, "create the data directory", config->data_dir);
         return EXIT_FAILURE;

@@ -266,7 +266,8 @@ int manifest_set_read(struct manifest_set *set, bool offline)
     exit_code = add_options(set);
     if (exit_code != EXIT_DONE) return exit_code;
     g_autoptr(cJSON) body = manifest_set_body(set);
-    return mistakes_find(mistakes, body, check_body, NULL) ? EXIT_DONE : refuse_here(set, mistakes);
+    return mistakes_find_thoroughly(mistakes, body, check_body, NULL) ? EXIT_DONE
+                                                                      : refuse_here(set, mistakes);
 }
 
 /* ---------------------------------------------------------------- posting */

@@ -294,7 +294,6 @@ static bool has_emptier(const struct search *search, const struct place *from)
 /* Moves one child off the node. Returns false if none can be moved. */
 static bool give_one(struct search *search, struct place *place)
 {
-    if (!has_emptier(search, place)) return false;
     if (place->movable == NULL) {
         place->movable = g_ptr_array_new();
         EACH_CHILD (child, walk_assigned(search->state, place->load.node->name, 0))
@@ -328,6 +327,7 @@ static void even_out(struct search *search)
             search->result->cut_short = true;
             return;
         }
+        if (!has_emptier(search, place)) return; /* then the less loaded nodes have none either */
         place->done = !give_one(search, place);
     }
 }

@@ -4,6 +4,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/child/supervision.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/followers.h"
@@ -15,6 +16,8 @@
 #define RETRIED_AT_ONCE 64
 #define RETRY_MS 1000
 #define ROUND_ITEMS_MAX 500 /* every server applies a command in one turn */
+#define LISTED_MAX                                                                                 \
+    4096 /* children that one scan, retry or due time adds to the work list at once */
 
 struct due {
     uint64_t at_ms;
@@ -33,6 +36,9 @@ struct reconciler {
     GHashTable *reasons;  /* name → Brood__Assign__Item *: why it fits nowhere, not yet proposed */
     GHashTable *lost;     /* node → when it was declared lost (uint64_t *), for one lease */
     uint64_t outage_until_ms; /* one lease after most nodes were last missing */
+    bool unplaced_listed;     /* all of `unplaced` have been listed since the last round */
+    char *scan_after; /* where the scan of all children continues; NULL: none is in progress */
+    bool scan_again;  /* another scan follows that one */
     struct brake brake;
     bool all_ready; /* every node with a lease was ready at the last tick, and none has changed */
 };
@@ -89,6 +95,7 @@ void reconciler_free(struct reconciler *reconciler)
     g_hash_table_unref(reconciler->unplaced);
     g_hash_table_unref(reconciler->reasons);
     g_hash_table_unref(reconciler->lost);
+    g_free(reconciler->scan_after);
     g_free(reconciler);
 }
 
@@ -142,6 +149,29 @@ static uint64_t forget_at_ms(const struct child_record *child)
     return child->rare->ended_at_ms + (uint64_t)child->spec->retain_ms;
 }
 
+/* Lists those of the next LISTED_MAX children that need a decision. */
+static void continue_scan(struct reconciler *reconciler, const struct state *state)
+{
+    g_autofree char *after = g_steal_pointer(&reconciler->scan_after);
+    size_t visited = 0;
+    EACH_CHILD (child, walk_children(state, after)) {
+        if (wants_placement(child) || forget_at_ms(child) != 0) list_child(reconciler, child->name);
+        visited += 1;
+        if (visited < LISTED_MAX) continue;
+        reconciler->scan_after = g_strdup(child->name);
+        return;
+    }
+    if (reconciler->scan_again) reconciler->scan_after = g_strdup("");
+    reconciler->scan_again = false;
+}
+
+/* A scan in progress is not restarted, or frequent requests would starve the last names. */
+static void request_scan(struct reconciler *reconciler)
+{
+    if (reconciler->scan_after == NULL) reconciler->scan_after = g_strdup("");
+    else if (reconciler->scan_after[0] != '\0') reconciler->scan_again = true;
+}
+
 void reconciler_rebuild(struct reconciler *reconciler, const struct state *state)
 {
     g_queue_clear(&reconciler->list);
@@ -152,12 +182,18 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
     g_hash_table_remove_all(reconciler->due_of);
     g_tree_remove_all(reconciler->due);
     reconciler->all_ready = false;
-    EACH_CHILD (child, walk_children(state, NULL))
-        if (wants_placement(child) || forget_at_ms(child) != 0) list_child(reconciler, child->name);
+    request_scan(reconciler);
+    continue_scan(reconciler, state);
 }
 
 static void list_unplaced(struct reconciler *reconciler)
 {
+    if (reconciler->unplaced_listed) return;
+    if (g_hash_table_size(reconciler->unplaced) > LISTED_MAX) {
+        request_scan(reconciler);
+        return;
+    }
+    reconciler->unplaced_listed = true;
     EACH_HASH_KEY (const struct child_record, child, reconciler->unplaced)
         list_child(reconciler, child->name);
 }
@@ -350,7 +386,7 @@ bool reconciler_has_many_reasons(const struct reconciler *reconciler)
 
 static void list_what_is_due(struct reconciler *reconciler, uint64_t at_ms)
 {
-    for (;;) {
+    for (size_t i = 0; i < LISTED_MAX; i++) {
         GTreeNode *first = g_tree_node_first(reconciler->due);
         struct due *due = first != NULL ? g_tree_node_key(first) : NULL;
         if (due == NULL || due->at_ms > at_ms) return;
@@ -363,6 +399,9 @@ void reconciler_step(struct reconciler *reconciler, const struct state *state, u
                      bool (*is_time_up)(void *data), void *data, GPtrArray *commands)
 {
     list_what_is_due(reconciler, at_ms);
+    reconciler->unplaced_listed = false;
+    if (reconciler->scan_after != NULL && reconciler->list.length < LISTED_MAX)
+        continue_scan(reconciler, state);
     if (g_queue_is_empty(&reconciler->list)) return;
     g_autoptr(GPtrArray) assign = g_ptr_array_new(), forget = g_ptr_array_new();
     struct round round = {.reconciler = reconciler,
@@ -379,6 +418,19 @@ void reconciler_step(struct reconciler *reconciler, const struct state *state, u
     scheduler_free(round.scheduler);
     add_assign(assign, commands);
     add_forget(forget, commands);
+}
+
+void reconciler_continue_deletion(const struct state *state, GPtrArray *commands)
+{
+    const struct supervisor_record *supervisor = supervisor_to_empty(state);
+    if (supervisor == NULL) return;
+    Brood__DeleteSupervisor *deletion =
+        commands_add(commands, BROOD__COMMAND__KIND_DELETE_SUPERVISOR)->delete_supervisor;
+    deletion->name = g_strdup(supervisor->name);
+    MESSAGE_SET(deletion, force, true);
+    /* A new supervisor may have taken the name by the time that this is applied. */
+    deletion->condition = message_new(&brood__condition__descriptor);
+    MESSAGE_SET(deletion->condition, modify_index, supervisor->modify_index);
 }
 
 /* ------------------------------------------------------------------- nodes */
@@ -499,7 +551,7 @@ uint64_t reconciler_held_until_ms(const struct reconciler *reconciler)
 
 bool reconciler_has_work(const struct reconciler *reconciler)
 {
-    return !g_queue_is_empty((GQueue *)&reconciler->list);
+    return reconciler->list.length > 0 || reconciler->scan_after != NULL;
 }
 
 uint64_t reconciler_deadline_ms(const struct reconciler *reconciler)

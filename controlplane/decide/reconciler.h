@@ -13,7 +13,7 @@ struct reconciler *reconciler_new(void);
 void reconciler_free(struct reconciler *reconciler);
 
 /* Puts on the work list whatever may need work in this state: after an election or a restore.
- * O(state). */
+ * With thousands of children, the following calls of reconciler_step complete the search. */
 void reconciler_rebuild(struct reconciler *reconciler, const struct state *state);
 /* Adds the children that an event affects to the work list. */
 void reconciler_observe(struct reconciler *reconciler, const struct event *event);
@@ -32,6 +32,9 @@ void reconciler_step(struct reconciler *reconciler, const struct state *state, u
 void reconciler_flush_reasons(struct reconciler *reconciler, GPtrArray *commands);
 /* Whether there are enough reasons to fill that command. */
 bool reconciler_has_many_reasons(const struct reconciler *reconciler);
+
+/* Appends a command that removes the next children of a deleted supervisor, if any are left. */
+void reconciler_continue_deletion(const struct state *state, GPtrArray *commands);
 
 /* Appends commands that mark nodes as silent, heard again or lost, according to their leases. While
  * the brake (leases.h) holds, no node is declared lost and no child of a missing node is placed.

@@ -115,7 +115,7 @@ static void tick_deployment(struct rollout_timers *timers, const struct state *s
     uint64_t deadline_ms = timer->deadline_ms;
     bool late = head->state == DEPLOYMENT(RUNNING) && idle_ms >= deadline_ms &&
                 idle_ms - deadline_ms >= deployment_grace_ms(state, deployment);
-    if (stable_index == 0 && !late) return;
+    if (stable_index == 0 && !late && !deployment->is_deferred) return;
     Brood__DeploymentTimeout *timeout =
         commands_add(commands, BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT)->deployment_timeout;
     timeout->deployment = timer->number;

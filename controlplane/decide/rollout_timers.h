@@ -14,9 +14,9 @@ void rollout_timers_free(struct rollout_timers *timers);
 /* Forgets everything: for a server that has just been elected. */
 void rollout_timers_clear(struct rollout_timers *timers);
 
-/* Appends a command (commands.h) for each deployment with a time that is up, and does so again
- * until that is applied. Call about every 100 ms. Cost: O(active deployments + steps in progress of
- * those that have changed). */
+/* Appends a command (commands.h) for each deployment that is deferred or whose time is up, and does
+ * so again until that is applied. Call about every 100 ms. Cost: O(active deployments + steps in
+ * progress of those that have changed). */
 void rollout_timers_tick(struct rollout_timers *timers, const struct state *state, uint64_t now_ms,
                          GPtrArray *commands);
 

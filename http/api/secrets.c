@@ -8,8 +8,10 @@
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/sealed_secrets.h"
+#include "raft_fsm/store/services.h"
 
 #define BATCH_BYTES (LIMIT_COMMAND_BYTES / 2) /* of the items of one command */
+#define BATCH_REPLICAS 4000
 #define NAMES_SHOWN 10
 
 /* ------------------------------------------------------------------ the response */
@@ -81,17 +83,31 @@ struct batch {
     GHashTable *seen; /* digests */
     GPtrArray *items; /* Brood__ResealSecrets__Item */
     size_t bytes;
+    const struct state *state;
+    const struct service_record *service; /* that was counted last */
+    size_t replicas;                      /* whose records the command replaces */
 };
+
+/* Counts the replicas of a workload. Returns false if they have to wait for the next command. */
+static bool admit_workload(struct batch *batch, const char *name)
+{
+    const struct service_record *service = state_service(batch->state, name);
+    if (service == NULL || service == batch->service) return true;
+    if (batch->replicas >= BATCH_REPLICAS) return false;
+    batch->service = service;
+    batch->replicas += state_service_counts(batch->state, service).replicas;
+    return true;
+}
 
 static void add_secret(const char *name, const Brood__SecretEntry *secret, void *data)
 {
     struct batch *batch = data;
-    (void)name;
     if (batch->bytes >= BATCH_BYTES || g_strcmp0(secret->value->sealed_with, batch->key) == 0 ||
         !g_hash_table_add(batch->seen, secret_digest(secret)))
         return;
     message_autofree Brood__SecretEntry *copy = message_copy(&secret->base);
     if (!secret_keys_reseal(batch->keys, copy)) return; /* the response lists it */
+    if (!admit_workload(batch, name)) return;
     Brood__ResealSecrets__Item *item = message_new(&brood__reseal_secrets__item__descriptor);
     item->digest = secret_digest(secret);
     item->value.len = copy->value->value.len;
@@ -108,8 +124,8 @@ void secrets_reseal(struct request *request)
     g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_autoptr(GPtrArray) items = g_ptr_array_new_with_free_func(message_free);
     if (keys != NULL) {
-        state_each_secret(request_read_lock(request), add_secret,
-                          &(struct batch){keys, ids[0], seen, items, 0});
+        struct batch batch = {keys, ids[0], seen, items, .state = request_read_lock(request)};
+        state_each_secret(batch.state, add_secret, &batch);
         request_read_unlock(request);
     }
     Brood__ResealSecrets reseal = BROOD__RESEAL_SECRETS__INIT;

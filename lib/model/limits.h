@@ -8,8 +8,15 @@
 #define LIMIT_BODY_BYTES (1024u * 1024) /* a request's body: a spec is a few hundred bytes */
 #define LIMIT_MANIFEST_BYTES (8u * 1024 * 1024)
 #define LIMIT_MANIFEST_CHILDREN 1000
-#define LIMIT_RELEASE_CHILDREN 10000 /* in all manifests of an apply, which share one log entry */
-#define LIMIT_JSON_DEPTH 32          /* the deepest message of the schema has five levels */
+/* These two count all manifests of an apply, which are checked in one turn of a server's loop. They
+ * apply again to what it prunes. */
+#define LIMIT_RELEASE_CHILDREN 10000
+#define LIMIT_RELEASE_ENTRIES 2000
+/* Of a supervisor that restarts or stops its children together, which one command does. */
+#define LIMIT_COUPLED_CHILDREN 4000
+/* The children after which a command leaves the rest of a large change to later commands. */
+#define LIMIT_COMMAND_CHILDREN 1000
+#define LIMIT_JSON_DEPTH 32                /* the deepest message of the schema has five levels */
 #define LIMIT_COMMAND_BYTES (1024u * 1024) /* a log entry; libraft sends one in one message */
 #define LIMIT_SPEC_BYTES (256u * 1024)     /* a packed spec */
 /* Command and environment of a child: one message to the warden. */

@@ -15,6 +15,18 @@ bool check_supervisor_stays(const struct supervisor_record *supervisor, const ch
     return false;
 }
 
+bool check_coupled_children(const Brood__SupervisorSpec *spec, size_t count, const char *field,
+                            struct fault *fault)
+{
+    bool is_coupled = spec->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE ||
+                      spec->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
+    if (!is_coupled || count <= LIMIT_COUPLED_CHILDREN) return true;
+    return fault_set(fault, FAULT_LIMIT, field,
+                     "the supervisor '%s' would have %zu children, and the limit with one_for_all, "
+                     "rest_for_one or stop_all is %d",
+                     spec->name, count, LIMIT_COUPLED_CHILDREN);
+}
+
 bool check_supervisor_room(const struct state *state, const struct room_request *request,
                            struct fault *fault)
 {
@@ -26,8 +38,9 @@ bool check_supervisor_room(const struct state *state, const struct room_request 
     const Brood__SupervisorSpec *spec = request->spec != NULL ? request->spec : slot->record->spec;
     size_t count =
         (slot != NULL ? name_set_count(slot->children) : 0) + request->joining - request->leaving;
-    if (!spec->has_max_children || request->joining == 0 || count <= spec->max_children)
-        return true;
+    if (request->joining == 0) return true;
+    if (!check_coupled_children(spec, count, request->field, fault)) return false;
+    if (!spec->has_max_children || count <= spec->max_children) return true;
     return fault_set(fault, FAULT_LIMIT, request->field,
                      "the supervisor '%s' would have %zu children, and its max_children is %u",
                      request->supervisor, count, spec->max_children);

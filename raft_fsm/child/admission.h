@@ -18,6 +18,9 @@ struct room_request {
 /* The supervisor exists, is not being removed, and stays within its max_children. */
 bool check_supervisor_room(const struct state *state, const struct room_request *request,
                            struct fault *fault);
+/* Checks LIMIT_COUPLED_CHILDREN for a supervisor with this spec and `count` children. */
+bool check_coupled_children(const Brood__SupervisorSpec *spec, size_t count, const char *field,
+                            struct fault *fault);
 /* May a deployment or a service give this spec to that name now? max_children is not checked: surge
  * replicas and the children that are deleted last may exceed it for a while. */
 bool check_child_room(const struct state *state, const char *name, const struct spec *spec,

@@ -57,15 +57,30 @@ static bool needs_destination(const struct state *state, const struct child_reco
            !node_is_gone(state_node(state, child->node));
 }
 
-/* Another node with room for the child and its followers, or NULL. Plans the move in `loads`,
- * unless that is NULL. */
-static const struct node_record *
-find_destination(const struct state *state, const struct child_record *child, GHashTable *loads)
+/* A table of searches by one pass over a node's children: demands → struct node_cursor. Room only
+ * shrinks during a pass, so a search resumes where the last one with the same demands ended. */
+static GHashTable *searches_new(void)
+{
+    return g_hash_table_new_full(g_bytes_hash, g_bytes_equal, (GDestroyNotify)g_bytes_unref,
+                                 g_free);
+}
+
+/* Another node with room for the child and its followers, or NULL. Plans the move in `loads`.
+ * Either table may be NULL. */
+static const struct node_record *find_destination(const struct state *state,
+                                                  const struct child_record *child,
+                                                  GHashTable *loads, GHashTable *searches)
 {
     g_autoptr(child_scope) moved = child_copy_with_spec(child, spec_ref(child->spec));
     g_auto(fit_scope) fit = fit_open(state, child, moved);
     fit.memory_bytes += state_following(state, child).memory_bytes;
+    GBytes *demands = searches != NULL ? fit_demands(&fit) : NULL;
+    const struct node_cursor *earlier =
+        demands != NULL ? g_hash_table_lookup(searches, demands) : NULL;
+    if (earlier != NULL) fit.refused = *earlier;
     const struct node_record *node = fit_find(&fit, child->node, loads);
+    if (demands != NULL)
+        g_hash_table_insert(searches, demands, g_memdup2(&fit.refused, sizeof fit.refused));
     if (node != NULL && loads != NULL) fit_plan(&fit, node_loads_get(loads, state, node));
     return node;
 }
@@ -88,9 +103,10 @@ struct clearance {
 
 /* Unless the result says to wait, the caller must begin the move. A replica on a silent node may
  * still be serving, and if it did not wait, all replicas on the node would stop together when the
- * node reconnects. `order` is from drain_order_new, or NULL. */
+ * node reconnects. `order` is from drain_order_new, and `searches` from searches_new; either may be
+ * NULL. */
 static struct clearance ask_to_move(struct budget *budget, const struct child_record *child,
-                                    GHashTable *order)
+                                    GHashTable *order, GHashTable *searches)
 {
     const struct state *state = budget->state;
     uint32_t limit = budget_limit(state, child);
@@ -101,7 +117,7 @@ static struct clearance ask_to_move(struct budget *budget, const struct child_re
     clearance.peer = budget_peek(budget, child, limit);
     if (clearance.peer != NULL) return clearance;
     if (state_node(state, child->node)->draining && needs_destination(state, child)) {
-        clearance.destination = find_destination(state, child, NULL);
+        clearance.destination = find_destination(state, child, NULL, searches);
         clearance.unplaced = clearance.destination == NULL;
     }
     if (order != NULL && !clearance.unplaced &&
@@ -152,7 +168,8 @@ void child_request_move(struct state *state, const struct child_record *old,
         return;
     }
     budget_open(&budget, state, NULL, NULL);
-    move_or_wait(state, next, ask_to_move(&budget, child_is_left_to_sleep(old) ? next : old, NULL));
+    move_or_wait(state, next,
+                 ask_to_move(&budget, child_is_left_to_sleep(old) ? next : old, NULL, NULL));
     budget_close(&budget);
 }
 
@@ -169,6 +186,7 @@ void moves_advance(struct state *state)
 {
     if (!waiting_moves_are_touched(state->waiting_moves)) return;
     g_autoptr(GPtrArray) children = waiting_moves_take_touched(state->waiting_moves);
+    g_autoptr(GHashTable) searches = searches_new();
     g_autoptr(GHashTable) orders =
         g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_hash_table_unref);
     struct budget budget;
@@ -182,7 +200,8 @@ void moves_advance(struct state *state)
         }
         /* A restart of its siblings, or the shutdown of its node, stops it in its own way. */
         if (child->rare->turn == TURN(WAITS) || node->leaving) continue;
-        struct clearance clearance = ask_to_move(&budget, child, orders_get(orders, state, node));
+        struct clearance clearance =
+            ask_to_move(&budget, child, orders_get(orders, state, node), searches);
         bool is_news = !clearance.waits || clearance.unplaced != child->assigned->move_unplaced;
         if (!is_news && g_strcmp0(clearance.peer, child->assigned->move_waits_for) == 0 &&
             g_strcmp0(clearance.dependent, child->assigned->move_after) == 0)
@@ -217,7 +236,7 @@ static void review_follower(struct state *state, struct budget *budget,
         place_touch(state, child->node, PLACE_TERMS);
     if (leaves == child->assigned->move_waits) return;
     struct child_record *next = child_copy(child);
-    if (leaves) move_or_wait(state, next, ask_to_move(budget, child, NULL));
+    if (leaves) move_or_wait(state, next, ask_to_move(budget, child, NULL, NULL));
     else child_cancel_move(state, next);
     child_store(state, next, !leaves ? "state" : node->draining ? "drain" : "move");
 }
@@ -249,7 +268,8 @@ void followers_advance(struct state *state)
 struct drain {
     struct budget budget;
     const struct node_record *node;
-    GHashTable *order; /* from drain_order_new */
+    GHashTable *order;    /* from drain_order_new */
+    GHashTable *searches; /* from searches_new */
     bool force;
     unsigned overridden; /* replicas that are stopped against their budget */
     GString *names;      /* of the first of them */
@@ -262,7 +282,7 @@ static const char *override_cause(const struct drain *drain)
 
 static void drain_child(struct state *state, struct drain *drain, const struct child_record *child)
 {
-    struct clearance clearance = ask_to_move(&drain->budget, child, drain->order);
+    struct clearance clearance = ask_to_move(&drain->budget, child, drain->order, drain->searches);
     bool overrides =
         clearance.waits && (drain->force || drain_due_ms(drain->node, child) <= state->steady_ms);
     struct child_record *next = child_copy(child);
@@ -345,8 +365,12 @@ void drain_children(struct state *state, const char *node, bool force)
     g_ptr_array_sort(children, compare_for_drain);
     g_autoptr(GString) names = g_string_new(NULL);
     g_autoptr(GHashTable) order = drain_order_new(state, node, NULL);
-    struct drain drain = {
-        .node = state_node(state, node), .order = order, .force = force, .names = names};
+    g_autoptr(GHashTable) searches = searches_new();
+    struct drain drain = {.node = state_node(state, node),
+                          .order = order,
+                          .searches = searches,
+                          .force = force,
+                          .names = names};
     budget_open(&drain.budget, state, NULL, NULL);
     for (guint i = 0; i < children->len; i++)
         if (is_undecided(children->pdata[i]) && (force || !leaves_later(state, children->pdata[i])))
@@ -424,12 +448,12 @@ void node_undrain(struct state *state, struct node_record *next)
 /* A follower is decided afterwards, by inherit_action. */
 static Brood__DrainStep__Action plan_action(const struct state *state,
                                             const struct child_record *child, bool overrides,
-                                            GHashTable *loads)
+                                            GHashTable *loads, GHashTable *searches)
 {
     if (replica_leaves_with_node(child) || !child_wants_to_run(child)) return DRAIN(REMOVE);
     if (child_is_left_to_finish(child)) return DRAIN(FINISH);
     if (child_binding(child) != NULL && !child_binding(child)->rebind) return DRAIN(STOP);
-    if (child->spec->follows != NULL || find_destination(state, child, loads) != NULL)
+    if (child->spec->follows != NULL || find_destination(state, child, loads, searches) != NULL)
         return DRAIN(MOVE);
     return !overrides && is_undecided(child) && needs_destination(state, child) ? DRAIN(BLOCKED)
                                                                                 : DRAIN(STOP);
@@ -495,6 +519,7 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
     g_ptr_array_sort(children, compare_for_drain);
     g_autoptr(GHashTable) loads = node_loads_new(),
                           steps = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) searches = searches_new();
     Brood__DrainPlan *plan = message_new(&brood__drain_plan__descriptor);
     plan->steps = g_new(Brood__DrainStep *, children->len);
     struct budget budget;
@@ -509,8 +534,9 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
                              : budget_limit(state, child);
         step->name = g_strdup(child->name);
         step->waits_for = g_strdup(budget_peek(&budget, child, limit));
-        step->action =
-            step->waits_for != NULL ? DRAIN(BLOCKED) : plan_action(state, child, overrides, loads);
+        step->action = step->waits_for != NULL
+                           ? DRAIN(BLOCKED)
+                           : plan_action(state, child, overrides, loads, searches);
         if (step->action == DRAIN(FINISH) && request->force) step->action = DRAIN(STOP);
         if (step->action == DRAIN(STOP)) budget_take(&budget, child, limit);
         plan->blocked = plan->blocked || step->action == DRAIN(BLOCKED);

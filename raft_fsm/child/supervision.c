@@ -3,12 +3,31 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/sibling_restart.h"
+#include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
 
 bool supervisor_has_spec(const struct supervisor_record *record, const Brood__SupervisorSpec *spec)
 {
     message_autofree Brood__SupervisorSpec *canonical = supervisor_canonical_copy(spec);
     return message_equal(&record->spec->base, &canonical->base);
+}
+
+const struct supervisor_record *supervisor_to_empty(const struct state *state)
+{
+    g_autoptr(GHashTable) deleted = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_TREE_VALUE (const struct supervisor_slot, slot, state->supervisors) {
+        if (!slot->record->removing) continue;
+        size_t children = name_set_count(slot->children);
+        if (children == 0 || slot->removing < children) return slot->record;
+        g_hash_table_insert(deleted, slot->record->name, slot->record);
+    }
+    if (g_hash_table_size(deleted) == 0) return NULL;
+    EACH_SERVICE (service, state, NULL) {
+        const struct supervisor_record *found =
+            g_hash_table_lookup(deleted, service->spec->supervisor);
+        if (found != NULL) return found;
+    }
+    return NULL;
 }
 
 /* Notifies the agents whether they or the state machine restart these children from now on. */

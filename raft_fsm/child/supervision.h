@@ -10,5 +10,8 @@ bool supervisor_has_spec(const struct supervisor_record *record, const Brood__Su
 /* Creates or updates the supervisor with a copy of `spec`. For `by_manifest`, see
  * supervisor_record. */
 void supervisor_put(struct state *state, const Brood__SupervisorSpec *spec, bool by_manifest);
+/* A deleted supervisor for which another DeleteSupervisor has work to do, or NULL. Borrowed. Cost:
+ * O(supervisors), and O(services) during a deletion. */
+const struct supervisor_record *supervisor_to_empty(const struct state *state);
 
 #endif

@@ -14,6 +14,7 @@
 #include "raft_fsm/rollout/engines.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
+#include <gnutls/crypto.h>
 #include <string.h>
 
 /* The context for checking a manifest. */
@@ -28,6 +29,7 @@ struct checking {
     const Brood__ApplyManifest__Part *part; /* whose omissions are being searched */
     const char *emptied; /* a supervisor that is pruned without the necessary confirmation */
     size_t new_children, new_services;
+    size_t listed_children, pruned_children; /* with replicas, but without workers */
 };
 
 static int32_t count_of(const struct checking *checking, const char *name)
@@ -230,6 +232,18 @@ static void count_child(struct checking *checking, const Brood__ChildSpec *spec,
         string_set(&step->action, "update");
 }
 
+/* The reader of a manifest cannot know how many replicas a per-node service has. */
+static bool count_listed(struct checking *checking, const Brood__PlanStep *step)
+{
+    bool has_replicas = step->service && count_of(checking, step->name) != COUNT_ON_DEMAND;
+    checking->listed_children += has_replicas ? step->count : 1;
+    if (checking->listed_children <= LIMIT_RELEASE_CHILDREN) return true;
+    return fault_set(&checking->result->fault, FAULT_LIMIT, "/children",
+                     "with '%s', the release exceeds the limit of %d children, including the "
+                     "replicas of per-node services; apply these services separately",
+                     step->name, LIMIT_RELEASE_CHILDREN);
+}
+
 /* One step for each entry, in their order. The children are planned together. */
 static bool plan_entries(struct checking *checking)
 {
@@ -251,6 +265,7 @@ static bool plan_entries(struct checking *checking)
         if (step == NULL) return false;
         if (spec->service == NULL) count_child(checking, spec, step);
         g_ptr_array_add(checking->result->plan, step);
+        if (!count_listed(checking, step)) return false;
     }
     plan_add_warnings(checking->state, command->children, command->n_children, checking->named,
                       checking->result->plan);
@@ -295,6 +310,12 @@ static bool may_prune(const Brood__ApplyManifest__Part *part, const struct spec 
            (spec->restart != BROOD__RESTART_POLICY__TEMPORARY || spec->scheduled);
 }
 
+static bool prunes_too_much(const struct checking *checking)
+{
+    return checking->result->plan->len - checking->command->n_children > LIMIT_RELEASE_ENTRIES ||
+           checking->pruned_children > LIMIT_RELEASE_CHILDREN;
+}
+
 /* An omitted object is deleted with `prune`, and otherwise reported. Returns false at the limit. */
 static bool note_omitted(struct checking *checking, const char *name, const struct spec *spec)
 {
@@ -313,33 +334,71 @@ static bool note_omitted(struct checking *checking, const char *name, const stru
         MESSAGE_SET(step, service, true);
         MESSAGE_SET(step, count, 0);
         MESSAGE_SET(step, previous_count, state_service_counts(checking->state, service).replicas);
+        if (service->count != COUNT_ON_DEMAND) checking->pruned_children += step->previous_count;
     }
     add_leaving(checking, spec, spec->service != NULL ? step->previous_count : 1);
     g_ptr_array_add(result->plan, step);
+    return !prunes_too_much(checking);
+}
+
+/* A manifest covers the workloads of its owner, or else those of its supervisor that have none.
+ * Both tables map a name to a GPtrArray of its services. */
+struct coverage {
+    GHashTable *owners, *supervisors;
+};
+
+static GHashTable *coverage_table(const struct coverage *coverage, const char *owner)
+{
+    return owner != NULL ? coverage->owners : coverage->supervisors;
+}
+
+/* Returns false at the limit. */
+static bool search_part(struct checking *checking, const GPtrArray *services)
+{
+    const struct state *state = checking->state;
+    const Brood__ApplyManifest__Part *part = checking->part;
+    EACH_POINTER (const struct service_record, service, services)
+        if (!note_omitted(checking, service->name, service->spec)) return false;
+    EACH_CHILD (child, part->owner != NULL ? walk_owned(state, part->owner)
+                                           : walk_unowned(state, part->supervisor)) {
+        if (!may_prune(part, child->spec) || child->rare->surge || child->removing ||
+            state_service(state, child->name) != NULL)
+            continue;
+        if (!note_omitted(checking, child->name, child->spec)) return false;
+    }
     return true;
 }
 
-/* Searches for the manifests that prune, or for the others. One with neither an owner nor a
- * supervisor omits nothing. */
+/* Searches for the manifests that prune, or for the others: each owner and each supervisor once. A
+ * manifest with neither omits nothing. */
 static void find_omitted(struct checking *checking, bool prune)
 {
-    const struct state *state = checking->state;
-    g_autoptr(GHashTable) owners = g_hash_table_new(g_str_hash, g_str_equal);
-    for (size_t i = 0; i < checking->command->n_parts; i++) {
-        const Brood__ApplyManifest__Part *part = checking->part = checking->command->parts[i];
-        if ((part->prune != 0) != prune ||
-            (part->owner != NULL ? !g_hash_table_add(owners, part->owner)
-                                 : part->supervisor == NULL))
+    GDestroyNotify release = (GDestroyNotify)g_ptr_array_unref;
+    g_autoptr(GHashTable) owners = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, release);
+    g_autoptr(GHashTable) supervisors =
+        g_hash_table_new_full(g_str_hash, g_str_equal, NULL, release);
+    const struct coverage coverage = {owners, supervisors};
+    g_autoptr(GPtrArray) parts = g_ptr_array_new();
+    EACH_REPEATED (Brood__ApplyManifest__Part, part, checking->command, parts) {
+        GHashTable *table = coverage_table(&coverage, part->owner);
+        char *name = part->owner ?: part->supervisor;
+        if ((part->prune != 0) != prune || name == NULL || g_hash_table_contains(table, name))
             continue;
-        EACH_SERVICE (service, state, NULL)
-            if (!note_omitted(checking, service->name, service->spec)) break;
-        EACH_CHILD (child, part->owner != NULL ? walk_owned(state, part->owner)
-                                               : walk_supervised(state, part->supervisor)) {
-            if (child->spec->service != NULL || child->rare->surge || child->removing ||
-                state_service(state, child->name) != NULL)
-                continue;
-            if (!note_omitted(checking, child->name, child->spec)) break;
-        }
+        g_hash_table_insert(table, name, g_ptr_array_new());
+        g_ptr_array_add(parts, part);
+    }
+    if (parts->len == 0) return;
+    EACH_SERVICE (service, checking->state, NULL) {
+        const struct spec *spec = service->spec;
+        GHashTable *table = coverage_table(&coverage, spec->owner);
+        GPtrArray *services = g_hash_table_lookup(table, spec->owner ?: spec->supervisor);
+        if (services != NULL) g_ptr_array_add(services, (void *)service);
+    }
+    EACH_POINTER (const Brood__ApplyManifest__Part, part, parts) {
+        GHashTable *table = coverage_table(&coverage, part->owner);
+        checking->part = part;
+        if (!search_part(checking, g_hash_table_lookup(table, part->owner ?: part->supervisor)))
+            return;
     }
 }
 
@@ -347,6 +406,12 @@ static void find_omitted(struct checking *checking, bool prune)
 static bool plan_pruning(struct checking *checking)
 {
     find_omitted(checking, true);
+    if (prunes_too_much(checking))
+        return fault_set(
+            &checking->result->fault, FAULT_LIMIT, "/prune",
+            "'prune' would exceed the limit of %d workloads or %d replicas; remove some "
+            "of them with 'brood rm' first",
+            LIMIT_RELEASE_ENTRIES, LIMIT_RELEASE_CHILDREN);
     find_omitted(checking, false);
     return checking->emptied == NULL ||
            fault_set(&checking->result->fault, FAULT_CONFLICT, "/prune",
@@ -585,29 +650,29 @@ static void plan_order(const struct state *state, const Brood__ApplyManifest *co
 
 /* ------------------------------------------------------------------ plan id */
 
-static void sum_text(GChecksum *sum, const char *text)
+static void sum_text(gnutls_hash_hd_t sum, const char *text)
 {
-    g_checksum_update(sum, (const guchar *)text, (gssize)strlen(text) + 1);
+    gnutls_hash(sum, text, strlen(text) + 1);
 }
 
-static void sum_number(GChecksum *sum, uint64_t number)
+static void sum_number(gnutls_hash_hd_t sum, uint64_t number)
 {
     uint8_t bytes[8];
     little_endian_put(bytes, number, sizeof bytes);
-    g_checksum_update(sum, bytes, sizeof bytes);
+    gnutls_hash(sum, bytes, sizeof bytes);
 }
 
-static void sum_message(GChecksum *sum, const ProtobufCMessage *message)
+static void sum_message(gnutls_hash_hd_t sum, const ProtobufCMessage *message)
 {
     size_t size;
     g_autofree uint8_t *packed = message_pack(message, &size);
     sum_number(sum, size);
-    g_checksum_update(sum, packed, (gssize)size);
+    gnutls_hash(sum, packed, size);
 }
 
 /* Omits the values of secrets: a reviewer cannot see them, and the id could be used to test
  * guesses. */
-static void sum_spec(GChecksum *sum, const Brood__ChildSpec *spec)
+static void sum_spec(gnutls_hash_hd_t sum, const Brood__ChildSpec *spec)
 {
     Brood__ChildSpec bare = *spec;
     bare.n_secrets = 0;
@@ -617,7 +682,7 @@ static void sum_spec(GChecksum *sum, const Brood__ChildSpec *spec)
 }
 
 /* Adds the existing object that the step would change. */
-static void sum_step(GChecksum *sum, const struct state *state, const Brood__PlanStep *step)
+static void sum_step(gnutls_hash_hd_t sum, const struct state *state, const Brood__PlanStep *step)
 {
     struct workload old;
     const struct step *pending = state_step(state, step->name);
@@ -638,7 +703,8 @@ static void sum_step(GChecksum *sum, const struct state *state, const Brood__Pla
 static uint64_t plan_id_of(const struct state *state, const Brood__ApplyManifest *command,
                            const struct apply_result *result)
 {
-    g_autoptr(GChecksum) sum = g_checksum_new(G_CHECKSUM_SHA256);
+    gnutls_hash_hd_t sum; /* several times faster than GChecksum */
+    if (gnutls_hash_init(&sum, GNUTLS_DIG_SHA256) < 0) g_error("cannot compute a SHA-256 digest");
     for (size_t i = 0; i < command->n_rules; i++)
         sum_message(sum, &command->rules[i]->base);
     for (size_t i = 0; i < command->n_parts; i++)
@@ -653,7 +719,7 @@ static uint64_t plan_id_of(const struct state *state, const Brood__ApplyManifest
             sum_spec(sum, command->children[i]);
     }
     uint8_t digest[32];
-    g_checksum_get_digest(sum, digest, &(gsize){sizeof digest});
+    gnutls_hash_deinit(sum, digest);
     return little_endian_get(digest, 8);
 }
 

@@ -148,8 +148,11 @@ static void reseal_all(struct state *state, const Brood__ResealSecrets *command)
     for (guint i = 0; i < services->len; i++)
         reseal_service(&reseal, services->pdata[i]);
     g_autoptr(GPtrArray) children = g_ptr_array_new();
-    EACH_CHILD (child, walk_children(state, NULL))
-        g_ptr_array_add(children, (void *)child);
+    EACH_CHILD (child, walk_children(state, NULL)) {
+        if (child->lineage.history != NULL || child->prefetch != NULL ||
+            resealed(child->spec, &reseal) != child->spec)
+            g_ptr_array_add(children, (void *)child);
+    }
     for (guint i = 0; i < children->len; i++)
         reseal_child(&reseal, children->pdata[i]);
     g_autoptr(GPtrArray) deployments = g_ptr_array_new();

@@ -21,6 +21,10 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
         return fault_set(&result->fault, FAULT_LIMIT, "",
                          "the cluster has reached the limit of %d supervisors", LIMIT_SUPERVISORS);
     }
+    if (slot != NULL && !supervisor_has_spec(slot->record, command->spec) &&
+        !check_coupled_children(command->spec, name_set_count(slot->children), "/strategy",
+                                &result->fault))
+        return false;
     result->created = slot == NULL;
     result->changed = slot == NULL || !supervisor_has_spec(slot->record, command->spec) ||
                       (slot->record->by_manifest && !command->by_manifest);
@@ -69,25 +73,50 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
     return true;
 }
 
+/* Removes services until about LIMIT_COMMAND_CHILDREN records have changed. Returns how many have.
+ */
+static size_t remove_services(struct state *state, const char *supervisor)
+{
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    size_t records = 0;
+    EACH_SERVICE (service, state, NULL) {
+        if (records >= LIMIT_COMMAND_CHILDREN) break;
+        if (strcmp(service->spec->supervisor, supervisor) != 0) continue;
+        g_ptr_array_add(names, g_strdup(service->name));
+        records += 1;
+        EACH_CHILD (replica, walk_replicas(state, service->name, NULL))
+            records += !replica->removing;
+    }
+    EACH_POINTER (const char, name, names)
+        service_remove(state, name, 0);
+    return records;
+}
+
+static void remove_children(struct state *state, const char *supervisor)
+{
+    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    EACH_CHILD (child, walk_supervised(state, supervisor)) {
+        if (children->len == LIMIT_COMMAND_CHILDREN) break;
+        if (!child->removing) g_ptr_array_add(children, child_ref(child));
+    }
+    EACH_POINTER (const struct child_record, child, children)
+        child_remove(state, child);
+}
+
+/* The leader repeats this command until nothing is left to remove: see supervisor_to_empty. */
 void apply_delete_supervisor(struct state *state, const Brood__DeleteSupervisor *command,
                              struct apply_result *result)
 {
-    if (!check_delete_supervisor(state, command, result) || !result->changed) return;
-    g_autoptr(GPtrArray) services = g_ptr_array_new_with_free_func(g_free);
-    EACH_SERVICE (service, state, NULL)
-        if (strcmp(service->spec->supervisor, command->name) == 0)
-            g_ptr_array_add(services, g_strdup(service->name));
-    for (guint i = 0; i < services->len; i++)
-        service_remove(state, services->pdata[i], 0);
-    const struct supervisor_slot *slot = state_supervisor_slot(state, command->name);
-    if (name_set_count(slot->children) == 0) {
-        state_remove_supervisor(state, command->name);
-        return;
+    if (!check_delete_supervisor(state, command, result)) return;
+    size_t removed = remove_services(state, command->name);
+    state_remove_supervisor_if_empty(state, command->name);
+    const struct supervisor_record *supervisor = state_supervisor(state, command->name);
+    if (supervisor == NULL) return;
+    if (!supervisor->removing) {
+        struct supervisor_record *next = supervisor_copy(supervisor);
+        next->removing = true;
+        state_store_supervisor(state, next, "removing");
     }
-    struct supervisor_record *next = supervisor_copy(slot->record);
-    next->removing = true;
-    state_store_supervisor(state, next, "removing");
-    g_autoptr(GPtrArray) children = state_supervised(state, command->name);
-    for (guint i = 0; i < children->len; i++)
-        child_remove(state, g_ptr_array_index(children, i));
+    /* A replica must not be removed before its service, which would create it again. */
+    if (removed < LIMIT_COMMAND_CHILDREN) remove_children(state, command->name);
 }

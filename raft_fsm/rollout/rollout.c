@@ -400,15 +400,31 @@ static void note_block(struct state *state, struct deployment *deployment,
     deployment->changed = true;
 }
 
+/* Whether a step that may begin is left to a later command. `previous` has begun last, or is NULL.
+ * Replicas can share a slot only if they begin together. */
+static bool must_defer(const struct state *state, const struct step *step,
+                       const struct step *previous)
+{
+    if (previous != NULL && previous->change == step->change && step_uses_slot(step)) return false;
+    return step->change->deployment->is_deferred || state->begun_steps >= LIMIT_COMMAND_CHILDREN;
+}
+
 static struct pacer_conclusion carry_out_plan(struct state *state, struct deployment *deployment)
 {
     uint32_t made = state->made;
     struct pacer *pacer = pacer_open(state, deployment);
     struct pacer_action action;
+    const struct step *previous = NULL;
     while (pacer_next(pacer, &action)) {
         struct step *step = &deployment->steps[action.position];
+        if (action.kind == PACER_BEGIN && must_defer(state, step, previous)) {
+            deployment->is_deferred = true;
+            break;
+        }
         switch (action.kind) {
         case PACER_BEGIN:
+            state->begun_steps += 1;
+            previous = step;
             step_begin(state, step);
             step_index_update(state, step);
             book_destination(state, step, action.destination);
@@ -742,6 +758,7 @@ bool deployment_time_out(struct state *state, const Brood__DeploymentTimeout *co
     const struct deployment *found = state_deployment(state, command->deployment);
     if (found == NULL || !deployment_is_active(found)) return false;
     struct deployment *deployment = deployment_edit(state, found);
+    deployment->is_deferred = false;
     EACH_STEP (step, deployment, STEPS_WATCHING) {
         if (step->since_index <= command->stable_index &&
             (!command->has_stable_ms || step->change->update->stable_ms <= command->stable_ms))

@@ -37,7 +37,7 @@ struct pacer_conclusion {
 struct pacer *pacer_open(const struct state *state, const struct deployment *deployment);
 /* Sets the next action, or returns false if there is none. */
 bool pacer_next(struct pacer *pacer, struct pacer_action *action);
-/* Frees the pacer, after pacer_next has returned false. */
+/* Frees the pacer, after pacer_next has returned false or a PACER_BEGIN. */
 struct pacer_conclusion pacer_close(struct pacer *pacer);
 
 /* Whether a surge replica must pass before this step may touch its child, which may be NULL. */

@@ -103,6 +103,7 @@ void deployment_append(GByteArray *bytes, const struct deployment *deployment,
     message.progress_index = deployment->progress_index;
     message.ended_steady_ms = deployment->ended_steady_ms;
     message.blocked_by = deployment->blocked_by;
+    message.is_deferred = deployment->is_deferred;
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT;
     record.deployment = &message;
@@ -207,6 +208,7 @@ const char *deployment_restore(struct state *state, const Brood__SnapshotDeploym
     deployment->progress_index = message->progress_index;
     deployment->ended_steady_ms = message->ended_steady_ms;
     deployment->blocked_by = message->blocked_by;
+    deployment->is_deferred = message->is_deferred;
     for (size_t i = 0; i < message->n_changes; i++) {
         if (restore_change(state, deployment, message->changes[i])) continue;
         deployment_unref(deployment);

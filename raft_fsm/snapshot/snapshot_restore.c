@@ -142,6 +142,7 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
         if (message->penalties[i]->child == NULL)
             return "a node's failure record has no child name";
         penalties_append(slot->penalties, message->penalties[i]);
+        penalties_index(state, message->penalties[i]->child, slot->record->name);
     }
     return NULL;
 }

@@ -146,6 +146,7 @@ static struct deployment *deployment_copy(const struct deployment *old,
     copy->progress_index = old->progress_index;
     copy->ended_steady_ms = old->ended_steady_ms;
     copy->blocked_by = old->blocked_by;
+    copy->is_deferred = old->is_deferred;
     return copy;
 }
 

@@ -105,6 +105,26 @@ struct refusal fit_refusal(const struct fit *fit, struct node_load *load)
     return (struct refusal){0};
 }
 
+/* This must cover everything that fit_refusal reads from the child. */
+GBytes *fit_demands(const struct fit *fit)
+{
+    const struct child_record *child = fit->child;
+    const Brood__ChildRare *rare = fit->stored->rare;
+    if (child->spec->follows != NULL || child->spec->has_state || child->spec->bound ||
+        rare->data != NULL || rare->pinned_node != NULL || rare->booked_node != NULL ||
+        rare->move_to != NULL || rare->n_tried_nodes > 0 || rare->n_overlaps > 0)
+        return NULL;
+    GString *key = g_string_new(NULL);
+    g_string_printf(key, "%s %u %d %zu %" G_GUINT64_FORMAT " ", child->node, child->spec->level,
+                    fit->halted_by != NULL, fit->children, fit->memory_bytes);
+    if (fit->rules != NULL) {
+        size_t size;
+        g_autofree uint8_t *packed = message_pack(&fit->rules->placement->base, &size);
+        g_string_append_len(key, (const char *)packed, (gssize)size);
+    }
+    return g_string_free_to_bytes(key);
+}
+
 char *fit_describe(const struct fit *fit, struct node_load *load)
 {
     struct refusal refusal = fit_refusal(fit, load);
@@ -123,13 +143,14 @@ bool fit_allows(const struct fit *fit, const struct node_record *node)
 
 const struct node_record *fit_find(struct fit *fit, const char *except, GHashTable *loads)
 {
-    for (struct node_cursor at = {0}; state_next_node(fit->state, &at);) {
+    for (struct node_cursor at = fit->refused; state_next_node(fit->state, &at);) {
         struct node_load present = {at.node, .children = at.children};
         struct node_load *planned = loads != NULL ? g_hash_table_lookup(loads, at.node) : NULL;
         fit->examined += 1;
         if (g_strcmp0(at.node->name, except) != 0 &&
             fit_refusal(fit, planned != NULL ? planned : &present).reason == NULL)
             return at.node;
+        fit->refused = at;
     }
     return NULL;
 }

@@ -35,6 +35,8 @@ struct fit {
     struct claims_survey claims;
     const char *halted_by; /* the deployment that keeps it off other nodes, or NULL */
     size_t examined;       /* the number of nodes that fit_find has tried */
+    struct node_cursor
+        refused; /* the last node that fit_find has passed over; it resumes after it */
     /* A caller may raise these to require room for the child's followers too. */
     size_t children;
     uint64_t memory_bytes;
@@ -45,6 +47,10 @@ struct fit fit_open(const struct state *state, const struct child_record *stored
 void fit_close(struct fit *fit);
 typedef struct fit fit_scope;
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(fit_scope, fit_close)
+
+/* Returns a key, for g_bytes_unref, that is equal for two assigned children only if the same other
+ * nodes fit them. Returns NULL if that also depends on the child's data or history. */
+GBytes *fit_demands(const struct fit *fit);
 
 /* Why a node does not fit. The strings are valid until fit_close. */
 struct refusal {

@@ -74,6 +74,16 @@ static void penalties_add(GPtrArray *penalties, const char *child, uint64_t at_m
     penalty->at_ms = at_ms;
 }
 
+void penalties_index(struct state *state, const char *child, const char *node)
+{
+    GHashTable *nodes = g_hash_table_lookup(state->penalised, child);
+    if (nodes == NULL) {
+        nodes = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+        g_hash_table_insert(state->penalised, g_strdup(child), nodes);
+    }
+    g_hash_table_add(nodes, g_strdup(node));
+}
+
 void penalties_note(struct state *state, const struct child_record *child,
                     const struct child_record *next, const Brood__ChildStatus *status)
 {
@@ -88,18 +98,23 @@ void penalties_note(struct state *state, const struct child_record *child,
     bool cannot_start = (status->state == BROOD__CHILD_STATE__FAILED ||
                          next->state == BROOD__CHILD_STATE__FAILED) &&
                         status->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
-    if (leaves || cannot_start)
-        penalties_add(state_node_slot(state, child->node)->penalties, child->name,
-                      state->steady_ms);
+    if (!leaves && !cannot_start) return;
+    penalties_add(state_node_slot(state, child->node)->penalties, child->name, state->steady_ms);
+    penalties_index(state, child->name, child->node);
 }
 
 void penalties_forget(struct state *state, const char *child)
 {
-    EACH_TREE_VALUE (const struct node_slot, slot, state->nodes) {
+    GHashTable *nodes = g_hash_table_lookup(state->penalised, child);
+    if (nodes == NULL) return;
+    EACH_HASH_KEY (const char, node, nodes) {
+        const struct node_slot *slot = state_node_slot(state, node);
+        if (slot == NULL) continue;
         bool found;
         guint i = place_of(slot->penalties, child, &found);
         if (found) g_ptr_array_remove_index(slot->penalties, i);
     }
+    g_hash_table_remove(state->penalised, child);
 }
 
 static uint64_t period_ms(uint32_t losses)

@@ -21,7 +21,9 @@ void penalties_append(GPtrArray *penalties, const Brood__SnapshotPenalty *penalt
 void penalties_note(struct state *state, const struct child_record *child,
                     const struct child_record *next, const Brood__ChildStatus *status);
 
-/* Drops the child's penalties on all nodes. Cost: O(nodes). */
+/* Records where penalties_forget must look. Call it for each penalty of a restored snapshot. */
+void penalties_index(struct state *state, const char *child, const char *node);
+/* Drops the child's penalties on all nodes. Cost: O(nodes on which it has failed). */
 void penalties_forget(struct state *state, const char *child);
 
 #define FLAPPING_LOSSES 3                /* a node is UNRELIABLE from this many losses on, */

@@ -43,6 +43,10 @@ static void visit_spec(const struct walk *walk, const char *name, const struct s
 
 static void visit_generations(const struct walk *walk, const char *name, struct generation newest)
 {
+    if (newest.lineage.history == NULL) {
+        visit_spec(walk, name, newest.spec);
+        return;
+    }
     g_autoptr(GArray) list = history_list(&newest);
     for (guint i = 0; i < list->len; i++)
         visit_spec(walk, name, g_array_index(list, struct generation, i).spec);
@@ -54,7 +58,12 @@ void state_each_secret(const struct state *state, secret_visitor visit, void *da
     if (state->authority != NULL) visit("the cluster's CA", state->authority->key, data);
     EACH_SERVICE (service, state, NULL)
         visit_generations(walk, service->name, service_generation(service));
+    const struct spec *previous = NULL;
     EACH_CHILD (child, walk_children(state, NULL)) {
+        bool repeats = child->spec == previous && child->spec->service != NULL &&
+                       child->lineage.history == NULL && child->prefetch == NULL;
+        previous = child->spec;
+        if (repeats) continue; /* replicas share their spec */
         const char *name = child->spec->service != NULL ? child->spec->service : child->name;
         visit_generations(walk, name, child_generation(child));
         if (child->prefetch != NULL) visit_spec(walk, name, child->prefetch->outgoing);

@@ -40,6 +40,7 @@ static void supervisor_slot_free(void *data)
 {
     struct supervisor_slot *slot = data;
     name_set_free(slot->children);
+    name_set_free(slot->unowned);
     g_hash_table_unref(slot->by_node);
     supervisor_unref(slot->record);
     g_free(slot);
@@ -105,6 +106,8 @@ struct state *state_new(void)
     state->waiting_moves = waiting_moves_new();
     state->deployments = deployments_new();
     state->owned = g_tree_new(compare_owned);
+    state->penalised =
+        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_hash_table_unref);
     state->exposed = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->followers = followers_new();
     state->schedules = schedules_new();
@@ -141,6 +144,7 @@ void state_free(struct state *state)
     deployments_free(state->deployments);
     services_free(state->services);
     g_tree_unref(state->owned);
+    g_hash_table_unref(state->penalised);
     g_tree_unref(state->exposed);
     g_tree_unref(state->followers);
     g_tree_unref(state->schedules);
@@ -272,6 +276,14 @@ struct record_walk walk_supervised(const struct state *state, const char *superv
     const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
     struct record_walk walk = {.next = next_supervised};
     if (slot != NULL) walk.names = name_set_after(slot->children, NULL);
+    return walk;
+}
+
+struct record_walk walk_unowned(const struct state *state, const char *supervisor)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
+    struct record_walk walk = {.next = next_supervised};
+    if (slot != NULL) walk.names = name_set_after(slot->unowned, NULL);
     return walk;
 }
 

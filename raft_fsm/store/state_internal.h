@@ -35,10 +35,12 @@ struct node_slot {
 struct supervisor_slot {
     struct supervisor_record *record;
     struct name_set *children; /* the names inside their child_slot */
+    struct name_set *unowned;  /* those of them that walk_unowned visits */
     GHashTable *by_node;       /* shared name → how many of its children are assigned there */
     uint32_t by_state[CHILD_STATES];
-    uint32_t waiting; /* children that have a turn */
-    uint64_t used_ms; /* steady time: when it was last written, or a child left it */
+    uint32_t waiting;  /* children that have a turn */
+    uint32_t removing; /* children that are being removed */
+    uint64_t used_ms;  /* steady time: when it was last written, or a child left it */
 };
 
 /* raft_fsm/store/groups.c: which children are in which group. */
@@ -130,10 +132,11 @@ struct state {
     struct services *services;
     struct keys *keys;
     struct deployments *deployments;
-    GTree *owned;             /* the records of children that have an owner, by owner and name */
-    GTree *followers;         /* see followers_new */
-    GTree *touched_followers; /* names; empty between two commands */
-    GHashTable *memory;       /* see memory_sums_new; its iteration order is never used */
+    GTree *owned;                    /* the records that walk_owned visits, by owner and name */
+    GHashTable *penalised;           /* child → set of the nodes on which it has had a penalty */
+    GTree *followers;                /* see followers_new */
+    GTree *touched_followers;        /* names; empty between two commands */
+    GHashTable *memory;              /* see memory_sums_new; its iteration order is never used */
     struct external_names *external; /* names of what brood does not run */
     struct blobs *blobs;
     struct retained_locations *retained; /* of the data of removed children */
@@ -148,6 +151,7 @@ struct state {
     struct tokens *tokens;
     char **secrets_keys;         /* see state_secrets_keys */
     Brood__Authority *authority; /* see state_authority */
+    uint32_t begun_steps;        /* by the command under way */
     const Brood__Caller *caller; /* of the command under way; may be NULL */
     char *cluster_id;
     char *route_key;       /* see exposed.h; NULL until the first leader has chosen it */
@@ -181,8 +185,12 @@ struct state {
 struct child_slot *state_child_slot(const struct state *state, const char *name);
 struct node_slot *state_node_slot(const struct state *state, const char *name);
 struct supervisor_slot *state_supervisor_slot(const struct state *state, const char *name);
-/* The children of an owner, by name. */
+/* The children that are not replicas, by name: those of an owner, and those of a supervisor that
+ * have no owner. */
 struct record_walk walk_owned(const struct state *state, const char *owner);
+struct record_walk walk_unowned(const struct state *state, const char *supervisor);
+/* Removes a supervisor that is being deleted, if it has neither children nor services. */
+void state_remove_supervisor_if_empty(struct state *state, const char *name);
 
 /* Each store takes ownership of the record, stamps modify_index, keeps the secondary indexes, and
  * adds an event of `type` (NULL: none). A child must satisfy child_check_invariants, and goes

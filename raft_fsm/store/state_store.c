@@ -86,8 +86,10 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     uint32_t step = one_more ? 1 : (uint32_t)-1;
     supervisor->by_state[child->state] += step;
     if (child->rare->turn != TURN(NONE)) supervisor->waiting += step;
-    if (child->spec->owner != NULL && one_more) g_tree_insert(state->owned, (void *)child, NULL);
-    else if (child->spec->owner != NULL) g_tree_remove(state->owned, child);
+    if (child->removing) supervisor->removing += step;
+    bool is_owned = child->spec->owner != NULL && child->spec->service == NULL;
+    if (is_owned && one_more) g_tree_insert(state->owned, (void *)child, NULL);
+    else if (is_owned) g_tree_remove(state->owned, child);
     if (child->spec->follows != NULL && one_more)
         g_tree_insert(state->followers, (void *)child, NULL);
     else if (child->spec->follows != NULL) g_tree_remove(state->followers, child);
@@ -106,6 +108,11 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
         g_tree_insert(state->restarting, g_strdup(supervisor->record->name), NULL);
 }
 
+static bool is_unowned(const struct child_record *child)
+{
+    return child->spec->owner == NULL && child->spec->service == NULL;
+}
+
 static void unindex_assignment(struct state *state, struct child_slot *slot)
 {
     struct node_slot *node = state_node_slot(state, slot->record->node);
@@ -120,6 +127,7 @@ static void unindex_child(struct state *state, struct child_slot *slot)
     count_child(state, supervisor, child, false);
     count_on_node(supervisor, child->node, false);
     name_set_remove(supervisor->children, slot->name);
+    if (is_unowned(child)) name_set_remove(supervisor->unowned, slot->name);
     supervisor->used_ms = state->steady_ms;
     groups_remove(state->groups, child);
     if (child->node != NULL) unindex_assignment(state, slot);
@@ -141,6 +149,7 @@ static void index_child(struct state *state, struct child_slot *slot)
     count_child(state, supervisor, child, true);
     count_on_node(supervisor, child->node, true);
     name_set_put(supervisor->children, slot->name);
+    if (is_unowned(child)) name_set_put(supervisor->unowned, slot->name);
     groups_add(state->groups, child);
     index_assignment(state, slot);
 }
@@ -168,6 +177,8 @@ static void change_slot(struct state *state, struct child_slot *slot, struct chi
     struct supervisor_slot *supervisor = state_supervisor_slot(state, next->spec->supervisor);
     count_child(state, supervisor, old, false);
     count_child(state, supervisor, next, true);
+    if (is_unowned(old) && !is_unowned(next)) name_set_remove(supervisor->unowned, slot->name);
+    if (!is_unowned(old) && is_unowned(next)) name_set_put(supervisor->unowned, slot->name);
     if (g_strcmp0(old->node, next->node) != 0) {
         count_on_node(supervisor, old->node, false);
         count_on_node(supervisor, next->node, true);
@@ -294,8 +305,7 @@ void state_unload_child(struct state *state, const char *name)
     step_index_update_child(state, old->name);
     penalties_forget(state, name);
     child_unref(old);
-    if (slot->record->removing && name_set_count(slot->children) == 0)
-        state_remove_supervisor(state, slot->record->name);
+    if (slot->record->removing) state_remove_supervisor_if_empty(state, slot->record->name);
 }
 
 /* --------------------------------------------------- nodes and supervisors */
@@ -394,6 +404,7 @@ void state_load_supervisor(struct state *state, struct supervisor_record *superv
     if (slot == NULL) {
         slot = g_new0(struct supervisor_slot, 1);
         slot->children = name_set_new(NULL, NULL);
+        slot->unowned = name_set_new(NULL, NULL);
         slot->by_node = g_hash_table_new_full(g_str_hash, g_str_equal,
                                               (GDestroyNotify)shared_string_unref, NULL);
     } else {
@@ -420,6 +431,15 @@ void state_store_supervision(struct state *state, struct supervisor_record *next
         state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, reason);
     if (next->step != SIBLINGS_IDLE) g_tree_insert(state->restarting, g_strdup(next->name), NULL);
     state_load_supervisor(state, next);
+}
+
+void state_remove_supervisor_if_empty(struct state *state, const char *name)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, name);
+    if (slot == NULL || name_set_count(slot->children) > 0) return;
+    EACH_SERVICE (service, state, NULL)
+        if (strcmp(service->spec->supervisor, name) == 0) return;
+    state_remove_supervisor(state, name);
 }
 
 void state_remove_supervisor(struct state *state, const char *name)

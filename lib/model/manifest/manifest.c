@@ -346,6 +346,12 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
                          "the manifest exceeds the limit of %d children, including replicas",
                          LIMIT_MANIFEST_CHILDREN);
     }
+    if (reading->entries->len == LIMIT_RELEASE_ENTRIES) {
+        return fault_set(
+            fault, FAULT_LIMIT, "/children",
+            "the manifests together exceed the limit of %d entries; apply them separately",
+            LIMIT_RELEASE_ENTRIES);
+    }
     size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->names, spec->name));
     if (other != 0) return refuse_twin(reading, spec->name, other - 1, position);
     g_hash_table_insert(reading->names, spec->name, GSIZE_TO_POINTER(position + 1));

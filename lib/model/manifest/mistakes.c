@@ -3,8 +3,9 @@
 #include "lib/model/spec/spec.h"
 #include <string.h>
 
-/* All repetitions together visit about as many values as the largest manifest has. */
-#define WORK_MAX 2000000
+/* The values that all repetitions together visit, at about a microsecond each. */
+#define WORK_BRIEF 25000
+#define WORK_THOROUGH 2000000
 #define ROUNDS_MAX 200
 
 /* The deepest value that exists on the way to a field. */
@@ -148,7 +149,8 @@ static size_t weight_of(const cJSON *value)
     return weight;
 }
 
-bool mistakes_find(GArray *mistakes, cJSON *tree, mistakes_check *check, void *data)
+static bool find_within(size_t work_max, GArray *mistakes, cJSON *tree, mistakes_check *check,
+                        void *data)
 {
     g_autoptr(GPtrArray) removed = g_ptr_array_new_with_free_func(g_free);
     struct fault fault;
@@ -159,9 +161,19 @@ bool mistakes_find(GArray *mistakes, cJSON *tree, mistakes_check *check, void *d
         for (guint i = 0; i < removed->len && !is_known; i++)
             is_known = may_follow_from(field, cJSON_GetStringValue(value), removed->pdata[i]);
         if (!is_known) mistakes_add(mistakes, tree, &fault);
-        work += MAX(weight_of(tree), WORK_MAX / ROUNDS_MAX);
-        if (work > WORK_MAX || !get_past(tree, fault.field, removed->len)) break;
+        work += MAX(weight_of(tree), work_max / ROUNDS_MAX);
+        if (work > work_max || !get_past(tree, fault.field, removed->len)) break;
         g_ptr_array_add(removed, g_strconcat(fault.field, "/", NULL));
     }
     return mistakes->len == 0;
+}
+
+bool mistakes_find(GArray *mistakes, cJSON *tree, mistakes_check *check, void *data)
+{
+    return find_within(WORK_BRIEF, mistakes, tree, check, data);
+}
+
+bool mistakes_find_thoroughly(GArray *mistakes, cJSON *tree, mistakes_check *check, void *data)
+{
+    return find_within(WORK_THOROUGH, mistakes, tree, check, data);
 }

@@ -34,6 +34,9 @@ typedef bool mistakes_check(const cJSON *tree, void *data, struct fault *fault);
  * a removal may have caused are not recorded. Returns whether `mistakes` is empty. `check` may have
  * succeeded on the reduced tree even if it is not, and the caller then discards what it built. */
 bool mistakes_find(GArray *mistakes, cJSON *tree, mistakes_check *check, void *data);
+/* The same with a bound of seconds instead of milliseconds, for a program that serves nobody else.
+ */
+bool mistakes_find_thoroughly(GArray *mistakes, cJSON *tree, mistakes_check *check, void *data);
 
 /* Returns an item of a problem document's "errors", for cJSON_Delete. */
 cJSON *mistake_to_json(const struct mistake *mistake);

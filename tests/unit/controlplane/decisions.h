@@ -27,6 +27,7 @@ TCase *brake_tests(void);
 TCase *data_tests(void);
 TCase *data_path_tests(void);
 TCase *flapping_tests(void);
+TCase *large_change_tests(void);
 TCase *names_tests(void);
 TCase *placement_tests(void);
 TCase *token_review_tests(void);

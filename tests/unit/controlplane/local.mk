@@ -8,6 +8,7 @@ tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/controlplane/test_data.c \
 	tests/unit/controlplane/test_data_paths.c \
 	tests/unit/controlplane/test_flapping.c \
+	tests/unit/controlplane/test_large_changes.c \
 	tests/unit/controlplane/test_placement.c \
 	tests/unit/controlplane/test_problem_list.c \
 	tests/unit/controlplane/test_problems.c \

@@ -110,6 +110,7 @@ int main(void)
     suite_add_tcase(suite, data_path_tests());
     suite_add_tcase(suite, flapping_tests());
     suite_add_tcase(suite, brake_tests());
+    suite_add_tcase(suite, large_change_tests());
     suite_add_tcase(suite, names_tests());
     suite_add_tcase(suite, placement_tests());
     suite_add_tcase(suite, token_review_tests());

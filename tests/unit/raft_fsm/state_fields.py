@@ -17,12 +17,12 @@ SOURCES = ["raft_fsm/store/*.[ch]", "lib/model/stored_state.[ch]"]
 NOT_STORED = {
     "a cache": """
         child_record.rendered_child child_record.rendered_name service_record.converged
-        state.strings state.unconverged state.pruned_ms""",
+        state.strings state.unconverged state.pruned_ms state.penalised""",
     "used only while a command is applied": """
         state.caller state.made state.touched_followers state.touched_places state.restarting
         services.touched_nodes waiting_moves.touched deployments.touched deployments.acting
         deployment.touched_first deployment.touched_end deployment.changed step.touched
-        keys.asleep key_totals.asleep""",
+        keys.asleep key_totals.asleep state.begun_steps""",
     "points to values that are listed elsewhere": """
         step.change change.deployment deployment.names deployment.policies idempotency.link
         retained_locations.claims""",
@@ -131,6 +131,7 @@ RULES = {
     "stored_state.data": "BYTES($, it->text_size + 1 + it->receipts_size);",
     "supervisor_slot.by_node": HASH_INDEX,
     "supervisor_slot.children": "NUMBER(name_set_count($));",
+    "supervisor_slot.unowned": "NUMBER(name_set_count($));",
     "tokens.by_hash": HASH_INDEX,
     "tokens.by_id": tree("token_record"),
     "waiting_moves.all": TREE_INDEX,

@@ -284,6 +284,20 @@ START_TEST(values_that_no_other_suite_sets_are_restored)
 }
 END_TEST
 
+START_TEST(a_deferred_release_is_restored)
+{
+    struct state *state = state_new();
+    apply_entry(
+        state,
+        apply_manifest("{'manifests':[{'children':[{'name':'a','command':['x'],'count':%d}]},"
+                       "{'children':[{'name':'b','command':['x']}]}]}",
+                       LIMIT_COMMAND_CHILDREN),
+        8);
+    ck_assert_ptr_null(state_child(state, "b"));
+    state_free(state);
+}
+END_TEST
+
 /* A member that always has the same value would be equal even if it were not restored. */
 START_TEST(every_member_of_the_state_has_had_two_values)
 {
@@ -323,6 +337,7 @@ Suite *suite_snapshot_fields(void)
     TCase *tests = tcase_create("snapshot_fields");
     tcase_set_timeout(tests, 120);
     tcase_add_test(tests, values_that_no_other_suite_sets_are_restored);
+    tcase_add_test(tests, a_deferred_release_is_restored);
     tcase_add_test(tests, every_member_of_the_state_has_had_two_values);
     tcase_add_test(tests, omitting_any_field_of_a_snapshot_is_detected);
     suite_add_tcase(suite, tests);

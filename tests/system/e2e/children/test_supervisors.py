@@ -321,3 +321,16 @@ def test_neither_a_surge_replica_nor_a_dead_warden_counts_against_a_supervisor(c
     cluster.kill("warden-n1")
     wait_until("both run again", lambda: not pids() & before)
     expect_equal(state(), "running", "its deployment")
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_the_leader_completes_a_large_release_and_the_deletion_of_its_supervisor(cluster):
+    manifests = [
+        {"supervisor": "big", "children": [{"name": name, "command": ["true"], "count": 600}]}
+        for name in ("a", "b", "c")
+    ]
+    cluster.api("POST", "/v1/apply", {"manifests": manifests})
+    wait_until("all exist", lambda: cluster.api("GET", "/v1/services/c")["replicas"] == 600, 60)
+    cluster.api("DELETE", "/v1/supervisors/big?force")
+    wait_until("it is gone", lambda: cluster.get("/v1/supervisors/big").status == 404, 60)
+    assert cluster.get("/v1/services/c").status == 404

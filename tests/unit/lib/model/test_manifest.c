@@ -191,12 +191,30 @@ START_TEST(a_full_manifest_is_read)
 }
 END_TEST
 
+START_TEST(the_entries_of_all_manifests_have_one_limit)
+{
+    g_autoptr(GString) text = g_string_new("{'manifests':[{'children':[");
+    for (int i = 0; i <= LIMIT_RELEASE_ENTRIES; i++) {
+        if (i > 0) g_string_append(text, i % 500 == 0 ? "]},{'children':[" : ",");
+        g_string_append_printf(text, "{'name':'a%d','command':['x']}", i);
+    }
+    g_string_append(text, "]}]}");
+    cJSON *json = cJSON_Parse(g_strdelimit(text->str, "'", '"'));
+    struct manifest manifest;
+    struct fault fault;
+    ck_assert(!manifest_from_json(json, &manifest, &fault));
+    ck_assert_int_eq(fault.code, FAULT_LIMIT);
+    cJSON_Delete(json);
+}
+END_TEST
+
 Suite *manifest_suite(void)
 {
     Suite *suite = suite_create("manifest");
     TCase *cases = tcase_create("manifest");
     tcase_add_test(cases, an_entry_with_a_count_is_the_template_of_a_service);
     tcase_add_test(cases, without_a_supervisor_each_child_keeps_its_own);
+    tcase_add_test(cases, the_entries_of_all_manifests_have_one_limit);
     tcase_add_test(cases, bad_manifests_are_refused);
     tcase_add_test(cases, replica_names_are_valid_and_distinct);
     tcase_add_test(cases, a_full_manifest_is_read);
