@@ -3698,6 +3698,25 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/cluster/forwarded:
+    post:
+      operationId: forwardWrites
+      tags: ["cluster"]
+      summary: "Forward a batch of writes"
+      description: "Followers send this request to the leader. The format is internal."
+      parameters:
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}, "example": "a batch"}}
+      responses:
+        "200":
+          description: "The response to each write"
+          content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/secrets/reseal:
     post:
       operationId: resealSecrets

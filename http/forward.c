@@ -1,10 +1,14 @@
 #include "http/forward.h"
 
 #include "http/auth/sender.h"
+#include "http/batch_sender.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "lib/base/decimal.h"
+#include "lib/base/origin.h"
 #include "lib/base/threads/resolver.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 
 #include <string.h>
@@ -13,7 +17,6 @@
 #define LEADER_MS 1500             /* an election is over by then, unless there is no quorum */
 #define LEADER_POLL_MS 20 /* at most; more often at first, since most elections are short */
 #define CATCH_UP_MS 10000 /* for a follower that cannot forward a read */
-#define FORWARD_MS 15000  /* besides what the request itself may wait for */
 
 /* The response's headers, as they come. */
 struct forwarded {
@@ -58,11 +61,26 @@ static void on_header(const char *line, void *data)
         g_ptr_array_add(forwarded->headers, g_strdup(line));
 }
 
+/* `text` is zero-terminated, and is copied. */
+static struct MHD_Response *relayed_response_new(struct request *request, const char *text,
+                                                 size_t size)
+{
+    char *copy = g_memdup2(text, size + 1);
+    request->response_text = copy;
+    admission_hold_response(request, size);
+    return MHD_create_response_from_buffer_with_free_callback(size, copy, g_free);
+}
+
 static void relay_response(struct request *request, const struct call_response *received)
 {
+    struct share_client *client = request->ticket.step.client;
+    if (request->method == HTTP_GET && client != NULL &&
+        !share_has_room(client, SHARE_RESPONSE_BYTES)) {
+        admission_refuse(request, "unread responses");
+        return;
+    }
     struct forwarded *forwarded = request->data;
-    struct MHD_Response *response = MHD_create_response_from_buffer(
-        received->size, (void *)received->body, MHD_RESPMEM_MUST_COPY);
+    struct MHD_Response *response = relayed_response_new(request, received->body, received->size);
 
     EACH_POINTER (char, name, forwarded->headers) {
         char *value = strchr(name, ':');
@@ -109,6 +127,25 @@ static bool is_repeatable(const struct request *request)
     return request->method == HTTP_GET || request->route->receive != NULL;
 }
 
+static void on_not_executed(struct request *request, const char *error)
+{
+    if (wait_for_leader(request)) return;
+    response_problem(request, FAULT_NO_LEADER, "", "the leader cannot be reached: %s", error);
+}
+
+static void on_no_response(struct request *request, const char *error)
+{
+    if (is_repeatable(request)) {
+        if (wait_for_leader(request)) return;
+        response_problem(request, FAULT_UNAVAILABLE, "", "the leader did not respond: %s", error);
+    } else {
+        response_problem(
+            request, FAULT_UNKNOWN_OUTCOME, "",
+            "the leader did not respond, so the request may or may not have taken effect: %s",
+            error);
+    }
+}
+
 static void forward_done(struct call_response *received, void *data)
 {
     struct request *request = data;
@@ -121,32 +158,43 @@ static void forward_done(struct call_response *received, void *data)
         if (call_failed_with(received, FAULT_NO_LEADER) && wait_for_leader(request)) break;
         relay_response(request, received);
         break;
-    case CLIENT_UNREACHABLE:
-        if (wait_for_leader(request)) break;
-        response_problem(request, FAULT_NO_LEADER, "", "the leader cannot be reached: %s",
-                         received->error);
-        break;
+    case CLIENT_UNREACHABLE: on_not_executed(request, received->error); break;
     case CLIENT_BROKEN:
-    case CLIENT_CANCELLED:
-        if (is_repeatable(request)) {
-            if (wait_for_leader(request)) break;
-            response_problem(request, FAULT_UNAVAILABLE, "", "the leader did not respond: %s",
-                             received->error);
-        } else {
-            response_problem(
-                request, FAULT_UNKNOWN_OUTCOME, "",
-                "the leader did not respond, so the request may or may not have taken effect: %s",
-                received->error);
-        }
-        break;
+    case CLIENT_CANCELLED: on_no_response(request, received->error); break;
     }
 }
 
-/* Whether the route waits for up to ?timeout_ms without being asked by ?wait. */
-static bool always_waits(const struct route *route)
+static bool says_no_leader(const char *body)
 {
-    return g_strv_contains(route->parameters, "timeout_ms") &&
-           !g_strv_contains(route->parameters, "wait");
+    g_autoptr(cJSON) problem = cJSON_Parse(body);
+    return g_strcmp0(call_problem_read(problem).code, fault_code_name(FAULT_NO_LEADER)) == 0;
+}
+
+static void relay_item(struct request *request, const struct batch_item *item)
+{
+    guint64 status = 0;
+    if (!g_ascii_string_to_unsigned(item->start, 10, 200, 599, &status, NULL)) {
+        on_no_response(request, "invalid status");
+        return;
+    }
+    if (status == MHD_HTTP_SERVICE_UNAVAILABLE && says_no_leader(item->body)) {
+        if (wait_for_leader(request)) return;
+    }
+    struct MHD_Response *response = relayed_response_new(request, item->body, strlen(item->body));
+    EACH_IN (const struct batch_header, header, item->headers, item->header_count)
+        if (is_relayed(header->name))
+            MHD_add_response_header(response, header->name, header->value);
+    request_respond(request, (unsigned)status, response);
+}
+
+static void on_batch_done(struct request *request, const struct batch_item *item,
+                          const struct call_response *whole)
+{
+    bool is_refused = whole->status / 100 == 4 || call_failed_with(whole, FAULT_UNAVAILABLE);
+    if (item != NULL) relay_item(request, item);
+    else if (whole->outcome == CLIENT_UNREACHABLE || is_refused)
+        on_not_executed(request, whole->error);
+    else on_no_response(request, whole->error != NULL ? whole->error : "invalid batch");
 }
 
 static uint64_t longest_ms(const struct request *request)
@@ -154,7 +202,7 @@ static uint64_t longest_ms(const struct request *request)
     uint64_t wait_ms = 0, timeout_ms = 0;
     const char *until = request_parameter(request, "wait");
     if (request->route->receive != NULL) return FORWARD_MS + LIMIT_FETCH_MS;
-    if (request->method != HTTP_GET && until == NULL && !always_waits(request->route))
+    if (request->method != HTTP_GET && until == NULL && !route_always_waits(request->route))
         return FORWARD_MS;
     if (until != NULL && request_parameter(request, "timeout_ms") == NULL)
         return FORWARD_MS + LIMIT_WAIT_MS; /* a stop takes as long as the child may */
@@ -175,7 +223,9 @@ static bool another_leads(struct request *request)
 
 static void add_number(GPtrArray *headers, const char *name, uint64_t number)
 {
-    g_ptr_array_add(headers, g_strdup_printf("%s: %" G_GUINT64_FORMAT, name, number));
+    char text[DECIMAL_SIZE];
+    decimal_put(text, number);
+    g_ptr_array_add(headers, g_strconcat(name, ": ", text, NULL));
 }
 
 /* "Name: value", and NULL at the end. */
@@ -213,6 +263,23 @@ static GPtrArray *headers_for_leader(struct request *request, bool as_server)
     }
     g_ptr_array_add(headers, NULL);
     return headers;
+}
+
+static void send_in_batch(struct request *request)
+{
+    struct batch_item item = {.start = http_method_name(request->method),
+                              .target = request->raw,
+                              .body = request->body != NULL ? request->body->str : ""};
+    g_autoptr(GPtrArray) headers = headers_for_leader(request, false);
+    for (char **line = (char **)headers->pdata; *line != NULL; line++) {
+        char *separator = strstr(*line, ": ");
+        *separator = '\0';
+        batch_item_add_header(&item, *line, separator + strlen(": "));
+    }
+    batch_item_add_header(&item, ORIGIN_PROGRAM_HEADER, "1");
+    request->waited = true;
+    request->caller.audited = true; /* by the leader */
+    batch_send(request, &item, on_batch_done);
 }
 
 static void send_to_leader(struct request *request, const char *leader)
@@ -338,6 +405,8 @@ static void forward_to_leader(struct request *request)
     } else if (request->redirect && !request->caller.proxied) {
         /* A proxy's client may be unable to reach the leader's own address. */
         redirect(request, status->leader_http);
+    } else if (batch_accepts(request)) {
+        send_in_batch(request);
     } else {
         send_to_leader(request, status->leader_http);
     }

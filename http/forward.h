@@ -5,6 +5,8 @@
 #include "http/request.h"
 #include "lib/client/call.h"
 
+#define FORWARD_MS 15000 /* the timeout, besides what the request itself may wait for */
+
 #define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"    /* by the client, before it was forwarded */
 #define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index"   /* request.taken_revision */
 #define FORWARD_STORED_HEADER "X-Brood-Stored-Bytes" /* request.stored_bytes */

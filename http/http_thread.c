@@ -296,6 +296,7 @@ static void *thread_main(void *data)
     struct http_thread *thread = data;
     thread->links = agent_links_open(&thread->loop, thread->server->options.tls);
     thread->backlogs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    thread->newest_batches = g_hash_table_new(g_str_hash, g_str_equal);
     admission_open(thread);
     uv_timer_init(&thread->loop, &thread->heartbeat);
     thread->heartbeat.data = thread;
@@ -303,6 +304,7 @@ static void *thread_main(void *data)
     uv_run(&thread->loop, UV_RUN_DEFAULT);
     admission_clear(thread);
     g_hash_table_unref(thread->backlogs);
+    g_hash_table_unref(thread->newest_batches);
     return NULL;
 }
 

@@ -3,6 +3,8 @@ noinst_LIBRARIES += http/libhttp.a
 http_libhttp_a_SOURCES = \
 	http/agent_facts.c http/agent_facts.h \
 	http/agent_links.c http/agent_links.h \
+	http/batch_format.c http/batch_format.h \
+	http/batch_sender.c http/batch_sender.h \
 	http/forward.c http/forward.h \
 	http/http_server.c http/http_server.h \
 	http/http_thread.c http/http_thread.h \
@@ -33,6 +35,7 @@ http_libhttp_a_SOURCES = \
 	http/api/events.c \
 	http/api/export.c \
 	http/api/exposed.c \
+	http/api/forwarded.c \
 	http/api/groups.c \
 	http/api/handlers.h \
 	http/api/health.c \

@@ -3,6 +3,7 @@
 #include "raft_fsm/commands/permissions.h"
 
 #include "http/auth/sender.h"
+#include "http/batch_sender.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
@@ -40,9 +41,9 @@ static struct request *request_new(size_t target_size)
     return memset(spare, 0, sizeof *spare);
 }
 
-void *request_open(void *cls, const char *uri, struct MHD_Connection *connection)
+static struct request *add_request(struct http_thread *thread, const char *uri,
+                                   struct MHD_Connection *connection)
 {
-    struct http_thread *thread = cls;
     size_t size = strlen(uri) + 1;
     struct request *request = request_new(size);
 
@@ -53,18 +54,26 @@ void *request_open(void *cls, const char *uri, struct MHD_Connection *connection
     memcpy(request->parsed, uri, size);
     memcpy(request->raw, uri, size);
     request->waiter.data = request;
-    struct http_connection *known = connections_find(connection);
-    known->request = request;
-    known->is_provisional = true;
     request->next = thread->requests;
     if (request->next != NULL) request->next->previous = request;
     thread->requests = request;
+    return request;
+}
+
+void *request_open(void *cls, const char *uri, struct MHD_Connection *connection)
+{
+    struct http_thread *thread = cls;
+    struct request *request = add_request(thread, uri, connection);
+    struct http_connection *known = connections_find(connection);
+    known->request = request;
+    known->is_provisional = true;
     thread->open_count++;
     return request;
 }
 
 const char *request_header(const struct request *request, const char *name)
 {
+    if (request->item != NULL) return batch_item_header(request->item, name);
     return MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, name);
 }
 
@@ -122,6 +131,7 @@ static bool check_body_headers(struct request *request, struct fault *fault)
         return fault_set(fault, FAULT_TOO_LARGE, "",
                          "the request body exceeds the limit of %zu bytes", request->body_max);
     }
+    if (request->route->takes_bytes) return true;
     if (type != NULL && request->method == HTTP_PATCH &&
         is_type(type, "application/merge-patch+json"))
         return true;
@@ -273,10 +283,14 @@ void request_dispatch(struct request *request)
 static enum MHD_Result queue(struct request *request)
 {
     if (request->head && request->streaming) response_omit_stream(request);
+    bool has_text = request->response_text != NULL && *request->response_text != '\0';
+    if (has_text && !request->head)
+        tls_connection_begin_response(connections_find(request->connection)->tls);
     enum MHD_Result queued =
         MHD_queue_response(request->connection, request->status, request->response);
     MHD_destroy_response(request->response);
     request->response = NULL;
+    request->response_text = NULL;
     request->begun = true;
     return queued;
 }
@@ -340,6 +354,44 @@ enum MHD_Result request_handle(void *cls, struct MHD_Connection *connection, con
     if (may_linger(request)) set_suspended(request, true, true);
     else request_suspend(request);
     return MHD_YES;
+}
+
+/* ------------------------------------------------------------------ members of a batch */
+
+struct request *request_new_member(struct request *carrier, const struct batch_item *item)
+{
+    struct request *request = add_request(carrier->thread, item->target, carrier->connection);
+    request->carrier = carrier;
+    request->item = item;
+    request->suspended = true; /* until it is freed */
+    if (*item->body != '\0') request->body = g_string_new(item->body);
+    return request;
+}
+
+static bool check_member(struct request *request, struct fault *fault)
+{
+    char allow[64] = "";
+    if (!find_route(request, request->item->start, fault, allow)) return false;
+    /* Unless it is marked as forwarded, it would have the rights of the carrier's sender. */
+    if (request->forwarded && batch_accepts(request)) return true;
+    return fault_set(fault, FAULT_INVALID, "", "this request is not allowed in a batch");
+}
+
+void request_start_member(struct request *request)
+{
+    struct fault fault = {.code = FAULT_NONE};
+    set_id(request);
+    if (check_member(request, &fault)) gate_enter(request);
+    else gate_refuse(request, &fault);
+    if (request->response == NULL) admission_enter(request);
+    if (request->response != NULL || request->caller.denial != NULL) return;
+    if (!request->caller.admitted) { /* the follower sends it again */
+        request_stop_waiting(request);
+        response_problem(request, FAULT_NO_LEADER, "", "the leader does not know the token yet");
+        return;
+    }
+    request->begun = true;
+    admission_run(request, request_dispatch);
 }
 
 /* ------------------------------------------------------------------ for handlers */
@@ -504,7 +556,13 @@ void request_respond(struct request *request, unsigned status, struct MHD_Respon
     admission_cancel(request);
     request->status = status;
     request->response = response;
-    request_resume(request);
+    if (request->carrier == NULL) {
+        request_resume(request);
+        return;
+    }
+    /* The other members must not wait for this response to be sent, because it waits for them. */
+    admission_hold_response(request, 0);
+    request->carrier->on_member_response(request->carrier);
 }
 
 void request_suspend(struct request *request)
@@ -516,7 +574,7 @@ void request_suspend(struct request *request)
 
 void request_resume(struct request *request)
 {
-    if (!request->suspended) return;
+    if (!request->suspended || request->carrier != NULL) return;
     if (!request->lingers) MHD_resume_connection(request->connection);
     set_suspended(request, false, false);
     http_driver_wake(request->thread->driver);
@@ -806,6 +864,7 @@ void request_stop_waiting(struct request *request)
     if (pending != NULL && pending->is_back) free_operation(pending);
     else if (pending != NULL) pending->request = NULL;
     request_cancel_call(request);
+    batch_leave(request);
     if (request->cancel != NULL) {
         void (*cancel)(struct request *) = request->cancel;
         request->cancel = NULL;
@@ -817,7 +876,8 @@ void request_abort(struct request *request)
 {
     /* A pending write may yet be applied, and one that waits for its child already was. */
     bool begun = request->pending != NULL || request->call != NULL || request->woken != NULL ||
-                 request->cancel != NULL;
+                 request->cancel != NULL || request->outgoing_batch != NULL ||
+                 request->on_member_response != NULL;
     bool unknown = begun && request->begun && request->method != HTTP_GET &&
                    (!request->route->delivers || request->maybe_delivered > 0);
 
@@ -867,6 +927,13 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
     connections_find(connection)->request = NULL;
     set_suspended(request, false, false);
     thread->open_count--;
+    tls_connection_end_response(connections_find(connection)->tls);
+    request_free(request);
+}
+
+void request_free(struct request *request)
+{
+    struct http_thread *thread = request->thread;
     request_stop_waiting(request);
     if (request->status != 0) {
         metrics_count(&thread->metrics, request->route, request->status,

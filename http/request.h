@@ -26,6 +26,7 @@
 struct http_thread;
 struct pending_operation;
 struct client_call;
+struct batch_item;
 
 struct request;
 typedef void (*write_done)(struct request *request, struct apply_result *result);
@@ -71,6 +72,7 @@ struct request {
     uint64_t original_index; /* X-Brood-Original-Index; 0: the request was not resent */
     uint64_t etag;           /* modify index; 0: none */
     struct MHD_Response *response;
+    const char *response_text; /* its body, if that is a string in memory; otherwise NULL */
     unsigned status;
     bool streaming;
 
@@ -92,6 +94,13 @@ struct request {
     write_done written;
     struct client_call *call;                /* a forwarded request, or a proxied stream */
     void (*cancel)(struct request *request); /* ends any other wait, without responding */
+
+    /* Forwarding in batches. At the leader, a carrier is the request that has brought a batch. Its
+     * members share its connection, and are unknown to libmicrohttpd. */
+    struct outgoing_batch *outgoing_batch; /* at a follower; NULL: it waits for none */
+    struct request *carrier;               /* NULL: this is not a member */
+    const struct batch_item *item;         /* of a member */
+    void (*on_member_response)(struct request *carrier);
 
     /* For the handler. */
     uint64_t number;
@@ -115,6 +124,13 @@ enum MHD_Result request_handle(void *cls, struct MHD_Connection *connection, con
 void request_completed(void *cls, struct MHD_Connection *connection, void **state,
                        enum MHD_RequestTerminationCode why);
 bool request_disconnected(void *data);
+
+/* Creates a member, for request_free. The carrier and `item` must outlive it. */
+struct request *request_new_member(struct request *carrier, const struct batch_item *item);
+/* Executes it. The carrier's on_member_response is called once, possibly before this returns. */
+void request_start_member(struct request *request);
+/* Cancels what the request waits for, counts and audits it, and frees it. */
+void request_free(struct request *request);
 
 /* Routes the request once its body is complete, and again after it has waited for a leader. */
 void request_dispatch(struct request *request);

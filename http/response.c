@@ -6,7 +6,6 @@
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_text.h"
 
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -17,13 +16,16 @@
 
 static void format_etag(char text[ETAG_SIZE], uint64_t index)
 {
-    snprintf(text, ETAG_SIZE, "\"%" PRIu64 "\"", index);
+    text[0] = '"';
+    char *end = decimal_put(text + 1, index);
+    end[0] = '"';
+    end[1] = '\0';
 }
 
 static void add_number(struct MHD_Response *response, const char *name, uint64_t number)
 {
     char text[DECIMAL_SIZE];
-    snprintf(text, sizeof text, "%" PRIu64, number);
+    decimal_put(text, number);
     MHD_add_response_header(response, name, text);
 }
 
@@ -111,6 +113,7 @@ void response_text(struct request *request, unsigned status, const char *type, c
 {
     size_t size = strlen(text);
     admission_hold_response(request, size);
+    request->response_text = text;
     finish(request, status, type,
            MHD_create_response_from_buffer_with_free_callback(size, text, g_free));
 }
@@ -156,6 +159,7 @@ void response_child(struct request *request, unsigned status, struct child_view 
     request->etag = view.child->modify_index;
     if (cached && !request->pretty &&
         !is_known(request)) { /* sent from the record, without a copy */
+        request->response_text = text;
         finish(request, status, "application/json",
                MHD_create_response_from_buffer_with_free_callback_cls(
                    strlen(text), text, (GDestroyNotify)child_unref, g_steal_pointer(&view.child)));

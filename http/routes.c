@@ -218,6 +218,8 @@ const struct route routes[] = {
           WAITS(SERVER_REMOVED)),
     ROUTE_AT(ON_LEADER, GET, "/v1/cluster/servers/{name}/outcome", READ, ALL, outcome_of_server,
              .goal = GOAL_SERVER_JOINED, .parameters = {WAIT, "since"}),
+    ROUTE_AT(HERE, POST, "/v1/cluster/forwarded", SERVER, NONE, forwarded_post,
+             .takes_bytes = true),
     ROUTE(POST, "/v1/cluster/transfer", ADMIN, ALL, cluster_transfer),
     ROUTE(POST, "/v1/cluster/ca/rotate", ADMIN, ALL, authority_rotate),
     ROUTE_AT(HERE, GET, "/v1/ca", PUBLIC, NONE, authority_get, .parameters = {"retired"}),
@@ -344,6 +346,12 @@ enum route_match routes_find(enum http_method method, const struct target *targe
         return ROUTE_FOUND;
     }
     return allow[0] == '\0' ? ROUTE_UNKNOWN : ROUTE_WRONG_METHOD;
+}
+
+bool route_always_waits(const struct route *route)
+{
+    return g_strv_contains(route->parameters, "timeout_ms") &&
+           !g_strv_contains(route->parameters, "wait");
 }
 
 const char *const *routes_common_parameters(const struct route *route)

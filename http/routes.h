@@ -66,6 +66,7 @@ struct route {
     bool readers_may_try; /* with ?dry_run, `read` is enough: see access_dry_run */
     bool delivers;        /* its body is a message for a child, and its problems have `delivered` */
     bool takes_yaml;      /* the body is a manifest or spec: see request_read_document */
+    bool takes_bytes;     /* the body may have any content type */
     enum route_where where;
     bool is_large; /* the response is too large to be relayed by a follower that is behind */
     bool describes_server; /* its ?stale response is meaningful even without a state */
@@ -102,6 +103,9 @@ enum route_match routes_find(enum http_method method, const struct target *targe
 
 /* Whether its response is a stream that ?follow keeps open. */
 bool route_can_follow(const struct route *route);
+
+/* Whether the route waits for up to ?timeout_ms without being asked by ?wait. */
+bool route_always_waits(const struct route *route);
 
 /* The parameters that follow from the route's `where` and `interest`; ends with NULL. */
 const char *const *routes_common_parameters(const struct route *route);

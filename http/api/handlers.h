@@ -98,4 +98,7 @@ route_handler session_create, session_delete;
 /* waiting.c */
 route_handler outcome_of_name, outcome_of_deployment, outcome_of_server, outcome_of_rebalance;
 
+/* forwarded.c */
+route_handler forwarded_post;
+
 #endif

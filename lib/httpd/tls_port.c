@@ -12,6 +12,7 @@
 #define HANDSHAKE_MS 10000
 #define HANDSHAKE_BYTES_MAX (32 * 1024)
 #define READ_AHEAD_BYTES 1024 /* most requests fit */
+#define HELD_BYTES_MAX 512    /* the encrypted head of a usual response fits */
 
 struct tls_port {
     uv_loop_t *loop;
@@ -48,6 +49,10 @@ struct tls_connection {
 
     size_t from, to; /* the part of `ahead` that GnuTLS has not read */
     char ahead[READ_AHEAD_BYTES];
+
+    bool holds_next; /* the next record is the head of a response */
+    size_t held_size;
+    char held[HELD_BYTES_MAX]; /* GnuTLS regards these as sent */
 };
 
 /* ---- waiting for the rest of a handshake
@@ -156,6 +161,54 @@ static ssize_t pull(gnutls_transport_ptr_t data, void *bytes, size_t size)
     return (ssize_t)size;
 }
 
+/* ---- writing */
+
+static ssize_t send_parts(struct tls_connection *connection, const struct iovec *parts,
+                          size_t count)
+{
+    const struct msghdr message = {.msg_iov = (struct iovec *)parts, .msg_iovlen = count};
+    return sendmsg(connection->fd, &message, MSG_NOSIGNAL);
+}
+
+/* As writev. */
+static ssize_t push(gnutls_transport_ptr_t data, const giovec_t *parts, int count)
+{
+    struct tls_connection *connection = data;
+    bool holds = connection->holds_next && count == 1 && parts[0].iov_len <= HELD_BYTES_MAX;
+    connection->holds_next = false;
+    if (holds) {
+        connection->held_size = parts[0].iov_len;
+        memcpy(connection->held, parts[0].iov_base, connection->held_size);
+        return (ssize_t)connection->held_size;
+    }
+    while (connection->held_size > 0) {
+        const struct iovec both[] = {{connection->held, connection->held_size}, parts[0]};
+        ssize_t sent = send_parts(connection, both, G_N_ELEMENTS(both));
+        if (sent < 0) return sent;
+        size_t of_held = MIN((size_t)sent, connection->held_size);
+        connection->held_size -= of_held;
+        memmove(connection->held, connection->held + of_held, connection->held_size);
+        if ((size_t)sent > of_held) return sent - (ssize_t)of_held;
+    }
+    return send_parts(connection, parts, (size_t)count);
+}
+
+void tls_connection_begin_response(struct tls_connection *connection)
+{
+    if (connection != NULL) connection->holds_next = true;
+}
+
+void tls_connection_end_response(struct tls_connection *connection)
+{
+    if (connection == NULL) return;
+    connection->holds_next = false;
+    if (connection->held_size == 0) return;
+    /* No second record has followed after all. */
+    ssize_t sent = send(connection->fd, connection->held, connection->held_size, MSG_NOSIGNAL);
+    if (sent != (ssize_t)connection->held_size) shutdown(connection->fd, SHUT_RDWR);
+    connection->held_size = 0;
+}
+
 /* ---- connections */
 
 static void prepare_session(struct tls_connection *connection)
@@ -174,7 +227,8 @@ static void prepare_session(struct tls_connection *connection)
     gnutls_handshake_set_timeout(session, 0);
     gnutls_handshake_set_hook_function(session, GNUTLS_HANDSHAKE_FINISHED, GNUTLS_HOOK_POST,
                                        on_finished);
-    gnutls_transport_set_ptr2(session, connection, GINT_TO_POINTER(connection->fd));
+    gnutls_transport_set_ptr(session, connection);
+    gnutls_transport_set_vec_push_function(session, push);
     gnutls_transport_set_pull_function(session, pull);
 }
 

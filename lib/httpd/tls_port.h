@@ -41,4 +41,10 @@ bool tls_connection_identify(struct tls_connection *connection, struct tls_ident
 /* The names in the watch's certificate when the connection began; borrowed. */
 const char *const *tls_connection_own_names(const struct tls_connection *connection);
 
+/* With TLS, libmicrohttpd writes a response's head and body separately. Between these two calls
+ * they share a system call and a packet. Begin only a response whose body is complete and not
+ * empty. Both accept NULL. */
+void tls_connection_begin_response(struct tls_connection *connection);
+void tls_connection_end_response(struct tls_connection *connection);
+
 #endif

@@ -33,6 +33,7 @@ from tests.bench import raft_figures  # noqa: F401
 from tests.bench import rollout_figures  # noqa: F401
 from tests.bench import schedule_figures  # noqa: F401
 from tests.bench import read_figures  # noqa: F401
+from tests.bench import secured_figures  # noqa: F401
 from tests.bench import service_figures  # noqa: F401
 from tests.bench import snapshot_figures  # noqa: F401
 from tests.bench import start_figures  # noqa: F401
@@ -268,6 +269,7 @@ def measure(bench, name):
         "http_figures",
         "etcd_figures",
         "tls_figures",
+        "secured_figures",
         "call_figures",
         "durable_figures",
     )

@@ -173,7 +173,7 @@ class Bench:
         made.start()
         return made
 
-    def wrk(self, name, url, connections, script=None, host=None, **environment):
+    def wrk(self, name, url, connections, script=None, host=None, token=None, **environment):
         command = [
             "wrk",
             "-t1",
@@ -185,6 +185,7 @@ class Bench:
         ]
         command += ["-s", os.path.join(HERE, script)] if script else []
         command += ["-H", f"Host: {host}"] if host else []
+        command += ["-H", f"Authorization: Bearer {token}"] if token else []
         done = subprocess.run(
             command + [url],
             capture_output=True,

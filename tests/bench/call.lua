@@ -3,7 +3,7 @@
 -- errors are written to the file RESULT.
 local keys, count, template = tonumber(os.getenv("KEYS")), 0
 function init()
-  local headers = { ["Content-Type"] = "application/json" }
+  local headers = { ["Content-Type"] = "application/json", Authorization = wrk.headers.Authorization }
   if os.getenv("IDEMPOTENT") == "True" then headers["Idempotency-Key"] = "call-%d" end
   template = wrk.format("POST", os.getenv("CALL_PATH"), headers, "1")
 end

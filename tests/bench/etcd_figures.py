@@ -16,8 +16,8 @@ from tests.lib.harness import Failure
 PUT_REQUEST = b"\x0a\x06k00001" + b"\x12\x96\x01" + b"x" * 150
 
 
-def grpc_rate(bench, etcd, connections, streams):
-    """Puts a second, with `streams` at a time on each connection."""
+def grpc_rate(bench, etcd, connections, streams, server=None):
+    """Puts a second, with `streams` at a time on each connection to `server` or the leader."""
     leader, body = etcd.address(etcd.leader()), os.path.join(etcd.directory, "put.grpc")
     with open(body, "wb") as file:
         # Not compressed; its size.
@@ -41,7 +41,7 @@ def grpc_rate(bench, etcd, connections, streams):
             "te: trailers",
             "-H",
             "content-type: application/grpc",
-            f"http://{leader}/etcdserverpb.KV/Put",
+            f"{etcd.url(server or etcd.leader())}/etcdserverpb.KV/Put",
         ],
         capture_output=True,
         text=True,

@@ -82,11 +82,15 @@ class Brood(Members, Cluster):
 class Etcd(Members, Cluster):
     """etcd's, with its defaults but for `flags`."""
 
+    peer_scheme = "http"
+
     def __init__(self, bench, *flags):
         super().__init__(bench, server_flags=flags)
 
     def new_server(self, number):
-        peers = {other: f"http://127.0.0.1:{self.port + other}" for other in self.numbers()}
+        peers = {
+            other: f"{self.peer_scheme}://127.0.0.1:{self.port + other}" for other in self.numbers()
+        }
         server = Program(
             self,
             f"server-{number}",

@@ -86,6 +86,11 @@ tests_fuzz_fuzz_channel_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_channel_LDADD = agent/libagent.a $(MODEL_LIBS) $(UV_LIBS)
 tests_fuzz_fuzz_channel_DEPENDENCIES = agent/libagent.a lib/model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_batch
+tests_fuzz_fuzz_batch_SOURCES = tests/fuzz/fuzz_batch.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_batch_LDADD = http/libhttp.a $(BASE_LIBS)
+tests_fuzz_fuzz_batch_DEPENDENCIES = http/libhttp.a lib/base/libbase.a
+
 check_PROGRAMS += tests/fuzz/fuzz_link
 tests_fuzz_fuzz_link_SOURCES = tests/fuzz/fuzz_link.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_link_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000

@@ -141,10 +141,11 @@ START_TEST(agents_may_use_any_server)
 END_TEST
 
 /* It may be behind, and cannot know that the index is of another cluster. */
-START_TEST(only_the_leader_says_that_an_index_is_ahead)
+START_TEST(only_a_current_server_says_that_an_index_is_ahead)
 {
     static const char path[] = "/v1/events?after=1000000";
     expect_problem("unavailable", "/after", "GET", path, NULL);
+    expect_problem("ahead", "/index", "GET", "/v1/children?index=1000000", NULL);
     api_select_server(leader);
     expect_problem("ahead", "/after", "GET", path, NULL);
 }
@@ -163,6 +164,6 @@ TCase *forwarding_tests(void)
     tcase_add_test(tests, nothing_is_forwarded_twice);
     tcase_add_test(tests, a_request_forwarded_in_another_term_is_rejected);
     tcase_add_test(tests, agents_may_use_any_server);
-    tcase_add_test(tests, only_the_leader_says_that_an_index_is_ahead);
+    tcase_add_test(tests, only_a_current_server_says_that_an_index_is_ahead);
     return tests;
 }

@@ -473,6 +473,7 @@ def servers(api):
     exercise(api, "updateCluster", 200)
     exercise(api, "resealSecrets", 200)
     exercise(api, "reportRelease", 204)
+    exercise(api, "forwardWrites", 200, b"DELETE\0/v1/names/absent\0\0\0")
     api("updateCluster", 409, {"format": 99})
     api("updateCluster", 409, {"certificate_lifetime_ms": 60000})
     api("rotateAuthority", 409)

@@ -84,7 +84,7 @@ ALLOWED = {
     ),
     "": (
         "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, "
-        "POST join, PUT blobs/{sha256}/copy"
+        "POST join, PUT blobs/{sha256}/copy, POST cluster/forwarded"
     ),
 }
 

@@ -1,12 +1,20 @@
-"""What followers do themselves: consistent reads, and being prepared for an election."""
+"""What followers do themselves: reads, batches of writes, and preparing for an election."""
 
+import concurrent.futures
+import http.client
+import json
+import pathlib
 import re
+import signal
+import threading
+import time
 
 import pytest
 
+from tests.lib.cluster import Cluster
 from tests.lib.harness import expect_equal, wait_until
-from tests.lib.programs import NOWHERE
-from tests.system.e2e.security.test_authorization import bearer, new_token
+from tests.lib.programs import NOWHERE, connect, send_request
+from tests.system.e2e.security.test_authorization import USER, bearer, new_token
 
 
 def reads_served(cluster, server):
@@ -45,6 +53,84 @@ def test_a_follower_serves_consistent_reads_with_current_permissions(cluster):
     wait_until("a read is not forwarded", not_forwarded)
     view = cluster.api("GET", "/v1/cluster", server=follower)
     expect_equal(view["answered_by"], view["leader"]["id"], "who tells what only the leader knows")
+
+
+@pytest.mark.cluster(kind=Cluster, agents=0)
+def test_waiting_reads_fail_at_a_follower_that_is_cut_off(cluster):
+    follower = 1 + cluster.wait_leader() % 3
+    cluster.api("PUT", "/v1/children/web", {"command": ["/bin/true"], **NOWHERE}, 201)
+    index = cluster.get("/v1/children/web", server=follower).index
+    query = f"/v1/children?prefix=none&index={index}&wait_ms="
+    short, long = (connect(cluster.address(follower), 50) for _ in range(2))
+    long.request("GET", query + "600000")
+    began = time.monotonic()
+    short.request("GET", query + "500")
+    cluster.api("GET", "/v1/children", server=follower)
+    for other in set(cluster.numbers()) - {follower}:
+        cluster.server(other).end(signal.SIGKILL)
+    was_cut_off_in_time = time.monotonic() < began + 0.4
+
+    assert short.getresponse().status == 503 or not was_cut_off_in_time
+    assert long.getresponse().status == 503
+    assert cluster.get(query + "1&stale", server=follower).status == 200
+
+
+@pytest.mark.cluster(closed=True, agents=0)
+def test_concurrent_forwarded_writes_keep_their_callers_and_responses(cluster):
+    follower = 1 + cluster.wait_leader() % 3
+    tokens = {team: new_token(cluster, team, f"deploy prefix:{team}-")["secret"] for team in "ab"}
+    writes = [(team, f"{team}-{i}", i % 4 > 0) for i in range(12) for team in tokens]
+    barrier = threading.Barrier(len(writes))
+
+    def put(team, name, is_valid):
+        spec = {"command": ["/bin/true"] if is_valid else [], "user": USER, **NOWHERE}
+        connection = connect(cluster.address(follower), 50)
+        connection.connect()
+        barrier.wait(50)
+        headers = {**bearer(tokens[team]), "X-Request-Id": name}
+        return send_request(connection, "PUT", f"/v1/children/{name}", spec, headers)
+
+    def audit_log():
+        paths = (pathlib.Path(cluster.server(number).log) for number in cluster.numbers())
+        return "".join(path.read_text(encoding="utf-8") for path in paths)
+
+    with concurrent.futures.ThreadPoolExecutor(len(writes)) as pool:
+        responses = list(pool.map(put, *zip(*writes)))
+    for (team, name, is_valid), response in zip(writes, responses):
+        assert response.status == (201 if is_valid else 400), response
+        assert response.headers["X-Request-Id"] == name
+        if is_valid:
+            assert response.json["spec"]["name"] == name
+            line = f"by=token:{team} .* request_id={name} outcome=done"
+            wait_until("the write is audited", lambda: re.search(line, audit_log()))
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_each_write_of_a_batch_needs_its_own_rights(cluster):
+    def item(method, path, token, is_forwarded=True):
+        fields = [method, path, json.dumps({"command": ["/bin/true"], **NOWHERE})]
+        fields += ["X-Brood-Forwarded", "2"] if is_forwarded else []
+        fields += ["Authorization", f"Bearer {token}"] if token else []
+        return "\0".join(fields) + "\0\0"
+
+    reader = new_token(cluster, "reader", "read all")["secret"]
+    expected = {
+        item("PUT", "/v1/children/a", cluster.token): "201",
+        item("PUT", "/v1/children/b", reader): "403",
+        item("PUT", "/v1/children/c", None): "401",
+        item("PUT", "/v1/children/d", cluster.token, is_forwarded=False): "400",
+        item("PUT", "/v1/children/e?wait", cluster.token): "400",
+        item("GET", "/v1/events", cluster.token): "400",
+        item("PUT", "/v1/absent/f", cluster.token): "404",
+    }
+    path, batch = "/v1/cluster/forwarded", "".join(expected)
+    context = cluster.authority.context(*cluster.authority.files("server", 1))
+    as_server = http.client.HTTPSConnection(cluster.address(), timeout=50, context=context)
+    assert cluster.request("POST", path, batch).status == 403
+    assert send_request(as_server, "POST", path, batch[:-1]).status == 400
+    response = send_request(as_server, "POST", path, batch)
+    assert re.findall(r"(\d{3})\x00\x00{", response.text) == list(expected.values())
+    assert [child["spec"]["name"] for child in cluster.children()] == ["a"]
 
 
 def connections_to(address):
