@@ -3707,8 +3707,7 @@ paths:
       parameters:
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
-        required: true
-        content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}, "example": "a batch"}}
+        content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}, "example": ""}}
       responses:
         "200":
           description: "The response to each write"

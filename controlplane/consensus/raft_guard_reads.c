@@ -117,6 +117,8 @@ void raft_guard_reads_respond(struct raft_guard *guard)
         const struct raft_server *server = &raft->configuration.servers[i];
         struct peer *peer = raft_guard_find_peer(guard, server->id);
         if (peer == NULL || peer->read.term != raft->current_term) continue;
+        /* The round begins only here, because a request may arrive before the leader is ready. */
+        if (peer->read.number == 0) peer->read = begin_round(guard, peer->id);
         if (raft->leader_state.progress[i].match_index < peer->read.index) continue;
         if (!has_majority(guard, peer->read.number, peer->id)) continue;
         send_tag(guard, server->id, server->address, tag_of(TAG_RESPONSE, peer->request),
@@ -134,13 +136,12 @@ static bool handle_result(struct raft_guard *guard, const struct raft_message *m
     if (kind == TAG_NONE || result->term > guard->raft->current_term) return false;
     if (result->term < guard->raft->current_term) return true;
     struct peer *peer = raft_guard_note_peer(guard, message->server_id);
-    if (!guard->ready) return true;
-    if (kind == TAG_ROUND) {
+    if (kind == TAG_ROUND && guard->ready) {
         handle_echo(guard, peer, result->rejected & NUMBER_MASK);
     } else if (kind == TAG_REQUEST) {
         peer->request = result->rejected & NUMBER_MASK;
         peer->applied = result->last_log_index;
-        peer->read = begin_round(guard, peer->id);
+        peer->read = (struct read){.term = result->term};
     }
     raft_guard_reads_respond(guard);
     return true;

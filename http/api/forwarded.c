@@ -62,10 +62,10 @@ static void on_member_response(struct request *carrier)
 void forwarded_post(struct request *request)
 {
     const GString *body = request->body;
-    GArray *items = body != NULL ? batch_decode(body->str, body->len) : NULL;
+    GArray *items = body != NULL ? batch_decode(body->str, body->len) : batch_decode("", 0);
     if (items == NULL) {
-        response_problem(request, FAULT_INVALID, "", "the body must be a batch of 1 to %d requests",
-                         BATCH_ITEMS_MAX);
+        response_problem(request, FAULT_INVALID, "",
+                         "the body must be a batch of at most %d requests", BATCH_ITEMS_MAX);
         return;
     }
     struct incoming_batch *batch = g_new(struct incoming_batch, 1);
@@ -79,4 +79,5 @@ void forwarded_post(struct request *request)
         g_ptr_array_add(batch->members, member);
         request_start_member(member);
     }
+    if (items->len == 0) respond(request);
 }

@@ -530,7 +530,7 @@ def test_every_operation_parameter_example_and_error_of_openapi_is_as_described(
 
 
 def exercise_everything(cluster):
-    """Through a follower, so that each answer has also been forwarded. Returns the Api."""
+    """Through a follower, so that each write is also forwarded. Returns the Api."""
     # So that a transfer must pass over the dead server.
     follower = max(set(cluster.numbers()) - {cluster.wait_leader()})
     with Api(cluster, follower) as api:

@@ -23,7 +23,7 @@ from tests.lib.harness import (
     remark,
     wait_until,
 )
-from tests.lib.programs import NOWHERE
+from tests.lib.programs import NOWHERE, connect
 from tests.lib.writer import Writer
 
 
@@ -226,22 +226,19 @@ def test_a_request_that_is_forwarded_again_keeps_its_original_age(cluster):
 
 
 @pytest.mark.cluster(agents=0)
-def test_a_forwarded_blocking_query_follows_a_leader_change(cluster):
-    """The leader is halted, so that its connections stay open."""
+def test_blocking_queries_follow_a_leader_change(cluster):
+    """The leader is halted, so that its connections stay open. The follower serves the query for
+    the name itself, and forwards the one for the nodes."""
     leader = cluster.leader()
     follower = 1 + leader % 3
     index = cluster.request("PUT", "/v1/names/db", {"address": "10.0.0.1", "ttl_ms": 600000}).index
-    heard = []
-    reader = threading.Thread(
-        target=lambda: heard.append(
-            cluster.get(f"/v1/names/db?index={index}&wait_ms=600000", server=follower, timeout=60)
-        )
-    )
-    reader.start()
+    readers = {path: connect(cluster.address(follower), 60) for path in ("names/db", "nodes")}
+    for path, reader in readers.items():
+        reader.request("GET", f"/v1/{path}?index={index}&wait_ms=600000")
     wait_until(
         "the leader was asked",
         lambda: re.search(
-            r"^brood_http_waiting 1$", cluster.get("/metrics", server=leader).text, re.M
+            r"^brood_http_waiting [12]$", cluster.get("/metrics", server=leader).text, re.M
         ),
     )
     pid = cluster.kill(f"server-{leader}", signal.SIGSTOP)
@@ -257,9 +254,12 @@ def test_a_forwarded_blocking_query_follows_a_leader_change(cluster):
         ).status
         == 200,
     )
-    reader.join(10 * cluster.slow)
+    node = {"id": "a1", "boot_id": "b1", "address": "10.0.0.1", "http": "127.0.0.1:1"}
+    cluster.api("PUT", "/v1/agents/n1", node, server=follower)
+    heard = {path: json.load(reader.getresponse()) for path, reader in readers.items()}
     cluster.kill(f"server-{leader}", signal.SIGCONT)
-    expect(heard and heard[0].json["address"] == "10.0.0.2", f"what the reader heard: {heard}")
+    assert heard["names/db"]["address"] == "10.0.0.2"
+    assert [item["name"] for item in heard["nodes"]["items"]] == ["n1"]
 
 
 @pytest.mark.cluster(restart=False, lease_ms=10000)
