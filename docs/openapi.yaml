@@ -800,7 +800,7 @@ paths:
         - name: offset
           in: query
           description: "The number of matches to skip"
-          schema: {"type": "integer", "minimum": 0, "maximum": 200000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000}
       responses:
         "200":
           description: "The range and the counts"

@@ -32,11 +32,12 @@ START_TEST(every_blocking_route_declares_its_interest)
             routes[i].method == HTTP_GET &&
             (routes[i].where != HERE || g_str_has_suffix(routes[i].pattern, "/assignments"));
         /* Problems and outcomes also change with the time, Prometheus polls for its targets, and a
-         * name is resolved only once. Downloads do not block either. */
+         * name is resolved only once. Downloads and searches do not block either. */
         bool is_polled = routes[i].is_large || g_str_has_suffix(routes[i].pattern, "/state") ||
                          g_str_equal(routes[i].pattern, "/v1/problems") ||
                          g_str_equal(routes[i].pattern, "/v1/status") ||
                          g_str_equal(routes[i].pattern, "/v1/resolve") ||
+                         g_str_equal(routes[i].pattern, "/v1/search") ||
                          g_str_has_suffix(routes[i].pattern, "/outcome") ||
                          g_str_has_prefix(routes[i].pattern, "/v1/targets/");
         ck_assert_msg((reads && !is_polled) == (routes[i].interest != NULL), "%s",
