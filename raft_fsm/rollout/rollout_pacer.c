@@ -13,6 +13,10 @@
 #include "raft_fsm/store/step_index.h"
 #include <string.h>
 
+/* A plan stops searching for other nodes after it has examined so many in vain. Otherwise a large
+ * release that fits nowhere would compare every entry with every node. */
+#define REFUSING_NODES_MAX (2 * (size_t)LIMIT_NODES)
+
 /* Why a step does or does not begin. */
 enum reason {
     /* The step is blocked: it waits for something that the deployment may not bring about. */
@@ -63,6 +67,10 @@ struct tally {
     bool cannot_move;      /* a search of all nodes has found no room for the target */
     bool is_ordered;       /* `order` has been worked out */
     struct decision order; /* by its `after` */
+
+    /* The last result of needs_new_process, with a reference: replicas share their specs. */
+    struct spec *compared;
+    bool needs_new_process;
 };
 
 /* A download takes time, in which a peer may have gone down, so the stop is decided again. Of the
@@ -74,13 +82,14 @@ struct pacer {
     const struct state *state;
     const struct deployment *deployment;
     struct budget budget;
-    GHashTable *tallies;  /* struct change → struct tally */
-    GHashTable *stranded; /* the steps that have begun, and whose child cannot run anywhere */
-    size_t used_slots;    /* steps that count for max_parallel */
-    bool has_open_puts;   /* other than stranded ones */
-    bool moving;          /* some step is in progress, other than a stranded one */
-    bool failed;          /* some step has failed */
-    bool needs_promotion; /* see trial_needs_promotion */
+    GHashTable *tallies;   /* struct change → struct tally */
+    GHashTable *stranded;  /* the steps that have begun, and whose child cannot run anywhere */
+    size_t used_slots;     /* steps that count for max_parallel */
+    size_t refusing_nodes; /* examined by searches that found no room */
+    bool has_open_puts;    /* other than stranded ones */
+    bool moving;           /* some step is in progress, other than a stranded one */
+    bool failed;           /* some step has failed */
+    bool needs_promotion;  /* see trial_needs_promotion */
     struct pacer_conclusion conclusion;
 
     /* The steps that have yet to be evaluated. */
@@ -147,6 +156,13 @@ static bool finds_step(const struct pacer *pacer, struct step_search search)
     EACH_FOUND_STEP (step, pacer->deployment, search)
         if (!is_stranded(pacer, step)) return true;
     return false;
+}
+
+static void tally_free(void *data)
+{
+    struct tally *tally = data;
+    spec_unref(tally->compared);
+    g_free(tally);
 }
 
 static struct tally *tally_of(const struct pacer *pacer, const struct change *change)
@@ -266,12 +282,18 @@ struct spec *step_surge_spec(const struct step *step, const struct child_record 
     return step->action == STEP_ACTION(RESTART) ? child->spec : step->change->target;
 }
 
-static bool needs_new_process(const struct step *step, const struct child_record *child)
+static bool needs_new_process(struct tally *tally, const struct step *step,
+                              const struct child_record *child)
 {
     if (step->action == STEP_ACTION(RESTART)) return true;
-    message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
+    const struct spec *assigned = child_assigned_spec(child);
+    if (assigned == tally->compared) return tally->needs_new_process;
+    message_autofree Brood__ChildSpec *now = spec_unpack(assigned);
     message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
-    return spec_needs_restart(now, target);
+    spec_unref(tally->compared);
+    tally->compared = spec_ref(assigned);
+    tally->needs_new_process = spec_needs_restart(now, target);
+    return tally->needs_new_process;
 }
 
 bool step_needs_surge(const struct step *step, const struct child_record *child)
@@ -304,7 +326,7 @@ static struct decision check_surge(const struct state *state, const struct step 
 /* --------------------------------------------------------------- placement */
 
 /* A child that serves is stopped only if its replacement has a node. */
-static struct decision check_room(const struct pacer *pacer, const struct step *step,
+static struct decision check_room(struct pacer *pacer, const struct step *step,
                                   const struct child_record *child)
 {
     const struct state *state = pacer->state;
@@ -313,16 +335,17 @@ static struct decision check_room(const struct pacer *pacer, const struct step *
     g_auto(fit_scope) fit = fit_open(state, child, next);
     const struct node_record *node = state_node(state, child->node);
     if (fit_allows(&fit, node)) return (struct decision){MAY_BEGIN, .destination = node};
+    struct tally *tally = tally_of(pacer, step->change);
     /* Without a new process, plan_update decides whether the child moves. */
-    if (!needs_new_process(step, child)) return decided(MAY_BEGIN);
+    if (!needs_new_process(tally, step, child)) return decided(MAY_BEGIN);
     bool stays =
         child->rare->pinned_node != NULL ||
         (next->spec->bound && (child_binding(child) == NULL || !child_binding(child)->rebind));
-    struct tally *tally = tally_of(pacer, step->change);
-    if (!stays && !tally->cannot_move) {
+    if (!stays && !tally->cannot_move && pacer->refusing_nodes < REFUSING_NODES_MAX) {
         node = fit_find(&fit, NULL, NULL);
         if (node != NULL) return (struct decision){MAY_BEGIN, .destination = node};
         tally->cannot_move = true;
+        pacer->refusing_nodes += state_node_count(state);
     }
     return blocked(BLOCKED_UNTIL_FITS, child->node);
 }
@@ -633,7 +656,7 @@ struct pacer *pacer_open(const struct state *state, const struct deployment *dep
     struct pacer *pacer = g_new0(struct pacer, 1);
     pacer->state = state;
     pacer->deployment = deployment;
-    pacer->tallies = g_hash_table_new_full(NULL, NULL, NULL, g_free);
+    pacer->tallies = g_hash_table_new_full(NULL, NULL, NULL, tally_free);
     pacer->stranded = g_hash_table_new(NULL, NULL);
     budget_open(&pacer->budget, state, judge_absence, pacer);
     pacer->used_slots = deployment_used_slots(deployment);

@@ -109,6 +109,11 @@ static void releases(void)
                   ",'count':'per_node'");
 }
 
+static void rollouts(void)
+{
+    measure_rollouts(records);
+}
+
 static void manifests(void)
 {
     situation = "1,000 manifests for the largest supervisor";
@@ -335,12 +340,19 @@ static const struct {
     const char *name;
     void (*run)(void);
 } scenarios[] = {
-    {"releases", releases},       {"manifests", manifests},
-    {"services", services},       {"nodes", nodes},
-    {"balance", balance},         {"unplaced", unplaced},
-    {"schedules", schedules},     {"small_records", small_records},
-    {"secrets", secrets},         {"administration", administration},
-    {"supervisors", supervisors}, {"recovery", recovery},
+    {"releases", releases},
+    {"rollouts", rollouts},
+    {"manifests", manifests},
+    {"services", services},
+    {"nodes", nodes},
+    {"balance", balance},
+    {"unplaced", unplaced},
+    {"schedules", schedules},
+    {"small_records", small_records},
+    {"secrets", secrets},
+    {"administration", administration},
+    {"supervisors", supervisors},
+    {"recovery", recovery},
 };
 
 int main(int argc, char **argv)

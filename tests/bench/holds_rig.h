@@ -34,4 +34,7 @@ void pass_time(uint64_t duration_ms);
  * placed on `node`, or in groups of 25 on "n0", "n1", ... if that is NULL. */
 void settle(const char *node);
 
+/* holds_rollouts.c: measures rollouts in progress, in a cluster with so many records. */
+void measure_rollouts(unsigned records);
+
 #endif

@@ -17,7 +17,7 @@ tests_bench_sleepers_SOURCES = tests/bench/sleepers.c tests/unit/raft_fsm/build.
 tests_bench_sleepers_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 noinst_PROGRAMS += tests/bench/holds
 tests_bench_holds_SOURCES = tests/bench/holds.c tests/bench/holds_rig.c tests/bench/holds_rig.h \
-	tests/unit/raft_fsm/build.c
+	tests/bench/holds_rollouts.c tests/unit/raft_fsm/build.c
 tests_bench_holds_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 endif
 EXTRA_DIST += tests/bench/run tests/bench/targets tests/bench/put.lua tests/bench/etcd-put.lua \
