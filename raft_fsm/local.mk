@@ -1,7 +1,7 @@
 # raft_fsm: the replicated state machine. Pure; fsm.c joins it to libraft.
 noinst_LIBRARIES += raft_fsm/libraft_fsm.a
 raft_fsm_libraft_fsm_a_SOURCES = \
-	raft_fsm/child/admission.c raft_fsm/child/admission.h \
+	raft_fsm/child/child_admission.c raft_fsm/child/child_admission.h \
 	raft_fsm/child/adoption.c raft_fsm/child/adoption.h \
 	raft_fsm/child/assignment.c raft_fsm/child/assignment.h \
 	raft_fsm/child/budget.c raft_fsm/child/budget.h \

@@ -7,7 +7,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
-#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/commands/handlers.h"

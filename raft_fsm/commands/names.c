@@ -3,7 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/commands/handlers.h"
 
 static uint64_t modify_index(const struct name_record *record)

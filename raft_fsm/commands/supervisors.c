@@ -1,6 +1,6 @@
 /* supervisors.c — creates, updates and deletes supervisors. */
 #include "lib/model/limits.h"
-#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/commands/handlers.h"

@@ -1,7 +1,7 @@
 #include "raft_fsm/rollout/per_node.h"
 #include "lib/base/message.h"
-#include "raft_fsm/child/admission.h"
 #include "raft_fsm/child/budget.h"
+#include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"

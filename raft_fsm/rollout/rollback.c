@@ -1,7 +1,7 @@
 /* rollback.c — rolling back an ended deployment creates a new deployment whose targets are earlier
  * specs. That deployment can itself be rolled back. */
 #include "lib/base/message.h"
-#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"

@@ -1,6 +1,6 @@
 #include "raft_fsm/rollout/service_changes.h"
 #include "lib/base/message.h"
-#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys_internal.h"

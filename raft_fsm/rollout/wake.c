@@ -1,7 +1,7 @@
 #include "raft_fsm/rollout/wake.h"
 #include "lib/base/message.h"
 #include "lib/model/manifest/worker_key.h"
-#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"

@@ -61,7 +61,7 @@ def populate(cluster, replicas):
         "env": {f"SETTING_{number}": "value" for number in range(40)},
     }
     cluster.apply([job | {"name": f"job{number}"} for number in range(1000)], supervisor="jobs")
-    real = REPLIES | {"placement": {"require": ["node == n1"]}, "reload_signal": "SIGCONT"}
+    real = REPLIES | {"placement": {"require": ["node == n1"]}, "reload": {"signal": "SIGCONT"}}
     cluster.put(real | {"name": "web", "groups": ["front"]})
     cluster.apply(
         [real | {"name": "room", "count": "on_demand"}, real | {"name": "few", "count": 5}],
@@ -86,7 +86,7 @@ def populate(cluster, replicas):
 
 
 def valid_request(route, operation, names):
-    """Returns a method, a path and a body. Requests that would dismantle the cluster are dry runs."""
+    """Returns a method, a path and a body. Destructive requests are dry runs."""
     path, body = example(route, operation, names)
     line = f"{route['method']} {path.partition('?')[0]}"
     for pattern, name in SUBJECTS.items():
@@ -183,6 +183,6 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
     fleet.end()
     remark(f"{len(refused)} well-formed requests were refused in this state: {refused}")
     remark(
-        f"{len(delays_s)} routes; the worst, {' '.join(worst[:2])}, delayed another token's read and "
-        f"write by {delays_s[worst]:.2f} s; memory grew by {max(growths_kib) // 1024} MiB"
+        f"{len(delays_s)} routes; the worst, {' '.join(worst[:2])}, delayed another token's "
+        f"read and write by {delays_s[worst]:.2f} s; memory grew by {max(growths_kib) // 1024} MiB"
     )

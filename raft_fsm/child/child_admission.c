@@ -1,4 +1,4 @@
-#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_admission.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workload.h"

@@ -1,8 +1,8 @@
-/* admission.h — checks whether a child may be created or changed. Commands use them for a
+/* child_admission.h — checks whether a child may be created or changed. Commands use them for a
  * request, and rollouts again at each step. Each returns false and sets `fault` if the answer is
  * no. Pure. */
-#ifndef BROOD_RAFT_FSM_CHILD_ADMISSION_H
-#define BROOD_RAFT_FSM_CHILD_ADMISSION_H
+#ifndef BROOD_RAFT_FSM_CHILD_CHILD_ADMISSION_H
+#define BROOD_RAFT_FSM_CHILD_CHILD_ADMISSION_H
 
 #include "raft_fsm/store/state.h"
 
