@@ -10,8 +10,9 @@
 #define LIMIT_MANIFEST_CHILDREN 1000
 /* These two count all manifests of an apply, which are checked in one turn of a server's loop. They
  * apply again to what it prunes. */
-#define LIMIT_RELEASE_CHILDREN 10000
-#define LIMIT_RELEASE_ENTRIES 2000
+#define LIMIT_RELEASE_CHILDREN 5000
+#define LIMIT_RELEASE_ENTRIES 1000
+#define LIMIT_RELEASE_MIB 2u /* of the packed specs of an apply, for the same reason */
 /* Of a supervisor that restarts or stops its children together, which one command does. */
 #define LIMIT_COUPLED_CHILDREN 4000
 /* The children after which a command leaves the rest of a large change to later commands. */

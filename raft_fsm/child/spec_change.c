@@ -1,6 +1,7 @@
 #include "raft_fsm/child/spec_change.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/model/arena.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/misplaced.h"
@@ -272,7 +273,8 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
         MESSAGE_SET(step, revision, old->generation);
         return step;
     }
-    message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
+    ARENA_SCOPE(arena);
+    const Brood__ChildSpec *before = spec_unpack_in(old->spec, &arena.allocator);
     char **changes = spec_changes(before, put->spec);
     Brood__PlanStep *step = plan_step_new(put->spec->name, changes[0] != NULL ? "update" : "none");
     step->n_changes = g_strv_length(changes);

@@ -126,4 +126,10 @@ void deployments_note_revocation(struct state *state, const char *token);
 Brood__ChildSpec *put_child_inherit(const struct state *state, const Brood__PutChild *command,
                                     struct fault *fault);
 
+/* Checks LIMIT_RELEASE_MIB, and LIMIT_RELEASE_CHILDREN with the per-node services, which the reader
+ * of a manifest cannot count. Call it before any work for each replica. `fault` may be NULL. Cost:
+ * O(entries). */
+bool check_release_size(const struct state *state, const Brood__ApplyManifest *command,
+                        struct fault *fault);
+
 #endif

@@ -29,7 +29,7 @@ struct checking {
     const Brood__ApplyManifest__Part *part; /* whose omissions are being searched */
     const char *emptied; /* a supervisor that is pruned without the necessary confirmation */
     size_t new_children, new_services;
-    size_t listed_children, pruned_children; /* with replicas, but without workers */
+    size_t pruned_replicas; /* other than workers */
 };
 
 static int32_t count_of(const struct checking *checking, const char *name)
@@ -232,18 +232,6 @@ static void count_child(struct checking *checking, const Brood__ChildSpec *spec,
         string_set(&step->action, "update");
 }
 
-/* The reader of a manifest cannot know how many replicas a per-node service has. */
-static bool count_listed(struct checking *checking, const Brood__PlanStep *step)
-{
-    bool has_replicas = step->service && count_of(checking, step->name) != COUNT_ON_DEMAND;
-    checking->listed_children += has_replicas ? step->count : 1;
-    if (checking->listed_children <= LIMIT_RELEASE_CHILDREN) return true;
-    return fault_set(&checking->result->fault, FAULT_LIMIT, "/children",
-                     "with '%s', the release exceeds the limit of %d children, including the "
-                     "replicas of per-node services; apply these services separately",
-                     step->name, LIMIT_RELEASE_CHILDREN);
-}
-
 /* One step for each entry, in their order. The children are planned together. */
 static bool plan_entries(struct checking *checking)
 {
@@ -265,7 +253,6 @@ static bool plan_entries(struct checking *checking)
         if (step == NULL) return false;
         if (spec->service == NULL) count_child(checking, spec, step);
         g_ptr_array_add(checking->result->plan, step);
-        if (!count_listed(checking, step)) return false;
     }
     plan_add_warnings(checking->state, command->children, command->n_children, checking->named,
                       checking->result->plan);
@@ -313,7 +300,7 @@ static bool may_prune(const Brood__ApplyManifest__Part *part, const struct spec 
 static bool prunes_too_much(const struct checking *checking)
 {
     return checking->result->plan->len - checking->command->n_children > LIMIT_RELEASE_ENTRIES ||
-           checking->pruned_children > LIMIT_RELEASE_CHILDREN;
+           checking->pruned_replicas > LIMIT_RELEASE_CHILDREN;
 }
 
 /* An omitted object is deleted with `prune`, and otherwise reported. Returns false at the limit. */
@@ -334,7 +321,7 @@ static bool note_omitted(struct checking *checking, const char *name, const stru
         MESSAGE_SET(step, service, true);
         MESSAGE_SET(step, count, 0);
         MESSAGE_SET(step, previous_count, state_service_counts(checking->state, service).replicas);
-        if (service->count != COUNT_ON_DEMAND) checking->pruned_children += step->previous_count;
+        if (service->count != COUNT_ON_DEMAND) checking->pruned_replicas += step->previous_count;
     }
     add_leaving(checking, spec, spec->service != NULL ? step->previous_count : 1);
     g_ptr_array_add(result->plan, step);
@@ -773,6 +760,30 @@ static bool check_cluster(const struct state *state, const Brood__Release *relea
                      name);
 }
 
+bool check_release_size(const struct state *state, const Brood__ApplyManifest *command,
+                        struct fault *fault)
+{
+    size_t bytes = 0;
+    EACH_REPEATED (const Brood__ChildSpec, spec, command, children)
+        bytes += brood__child_spec__get_packed_size(spec);
+    if (bytes > LIMIT_RELEASE_MIB << 20)
+        return fault_set(
+            fault, FAULT_LIMIT, "/children",
+            "the specs together exceed the limit of %u MiB; apply them in several releases",
+            LIMIT_RELEASE_MIB);
+    size_t nodes = state_node_count(state), children = command->n_children;
+    EACH_REPEATED (const Brood__EntryRule, rule, command, rules) {
+        size_t replicas = rule->count == COUNT_PER_NODE ? nodes : (size_t)MAX(rule->count, 0);
+        if (replicas > 1) children += replicas - 1;
+    }
+    if (children <= LIMIT_RELEASE_CHILDREN) return true;
+    return fault_set(
+        fault, FAULT_LIMIT, "/children",
+        "the release exceeds the limit of %d children, because a per-node service counts "
+        "once for each node of the cluster; apply these services separately",
+        LIMIT_RELEASE_CHILDREN);
+}
+
 bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
                           struct apply_result *result)
 {
@@ -791,8 +802,9 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     g_autoptr(GHashTable) joining = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) leaving = g_hash_table_new(g_str_hash, g_str_equal);
     struct checking checking = {state, command, result, rules, named, joining, .leaving = leaving};
-    if (!check_form(&checking) || !plan_entries(&checking) || !check_predecessors(&checking) ||
-        !plan_pruning(&checking) || !check_renames(&checking))
+    if (!check_form(&checking) || !check_release_size(state, command, &result->fault)) return false;
+    if (!plan_entries(&checking) || !check_predecessors(&checking) || !plan_pruning(&checking) ||
+        !check_renames(&checking))
         return false;
     if (!check_rooms(&checking) || !check_bound_followers(&checking)) return false;
     plan_order(state, command, result);

@@ -4,6 +4,7 @@
 #include "raft_fsm/store/access.h"
 
 #include "lib/base/message.h"
+#include "lib/model/arena.h"
 #include "lib/model/auth/child_token.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
@@ -159,7 +160,8 @@ static bool may_replace(struct trial *trial, const char *name, const struct spec
                         const struct child_record *member)
 {
     struct subject subject = access_subject(name, present, member);
-    message_autofree Brood__ChildSpec *spec = spec_unpack(present);
+    ARENA_SCOPE(arena);
+    const Brood__ChildSpec *spec = spec_unpack_in(present, &arena.allocator);
     if (!may_delegate_api(trial, name, spec->api)) return false;
     const char *user = spec_privileged_field(spec) != NULL ? "root" : spec->user;
     return token_allows_user(trial->token, &subject, user) ||
@@ -283,8 +285,9 @@ static bool may_alter(struct trial *trial, const char *name)
 /* `spec` is NULL for a removal. */
 static bool may_write(struct trial *trial, const char *name, const struct spec *spec)
 {
-    message_autofree Brood__ChildSpec *message = spec != NULL ? spec_unpack(spec) : NULL;
-    return spec != NULL ? may_put(trial, message) : may_alter(trial, name);
+    if (spec == NULL) return may_alter(trial, name);
+    ARENA_SCOPE(arena);
+    return may_put(trial, spec_unpack_in(spec, &arena.allocator));
 }
 
 /* A service takes over the children that have the names of its replicas. */
@@ -375,6 +378,7 @@ static bool may_apply(struct trial *trial, const Brood__Command *command)
     const Brood__ApplyManifest *manifest = command->apply_manifest;
     for (size_t i = 0; i < manifest->n_children; i++)
         if (!may_put(trial, manifest->children[i])) return false;
+    if (!check_release_size(trial->state, manifest, trial->fault)) return false;
     for (size_t i = 0; i < manifest->n_rules; i++)
         if (!may_follow_rule(trial, manifest->rules[i])) return false;
     EACH_ACTIVE_DEPLOYMENT (older, trial->state)
@@ -537,8 +541,14 @@ static bool may_remove_supervisor(struct trial *trial, const Brood__Command *com
 {
     const char *name = command->delete_supervisor->name;
     if (!may_change_supervisor(trial, name)) return false;
-    EACH_CHILD (child, walk_supervised(trial->state, name))
+    const struct spec *allowed = NULL;
+    EACH_CHILD (child, walk_supervised(trial->state, name)) {
+        if (child->spec == allowed) continue;
         if (!may_replace(trial, child->name, child->spec, child)) return false;
+        /* As in may_replace_all, the check of the service below covers its current replicas. */
+        const struct service_record *service = state_service_of(trial->state, child);
+        if (service != NULL && spec_equal(service->spec, child->spec)) allowed = child->spec;
+    }
     EACH_SERVICE (service, trial->state, NULL)
         if (strcmp(service->spec->supervisor, name) == 0 &&
             !may_replace(trial, service->name, service->spec, NULL))

@@ -274,6 +274,7 @@ static void begin(struct state *state, struct deployment *draft)
         claim_name(state, draft->steps[i].name, draft->head);
     MESSAGE_SET(draft->head, release, is_release(draft));
     draft->progress_index = state->revision;
+    rollout_defer_if_large(draft);
     state_load_deployment(state, draft);
     deployment_announce(state, deployment_edit(state, draft), "created");
     for (size_t i = 0; i < draft->change_count; i++)

@@ -400,6 +400,11 @@ static void note_block(struct state *state, struct deployment *deployment,
     deployment->changed = true;
 }
 
+void rollout_defer_if_large(struct deployment *deployment)
+{
+    if (deployment->step_count > LIMIT_COMMAND_CHILDREN) deployment->is_deferred = true;
+}
+
 /* Whether a step that may begin is left to a later command. `previous` has begun last, or is NULL.
  * Replicas can share a slot only if they begin together. */
 static bool must_defer(const struct state *state, const struct step *step,
@@ -562,6 +567,7 @@ void rollout_roll_back(struct state *state, struct deployment *deployment, const
     rollout_restart_siblings(state, deployment);
     rollout_withdraw_runs(state, deployment);
     deployment_reverse(state, deployment);
+    rollout_defer_if_large(deployment);
     rollout_restore_supervisors(state, deployment->supervisors_before);
     deployment_enter(state, deployment, DEPLOYMENT(RUNNING), reason);
 }

@@ -17,6 +17,9 @@ bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct s
 /* A manifest that prunes lists everything that should exist. Returns whether it supersedes this
  * active deployment, which may be about to create more, even if the two have no name in common. */
 bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older);
+/* Call after deriving all steps. If they are many, that is enough work for one command, and none of
+ * them begins before the leader's next tick. */
+void rollout_defer_if_large(struct deployment *deployment);
 /* The number of deployments that count towards LIMIT_ROLLOUTS. */
 size_t rollout_count(const struct state *state);
 /* Checks the limit on active rollouts. Superseding the rollout of `replaced` (which

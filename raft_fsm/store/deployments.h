@@ -110,7 +110,7 @@ struct deployment {
     /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
      * a hash of the facts behind that text. */
     uint64_t blocked_by;
-    /* A command has begun as many steps as it may. The others wait for a DeploymentTimeout, which
+    /* A command has done as much work as it may. Further steps wait for a DeploymentTimeout, which
      * the leader sends at its next tick. */
     bool is_deferred;
     bool changed; /* visibly, by the current command */

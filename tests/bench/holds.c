@@ -76,14 +76,14 @@ static void cycle_release(unsigned count, unsigned per_manifest, const char *fie
     static const char head[] = "'supervisor':'big','prune':true," AT_ONCE;
     g_autofree char *first = g_strdup_printf("'command':['x']%s", fields);
     g_autofree char *second = g_strdup_printf("'command':['y']%s", fields);
-    if (!offer(release(head, "r", count, per_manifest, first))) return;
+    submit(by_team(release(head, "r", count, per_manifest, first)));
     tick();
     settle(NULL);
-    uint64_t deployment = submit(release(head, "r", count, per_manifest, second));
+    uint64_t deployment = submit(by_team(release(head, "r", count, per_manifest, second)));
     submit(deployment_timeout(deployment, state_revision(state), 0));
     submit(deployment_request(deployment, ROLLOUT(PAUSE)));
     submit(deployment_request(deployment, ROLLOUT(RESUME)));
-    submit(deployment_request(deployment, ROLLOUT(ROLLBACK)));
+    submit(by_team(deployment_request(deployment, ROLLOUT(ROLLBACK))));
     settle(NULL);
     submit(apply_manifest("{%s,'allow_empty':true,'children':[]}", head));
     remove_supervisor("big");
@@ -101,9 +101,11 @@ static void releases(void)
     g_autofree char *count = g_strdup_printf(",'count':%u", children / entries);
     cycle_release(entries, 100, count);
     situation = "the largest release in bytes";
-    g_autofree char *text = g_strnfill(LIMIT_MANIFEST_BYTES / 1000 - 200, 'x');
-    g_autofree char *fields = g_strdup_printf(",'env':{'A':'%s'}", text);
-    cycle_release(1000, 1000, fields);
+    g_autoptr(GString) fields = g_string_new(",'env':{'A':'b'");
+    for (unsigned i = 0; fields->len < (LIMIT_RELEASE_MIB << 20) / 1000 - 200; i++)
+        g_string_append_printf(fields, ",'SETTING_%u':'%032u'", i, i);
+    g_string_append(fields, "}");
+    cycle_release(1000, 1000, fields->str);
     situation = "a release of per-node services";
     cycle_release(MAX(1, children / (unsigned)state_node_count(state)), 1000,
                   ",'count':'per_node'");
@@ -120,7 +122,8 @@ static void manifests(void)
     submit(release("'supervisor':'fleet'," AT_ONCE, "m", 1000, 1, "'command':['x']"));
     settle(NULL);
     situation = "too many per-node replicas";
-    if (offer(release("'supervisor':'big'", "p", 1000, 1000, "'command':['x'],'count':'per_node'")))
+    if (offer(by_team(
+            release("'supervisor':'big'", "p", 1000, 1000, "'command':['x'],'count':'per_node'"))))
         remove_supervisor("big");
     situation = "pruning the largest supervisor";
     if (records > LIMIT_RELEASE_CHILDREN)
@@ -244,7 +247,7 @@ static void schedules(void)
 static void small_records(void)
 {
     situation = "the most tokens, names and blobs";
-    for (unsigned i = 0; i < up_to(LIMIT_TOKENS - 1); i++) {
+    for (unsigned i = 0; i < up_to(LIMIT_TOKENS - 2); i++) {
         g_autofree char *name = g_strdup_printf("name%u", i);
         g_autofree char *sum = g_strdup_printf("%064u", i);
         g_autofree char *token = g_strdup_printf(
@@ -256,13 +259,18 @@ static void small_records(void)
     hold_begin();
     struct snapshot *snapshot = snapshot_take(state);
     hold_end("snapshot");
+    g_autoptr(GByteArray) bytes = snapshot_serialise(snapshot);
     snapshot_free(snapshot);
+    hold_begin();
+    struct state *restored = snapshot_restore(bytes->data, bytes->len, NULL);
+    hold_end("snapshot_restore");
+    state_free(restored);
     g_autofree char *sum = g_strdup_printf("%064u", 0u);
     submit(delete_blob(sum));
     submit(delete_name("name0"));
     const char *id = NULL;
     EACH_TOKEN (record, state)
-        id = record->token->id;
+        if (g_str_equal(record->token->name, "name0")) id = record->token->id;
     submit(revoke_token(id));
     for (unsigned i = 0; i < 20; i++) {
         pass_time(100);
@@ -326,6 +334,7 @@ static void supervisors(void)
     remove_supervisor("all");
     situation = "the largest supervisor";
     change_strategy("fleet");
+    submit(by_team(delete_supervisor("fleet")));
     remove_supervisor("fleet");
 }
 

@@ -31,6 +31,7 @@ struct state *state;
 const char *situation;
 static GTree *longest; /* name → struct hold */
 static double began_ms;
+static char *token_id;
 static uint64_t now_ms, event_position;
 static struct reconciler *reconciler;
 static struct rebalance *rebalance;
@@ -99,6 +100,23 @@ static void measure_plan(const Brood__Command *command, const char *kind)
     if (access_dry_run(state, command, &result.fault)) state_try(state, command, &result);
     if (result.fault.code != FAULT_UNSUPPORTED) hold_end(name);
     apply_result_clear(&result);
+}
+
+Brood__Command *by_team(Brood__Command *command)
+{
+    if (token_id == NULL) {
+        struct apply_result result = {0};
+        message_autofree Brood__Command *create = create_token(
+            "{'name':'team','rules':[{'right':'deploy','scope':'supervisor:big','users':['root']},"
+            "{'right':'deploy','scope':'supervisor:fleet','users':['root']}]}");
+        MESSAGE_SET(create, at_ms, now_ms);
+        state_apply(state, create, &result);
+        token_id = g_strdup(result.token->token->id);
+        apply_result_clear(&result);
+    }
+    by_token(token_id, command);
+    command->idempotency_key = g_strdup_printf("%" G_GUINT64_FORMAT, state_revision(state));
+    return command;
 }
 
 static struct apply_result measure(Brood__Command *command, enum fault_code allowed)

@@ -28,7 +28,9 @@ static uint64_t begin_rollout(unsigned entries, const char *fields)
 {
     submit(release_of(entries, "'stable_ms':0", "x", fields));
     settle(NULL);
-    return submit(release_of(entries, "'stable_ms':60000", "y", fields));
+    uint64_t deployment = submit(release_of(entries, "'stable_ms':60000", "y", fields));
+    submit(deployment_timeout(deployment, 0, 0)); /* a large one waits for the leader's tick */
+    return deployment;
 }
 
 static void remove_entries(void)

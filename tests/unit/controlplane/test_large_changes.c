@@ -37,6 +37,8 @@ static bool continue_work(void)
 START_TEST(a_large_release_begins_in_batches)
 {
     DO(entries("web", 3, ",'count':800"));
+    ck_assert_uint_eq(state_child_count(state), 0);
+    ck_assert(continue_work());
     ck_assert_uint_eq(state_child_count(state), LIMIT_COMMAND_CHILDREN);
     DO(assign(state, "web0-0", NULL)); /* a light command does not continue it */
     ck_assert_uint_eq(state_child_count(state), LIMIT_COMMAND_CHILDREN);
@@ -89,6 +91,15 @@ START_TEST(per_node_replicas_count_towards_the_limit_of_a_release)
     EXCEEDS(entries("a", LIMIT_RELEASE_CHILDREN / 100 + 1, ",'count':'per_node'"));
     ck_assert_uint_eq(state_service_count(state), 0);
     DO(entries("a", LIMIT_RELEASE_CHILDREN / 100, ",'count':'per_node'"));
+}
+END_TEST
+
+START_TEST(the_specs_of_a_release_have_a_limit_in_bytes)
+{
+    g_autofree char *value = g_strnfill((LIMIT_RELEASE_MIB << 20) / 100, 'x');
+    g_autofree char *fields = g_strdup_printf(",'env':{'A':'%s'}", value);
+    EXCEEDS(entries("a", 100, fields));
+    DO(entries("a", 99, fields));
 }
 END_TEST
 
@@ -202,6 +213,7 @@ TCase *large_change_tests(void)
     tcase_add_loop_test(tests, a_large_supervisor_is_deleted_in_batches, 0, 2);
     tcase_add_test(tests, a_deletion_that_only_waits_for_processes_is_not_repeated);
     tcase_add_test(tests, per_node_replicas_count_towards_the_limit_of_a_release);
+    tcase_add_test(tests, the_specs_of_a_release_have_a_limit_in_bytes);
     tcase_add_test(tests, pruning_has_the_limit_of_a_release);
     tcase_add_test(tests, a_supervisor_that_stops_all_its_children_has_a_limit);
     tcase_add_test(tests, thousands_of_unplaced_children_are_all_found_and_retried);
