@@ -3,6 +3,8 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 
 #include <string.h>
 
@@ -41,13 +43,26 @@ static void append_part(GString *key, const char *value)
     else g_string_append_printf(key, "%zu:%s", strlen(value), value);
 }
 
+/* What a token with a narrower scope sees can also depend on its name. */
+static void append_viewer(GString *key, const struct caller *caller)
+{
+    if (caller->rules == NULL || !token_allows_all(caller->rules, BROOD__RULE__RIGHT__READ)) {
+        append_part(key, caller->name);
+        append_part(key, caller->hash);
+        return;
+    }
+    EACH_REPEATED (const Brood__Rule, rule, caller->rules, rules) {
+        g_autofree char *text = json_encode_text(&rule->base, NULL);
+        append_part(key, text);
+    }
+}
+
 static char *key_of(const struct request *request)
 {
     GString *key = g_string_new(NULL);
     g_string_printf(key, "%s %d %d ", request->route->pattern, (int)request->caller.kind,
                     request->pretty);
-    append_part(key, request->caller.name);
-    append_part(key, request->caller.hash);
+    append_viewer(key, &request->caller);
     for (size_t i = 0; i < TARGET_ARGUMENTS; i++)
         append_part(key, request->arguments[i]);
     for (const char *const *name = request->route->parameters; *name != NULL; name++)

@@ -1,8 +1,9 @@
 /* sharing.h — lets blocking queries for the same thing share one rendering of the response.
  *
- * Two requests share only if they have the same credentials, route, path and filters. A request
- * never gets a rendering that is older than the state that it would have rendered itself. Each HTTP
- * thread has its own renderings. */
+ * Two requests share only if they have the same route, path and filters, and either the same
+ * credentials or equal rights that include reading everything. A request never gets a rendering
+ * that is older than the state that it would have rendered itself. Each HTTP thread has its own
+ * renderings. */
 #ifndef BROOD_HTTP_SHARING_H
 #define BROOD_HTTP_SHARING_H
 

@@ -29,8 +29,8 @@ def test_an_exposed_port_is_declared_and_is_the_default_of_the_readiness_check(c
     assert (
         cluster.api("PUT", "/v1/children/a", EXPOSED | {"expose": "80"}, 400)["field"] == "/expose"
     )
-    for path, spec in (("children", EXPOSED), ("services", EXPOSED | {"count": 1})):
-        assert cluster.api("PUT", f"/v1/{path}/a.room", spec, 400)["field"].endswith("/expose")
+    for kind, spec in (("children", EXPOSED), ("services", EXPOSED | {"count": 1})):
+        assert cluster.api("PUT", f"/v1/{kind}/a.room", spec, 400)["field"].endswith("/expose")
     fixed = EXPOSED | {"count": "on_demand", "ports": {"http": 8080}}
     assert cluster.api("PUT", "/v1/services/room", fixed, 400)["field"].endswith("/expose")
     for name, given, wanted in (
