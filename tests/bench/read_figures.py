@@ -39,7 +39,9 @@ def measure_read(cluster, name, path):
     pid = cluster.server(1).process.pid
     first = last = cpu_ns(pid)
     stall = 0
-    with subprocess.Popen(["curl", "-so", os.devnull, cluster.url() + path]) as reader:
+    # Its own address makes it another client. One client's requests are served in order.
+    command = ["curl", "--interface", "127.0.0.2", "-so", os.devnull, cluster.url() + path]
+    with subprocess.Popen(command) as reader:
         while reader.returncode is None:
             reader.poll()
             cluster.get("/livez")
