@@ -197,17 +197,20 @@ class Bench:
         if not rate:
             note(f"{name}: wrk said {done.stdout[-200:]} {done.stderr[-200:]}")
             return 0.0
-        report(name, float(rate.group(1)), "1/s")
+        wrong = re.search(r"Non-2xx or 3xx responses: (\d+)", done.stdout)
+        success_rate = float(rate[1])
+        if wrong:
+            success_rate *= 1 - int(wrong[1]) / int(re.search(r"(\d+) requests in", done.stdout)[1])
+        report(name, success_rate, "1/s")
         for part in ("50", "99"):
             value, unit = re.search(rf"\b{part}%\s+([\d.]+)(us|ms|s)\b", done.stdout).groups()
             report(f"{name}_p{part}", float(value) * {"us": 0.001, "ms": 1, "s": 1000}[unit], "ms")
-        wrong = re.search(r"Non-2xx or 3xx responses: (\d+)", done.stdout)
         broken = re.search(r"Socket errors: (.*)", done.stdout)
         if wrong:
             report(f"{name}_errors", int(wrong.group(1)), "requests")
         if broken:
             note(f"{name}: socket errors {broken.group(1)}")
-        return float(rate.group(1))
+        return success_rate
 
 
 def apply_nowhere(cluster, count, prefix="k", server=None):

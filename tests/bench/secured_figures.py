@@ -7,7 +7,7 @@ import pathlib
 import shutil
 import socket
 
-from tests.bench.bench import apply_nowhere, group, report
+from tests.bench.bench import group, report
 from tests.bench.etcd_figures import grpc_rate
 from tests.bench.proxy_figures import running
 from tests.bench.servers import Etcd
@@ -75,6 +75,10 @@ class SecuredEtcd(Secured, Etcd):
 
     peer_scheme = "https"
 
+    def __init__(self, bench):
+        super().__init__(bench)
+        self.token = None
+
     def new_server(self, number):
         server = super().new_server(number)
         certificate, key = self.authority.issue("server", number)
@@ -99,7 +103,6 @@ def measure_brood(bench, kind, cluster):
     with follower_of(cluster) as follower:
         for number in range(WORKERS):
             cluster.put({"name": f"w{number}", "command": [counter], "channel": True})
-        apply_nowhere(cluster, KEYS)
 
         def load(what, path, script=None, **environment):
             name, url = f"{kind}_follower_{what}", cluster.url(follower) + path

@@ -112,7 +112,7 @@ static void compose(struct client *client)
     char body[768], name[32], path[64];
     /* Spread over the names, and different from the last one of its name. */
     unsigned key = (unsigned)(client->number * 7919 % options.names);
-    snprintf(name, sizeof name, "k%05u", key);
+    snprintf(name, sizeof name, "p%05u", key); /* the same names as in put.lua */
     if (options.etcd) {
         char key64[64], value[151], value64[256];
         memset(value, 'x', sizeof value);

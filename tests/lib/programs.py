@@ -47,7 +47,8 @@ def connect(address, timeout=DEADLINE_S):
     connection = http.client.HTTPSConnection(
         address, timeout=timeout, context=CLOSED[address].context
     )
-    connection.usual_headers = {"Authorization": f"Bearer {CLOSED[address].token}"}
+    if CLOSED[address].token is not None:
+        connection.usual_headers = {"Authorization": f"Bearer {CLOSED[address].token}"}
     return connection
 
 
