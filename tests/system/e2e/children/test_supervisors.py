@@ -331,6 +331,6 @@ def test_the_leader_completes_a_large_release_and_the_deletion_of_its_supervisor
     ]
     cluster.api("POST", "/v1/apply", {"manifests": manifests})
     wait_until("all exist", lambda: cluster.api("GET", "/v1/services/c")["replicas"] == 600, 60)
-    cluster.api("DELETE", "/v1/supervisors/big?force")
+    cluster.api("DELETE", "/v1/supervisors/big?force", None, 202)
     wait_until("it is gone", lambda: cluster.get("/v1/supervisors/big").status == 404, 60)
     assert cluster.get("/v1/services/c").status == 404
