@@ -125,15 +125,34 @@ static Brood__Command *apply_children(const char *prefix, size_t count)
     return command;
 }
 
-/* More events than are kept, of one command: the first of them are gone before the leader's loop
- * can look. */
-START_TEST(no_child_of_a_very_large_apply_is_overlooked)
+enum { OVERTAKEN_CHILDREN = 100 };
+
+/* Runs in the loop, so that both commands share a batch. Each unkillable process is an event. */
+static void submit_children_and_many_events(struct operation *operation)
 {
-    enum { CHILDREN = LIMIT_EVENTS + 808 };
-    static const char *const nodes[] = {"n1", "n2", "n3"};
-    for (size_t i = 0; i < G_N_ELEMENTS(nodes); i++)
-        ck_assert_int_eq(propose(&world, register_node(nodes[i], nodes[i], "boot")), FAULT_NONE);
-    ck_assert_int_eq(propose(&world, apply_children("child", CHILDREN)), FAULT_NONE);
+    apply_result_clear(&operation->result);
+    message_autofree Brood__Command *children = apply_children("child", OVERTAKEN_CHILDREN);
+    message_autofree Brood__Command *noise = register_node("n2", "n2", "boot");
+    Brood__AgentRegistration *registration = noise->register_node->registration;
+    registration->n_children = LIMIT_EVENTS;
+    registration->children = g_new(Brood__LiveChild *, LIMIT_EVENTS);
+    for (size_t i = 0; i < LIMIT_EVENTS; i++) {
+        registration->children[i] = message_new(&brood__live_child__descriptor);
+        registration->children[i]->name = g_strdup("x");
+        MESSAGE_SET(registration->children[i], unkillable, true);
+    }
+    proposals_submit_detached(world.plane->proposals, children);
+    proposals_submit_detached(world.plane->proposals, noise);
+}
+
+/* One batch has more events than are kept: those of the children are gone before the leader's loop
+ * can look. */
+START_TEST(no_child_is_overlooked_when_its_event_is_lost)
+{
+    enum { CHILDREN = OVERTAKEN_CHILDREN };
+    static struct operation operation = {.done = submit_children_and_many_events};
+    message_autofree Brood__Command *first = register_node("n1", "n1", "boot");
+    proposals_submit(world.plane->proposals, &operation, first);
     unsigned placed = 0;
     for (unsigned tries = 0; tries < TEST_TIMEOUT_MS / 10 && placed < CHILDREN; tries++) {
         placed = 0;
@@ -420,7 +439,7 @@ int main(void)
     tcase_set_timeout(running, 120);
     tcase_add_test(running, many_threads_write_and_read_at_once);
     tcase_add_test(running, a_proposal_returns_the_result_of_its_own_command);
-    tcase_add_test(running, no_child_of_a_very_large_apply_is_overlooked);
+    tcase_add_test(running, no_child_is_overlooked_when_its_event_is_lost);
     tcase_add_test(running, a_read_barrier_sees_all_earlier_acknowledged_writes);
     tcase_add_test(running, only_the_newest_session_of_a_known_node_is_granted_a_lease);
     tcase_add_loop_test(
