@@ -18,7 +18,8 @@
 #define WORKLOADS_NAMED 10
 #define TAIL_LINES 20
 #define TAIL_BYTES 4096
-#define TAILS_MS 2000 /* for all of one response: a dead node must not hold it up */
+#define BYTES_PER_STEP 256 /* an estimate of its memory in a message */
+#define TAILS_MS 2000      /* for all of one response: a dead node must not hold it up */
 
 /* ------------------------------------------------------------------ rendering */
 
@@ -145,6 +146,8 @@ void deployment_show(struct request *request, uint64_t number, deployment_shown 
                               .message = message,
                               .until_ms = http_thread_now_ms(request->thread) + TAILS_MS};
     request_set_data(request, g_memdup2(&showing, sizeof showing), showing_free);
+    /* Otherwise any number of responses could be prepared while an agent is slow. */
+    admission_hold_response(request, message->n_children * BYTES_PER_STEP);
     read_next_tail(request);
 }
 

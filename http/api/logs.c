@@ -41,6 +41,7 @@ struct log_stream {
     bool in_line;           /* what was put into `out` ends within a line */
     bool over;              /* the response ends when the inputs' buffers are empty */
     bool broken;            /* it then ends without its final chunk */
+    bool is_review_due;     /* the inputs must be reviewed before more is sent */
     const char *keep_alive; /* what the client ignores between two lines; NULL: nothing */
     uint64_t keep_alive_ms; /* when it is sent next */
 };
@@ -126,6 +127,8 @@ static bool put_bytes(struct log_stream *log)
     return true;
 }
 
+static void review(struct request *request);
+
 static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_max)
 {
     struct request *request = data;
@@ -133,6 +136,7 @@ static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_ma
     (void)position;
 
     if (request->disconnected) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (log->is_review_due && !request->thread->closing) review(request);
     for (bool more = true; more && log->out->len < BLOCK_BYTES;)
         more = log->query.whole_lines ? put_oldest_line(log) : put_bytes(log);
     size_t size = MIN(size_max, log->out->len);
@@ -263,15 +267,34 @@ static struct waiter_interest interest_in(const struct selection *about)
     return interest;
 }
 
+/* A review of merged output examines every child of the selection. It is therefore left to the
+ * stream's reader, which runs in the client's share of the time. */
+static void schedule_review(struct request *request)
+{
+    struct log_stream *log = request->data;
+    if (!log->merges || !log->started) {
+        review(request);
+        return;
+    }
+    log->is_review_due = true;
+    request_resume(request);
+}
+
+static void on_woken(struct request *request, enum wake_reason reason)
+{
+    (void)reason;
+    schedule_review(request);
+}
+
 /* A child has changed, an agent's response has ended, or a deadline has passed. */
-static void review(struct request *request, enum wake_reason reason)
+static void review(struct request *request)
 {
     struct log_stream *log = request->data;
     struct waiter *waiter = &request->waiter;
     const char *name = request->arguments[0];
     uint64_t now_ms = http_thread_now_ms(request->thread);
-    (void)reason;
 
+    log->is_review_due = false;
     waiters_remove(request->thread->waiters, waiter);
     const struct state *state = shared_state_read(request->thread->plane->state);
     waiter->deadline_ms = advance_inputs(log, state);
@@ -292,13 +315,8 @@ static void review(struct request *request, enum wake_reason reason)
     if (log->keep_alive != NULL) waiter->deadline_ms = MIN(waiter->deadline_ms, log->keep_alive_ms);
     waiter->interest = (struct waiter_interest){WAITER_CHILD, .name = name, .state = -1};
     if (log->merges) waiter->interest = interest_in(request->about);
-    if (!log->over) request_wait(request, review);
+    if (!log->over) request_wait(request, on_woken);
     send_output(request);
-}
-
-static void review_now(struct request *request)
-{
-    review(request, WAKE_EVENT);
 }
 
 /* ------------------------------------------------------------------ the request */
@@ -371,14 +389,15 @@ static struct log_stream *open_stream(struct request *request, bool merges)
 {
     const char *accept = request_header(request, MHD_HTTP_HEADER_ACCEPT);
     struct log_stream *log = g_new(struct log_stream, 1);
-    *log = (struct log_stream){
-        .query = {request, "both", TAIL_DEFAULT, .on_output = send_output, .on_end = review_now},
-        .merges = merges,
-        .sse = accept != NULL && strstr(accept, "text/event-stream") != NULL,
-        .inputs = g_array_new(FALSE, FALSE, sizeof(struct input)),
-        .from = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free),
-        .out = g_string_new(NULL),
-        .keep_alive_ms = http_thread_now_ms(request->thread) + KEEP_ALIVE_MS};
+    *log =
+        (struct log_stream){.query = {request, "both", TAIL_DEFAULT, .on_output = send_output,
+                                      .on_end = schedule_review},
+                            .merges = merges,
+                            .sse = accept != NULL && strstr(accept, "text/event-stream") != NULL,
+                            .inputs = g_array_new(FALSE, FALSE, sizeof(struct input)),
+                            .from = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free),
+                            .out = g_string_new(NULL),
+                            .keep_alive_ms = http_thread_now_ms(request->thread) + KEEP_ALIVE_MS};
     g_array_set_clear_func(log->inputs, input_clear);
     request_set_data(request, log, free_log);
     if (!read_parameters(request, log)) return NULL;
@@ -434,7 +453,7 @@ void logs_get(struct request *request)
     known = known && request->caller.denial == NULL;
     bool has_run = known && log_source_seek(add_input(log, name, created), state, from);
     request_read_unlock(request);
-    if (has_run) review_now(request);
+    if (has_run) review(request);
     else if (!known) children_respond_not_found(request, name);
     else if (query->previous) respond_no_previous(request, name);
     else if (query->node != NULL)
@@ -467,6 +486,6 @@ void logs_get_merged(struct request *request)
                          LIMIT_MERGED_LOGS);
     else if (known && log->query.previous && log->inputs->len == 0)
         respond_no_previous(request, name);
-    else if (known) review_now(request);
+    else if (known) review(request);
     else services_respond_not_found(request, name);
 }
