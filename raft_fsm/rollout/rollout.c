@@ -405,12 +405,12 @@ void rollout_defer_if_large(struct deployment *deployment)
     if (deployment->step_count > LIMIT_COMMAND_CHILDREN) deployment->is_deferred = true;
 }
 
-/* Whether a step that may begin is left to a later command. `previous` has begun last, or is NULL.
- * Replicas can share a slot only if they begin together. */
+/* Whether a step that may begin is left to a later command. `in_slot` is the change that last took
+ * a slot in this plan, or NULL. Its replicas can share that slot only if they begin together. */
 static bool must_defer(const struct state *state, const struct step *step,
-                       const struct step *previous)
+                       const struct change *in_slot)
 {
-    if (previous != NULL && previous->change == step->change && step_uses_slot(step)) return false;
+    if (step->change == in_slot) return false;
     return step->change->deployment->is_deferred || state->begun_steps >= LIMIT_COMMAND_CHILDREN;
 }
 
@@ -419,17 +419,17 @@ static struct pacer_conclusion carry_out_plan(struct state *state, struct deploy
     uint32_t made = state->made;
     struct pacer *pacer = pacer_open(state, deployment);
     struct pacer_action action;
-    const struct step *previous = NULL;
+    const struct change *in_slot = NULL;
     while (pacer_next(pacer, &action)) {
         struct step *step = &deployment->steps[action.position];
-        if (action.kind == PACER_BEGIN && must_defer(state, step, previous)) {
+        if (action.kind == PACER_BEGIN && must_defer(state, step, in_slot)) {
             deployment->is_deferred = true;
             break;
         }
         switch (action.kind) {
         case PACER_BEGIN:
             state->begun_steps += 1;
-            previous = step;
+            if (step_uses_slot(step)) in_slot = step->change;
             step_begin(state, step);
             step_index_update(state, step);
             book_destination(state, step, action.destination);
@@ -764,6 +764,8 @@ bool deployment_time_out(struct state *state, const Brood__DeploymentTimeout *co
     const struct deployment *found = state_deployment(state, command->deployment);
     if (found == NULL || !deployment_is_active(found)) return false;
     struct deployment *deployment = deployment_edit(state, found);
+    /* Deferred steps have only waited for this command, so they get the whole deadline. */
+    if (deployment->is_deferred) deployment->progress_index = state->revision;
     deployment->is_deferred = false;
     EACH_STEP (step, deployment, STEPS_WATCHING) {
         if (step->since_index <= command->stable_index &&

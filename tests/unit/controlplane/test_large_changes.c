@@ -4,6 +4,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/child/moves.h"
+#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/services.h"
 #include "tests/unit/controlplane/decisions.h"
 
@@ -46,6 +47,39 @@ START_TEST(a_large_release_begins_in_batches)
     ck_assert(continue_work());
     ck_assert_uint_eq(state_child_count(state), 2400);
     ck_assert(!continue_work());
+}
+END_TEST
+
+START_TEST(a_step_does_not_miss_its_deadline_while_it_is_deferred)
+{
+    DO(entries("web", 2, ",'count':600"));
+    uint64_t number = state_revision(state);
+    DO(deployment_timeout(number, 0, number));
+    ck_assert(continue_work());
+    ck_assert_uint_eq(state_child_count(state), 1200);
+    ck_assert_uint_eq(state_deployment(state, number)->head->n_failing, 0);
+    DO(deployment_timeout(number, 0, state_revision(state)));
+    ck_assert_uint_gt(state_deployment(state, number)->head->n_failing, 0);
+}
+END_TEST
+
+/* The batch is full after db-n1, and the creation of db-n2 needs no slot. */
+START_TEST(a_batch_does_not_separate_replicas_that_share_a_slot)
+{
+    add_node("n1", "a");
+    add_node("n2", "a");
+    add_node("n3", "a");
+    DO(apply_manifest("{'children':[{'name':'db','count':'per_node','command':['1'],"
+                      "'placement':{'require':['node != n2']}}]}"));
+    round_at(1000);
+    DO(apply_manifest(
+        "{'manifests':[{'children':[{'name':'a','count':%d,'command':['x']}]},"
+        "{'update':{},'children':[{'name':'db','count':'per_node','command':['2']}]}]}",
+        LIMIT_COMMAND_CHILDREN - 1));
+    ck_assert(continue_work());
+    continue_work();
+    ck_assert_int_eq(state_step(state, "db-n1")->state, STEP(STARTING));
+    ck_assert_int_eq(state_step(state, "db-n3")->state, STEP(STARTING));
 }
 END_TEST
 
@@ -210,6 +244,8 @@ TCase *large_change_tests(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_set_timeout(tests, 300);
     tcase_add_test(tests, a_large_release_begins_in_batches);
+    tcase_add_test(tests, a_step_does_not_miss_its_deadline_while_it_is_deferred);
+    tcase_add_test(tests, a_batch_does_not_separate_replicas_that_share_a_slot);
     tcase_add_loop_test(tests, a_large_supervisor_is_deleted_in_batches, 0, 2);
     tcase_add_test(tests, a_deletion_that_only_waits_for_processes_is_not_repeated);
     tcase_add_test(tests, per_node_replicas_count_towards_the_limit_of_a_release);
