@@ -275,7 +275,9 @@ void admission_enter(struct request *request)
         fair_share_client(request->thread->admission.share, name, is_admin);
     enum share_resource kind = kind_of_request(request);
     uint64_t bytes = body_bytes(request);
-    if (!share_has_room(client, kind)) {
+    /* Health checks must work. These are bounded by the eviction of their connections instead. */
+    bool is_public = caller->admitted && request->route->right == RIGHT_PUBLIC;
+    if (!is_public && !share_has_room(client, kind)) {
         admission_refuse(request, kinds[kind]);
     } else if (bytes > 0 && !share_has_room(client, SHARE_BODY_BYTES)) {
         admission_refuse(request, "bytes in request bodies");
@@ -283,7 +285,7 @@ void admission_enter(struct request *request)
         request->ticket.step = (struct share_step){.client = client, .data = request};
         admission_hold(request, kind, 1);
         admission_hold(request, SHARE_BODY_BYTES, bytes);
-        connection->is_provisional = kind == SHARE_UNAUTHENTICATED;
+        connection->is_provisional = is_public || kind == SHARE_UNAUTHENTICATED;
     }
 }
 

@@ -91,7 +91,10 @@ static void share_or_render(struct request *request, enum wake_reason reason)
     }
     /* A renderer that has responded without offering a body has failed. */
     if (rendering != NULL && rendering->renderer != NULL && rendering->renderer->status == 0) {
-        reading_pause(request, RETRY_MS, share_or_render);
+        /* Another client's request may be far back in its queue. */
+        bool is_own = rendering->renderer->ticket.step.client == request->ticket.step.client;
+        if (is_own) reading_pause(request, RETRY_MS, share_or_render);
+        else request->route->handle(request);
         return;
     }
     struct renderings *renderings = &request->thread->renderings;

@@ -1,4 +1,5 @@
 #include "agent/decide/quota.h"
+#include "lib/base/threshold.h"
 #include <glib.h>
 
 struct quota {
@@ -33,8 +34,7 @@ static void set_held(struct quota *quota, const char *client, unsigned amount)
 
 bool quota_has_room(const struct quota *quota, const char *client)
 {
-    unsigned unused = quota->capacity - MIN(quota->used, quota->capacity);
-    return held_by(quota, client) < 2 * unused;
+    return threshold_allows(held_by(quota, client), quota->used, quota->capacity);
 }
 
 void quota_acquire(struct quota *quota, const char *client, unsigned amount)

@@ -1,4 +1,5 @@
 #include "controlplane/decide/fair_share.h"
+#include "lib/base/threshold.h"
 
 #define BYTES_MAX ((uint64_t)48 << 20) /* of bodies, and again of responses */
 #define WRITES_MAX (6 * SHARE_BULK_WRITE)
@@ -125,6 +126,7 @@ static bool lane_has_room(const struct share_client *client, enum share_lane lan
 {
     if (lane == LANE_CONTINUATIONS) return true;
     if (lane == LANE_WRITES && !share_has_room(client, SHARE_WRITES)) return false;
+    if (lane == LANE_WRITES && client->is_admin) return true; /* it can replace its own token */
     return share_has_room(client, SHARE_RESPONSE_BYTES);
 }
 
@@ -201,9 +203,7 @@ bool share_has_room(const struct share_client *client, enum share_resource resou
     if (held < guaranteed[resource]) return true;
     bool is_connection = resource == SHARE_REQUESTS || resource == SHARE_WATCHES;
     if (is_connection && client->is_admin && held < ADMIN_CONNECTIONS) return true;
-    uint64_t capacity = share->capacity[resource];
-    uint64_t unused = capacity - MIN(share->held[resource], capacity);
-    return held < 2 * unused;
+    return threshold_allows(held, share->held[resource], share->capacity[resource]);
 }
 
 static void review_lanes(struct share_client *client, enum share_resource changed)

@@ -1,9 +1,7 @@
 /* fair_share.h — divides an HTTP thread's resources and time among its clients. Pure, and for one
  * thread. See docs/decisions/0087-fair-shares.md.
  *
- * A client may hold twice as much of a resource as is still free, so one client can use most of an
- * idle server, but always leaves room for the next (Choudhury and Hahne, "Dynamic Queue Length
- * Thresholds for Shared-Memory Packet Switches", 1998). Time is divided by start-time fair queueing
+ * Resources are divided by the rule of threshold.h. Time is divided by start-time fair queueing
  * (Goyal, Vin and Cheng, 1996), which needs the cost of a step only after it has run. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_FAIR_SHARE_H
 #define BROOD_CONTROLPLANE_DECIDE_FAIR_SHARE_H

@@ -34,7 +34,9 @@ struct stream {
     unsigned topics;
     const char *name;
     uint64_t since_ms; /* earlier events are left out */
-    uint64_t index;    /* everything up to it has been sent */
+    uint64_t index;    /* everything up to it has been collected */
+    GPtrArray *events; /* collected; rendered only as fast as the client reads */
+    guint rendered;    /* of `events` */
     GString *out;
     size_t sent; /* of `out` */
 };
@@ -99,21 +101,27 @@ static void append_event(struct stream *stream, const struct event *event, bool 
 
 static void fill(struct request *request, struct stream *stream)
 {
-    g_autoptr(GPtrArray) events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
-
+    GPtrArray *events = stream->events;
     g_string_truncate(stream->out, 0);
     stream->sent = 0;
-    if (!collect_events(request, stream, events)) { /* too slow */
+    if (events->len == 0 && !collect_events(request, stream, events)) { /* too slow */
         if (stream->sse) g_string_append(stream->out, ": too slow, events were missed\n\n");
         stream->over = stream->incomplete = true;
         return;
     }
-    for (guint i = 0; i < events->len; i++) {
-        const struct event *event = events->pdata[i];
-        const struct event *next = i + 1 < events->len ? events->pdata[i + 1] : NULL;
+    if (events->len == 0 && !stream->follow) stream->over = true;
+    while (stream->rendered < events->len && stream->out->len < BLOCK_BYTES / 2) {
+        const struct event *event = events->pdata[stream->rendered];
+        stream->rendered += 1;
+        bool is_last = stream->rendered == events->len;
+        const struct event *next = is_last ? NULL : events->pdata[stream->rendered];
         append_event(stream, event, next == NULL || next->index != event->index);
     }
-    if (events->len == 0 && !stream->follow) stream->over = true;
+    if (stream->rendered == events->len) {
+        g_ptr_array_set_size(events, 0);
+        stream->rendered = 0;
+    }
+    admission_hold_response(request, stream->out->len + events->len * sizeof(void *));
 }
 
 static void stream_gathered(struct request *request, enum wake_reason reason)
@@ -213,6 +221,7 @@ static void free_stream(void *data)
 {
     struct stream *stream = data;
     stream->thread->event_streams -= 1;
+    g_ptr_array_unref(stream->events);
     g_string_free(stream->out, TRUE);
     g_free(stream);
 }
@@ -223,6 +232,7 @@ static void respond_stream(struct request *request, const struct stream *filter)
 
     stream->thread = request->thread;
     stream->thread->event_streams += 1;
+    stream->events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
     stream->out = g_string_sized_new(1024);
     if (stream->sse) g_string_append(stream->out, "retry: 1000\n\n");
     request_set_data(request, stream, free_stream);

@@ -35,12 +35,12 @@ START_TEST(greedy_clients_leave_room_for_the_next_and_always_for_an_administrato
     for (unsigned number = 0; number < 100; number++) {
         for (enum share_resource kind = SHARE_REQUESTS; kind <= SHARE_UNAUTHENTICATED; kind++) {
             uint64_t taken = take_all(numbered_client(number), kind, 1);
-            if (number < 4) ck_assert_uint_gt(taken, 0);
+            if (number < 8) ck_assert_uint_gt(taken, 0);
             total += taken;
         }
         fair_share_sweep(share);
     }
-    ck_assert_uint_eq(total, CONNECTIONS);
+    ck_assert_uint_le(total, CONNECTIONS + CONNECTIONS / 8);
     ck_assert_uint_eq(take_all(fair_share_client(share, "admin", true), SHARE_REQUESTS, 1), 8);
 }
 END_TEST

@@ -37,6 +37,7 @@ def begin(stack, cluster, path, headers):
 def test_leaked_streams_and_connections_lock_out_nobody(cluster):
     leaky = holder(cluster, "leaky", "read all")
     other = holder(cluster, "other", "read all")
+    more = [holder(cluster, f"greedy{number}", "read all") for number in range(3)]
     host, port = cluster.address().split(":")
     with contextlib.ExitStack() as stack:
         responses = [begin(stack, cluster, "/v1/events", leaky) for _ in range(CONNECTIONS + 10)]
@@ -47,12 +48,16 @@ def test_leaked_streams_and_connections_lock_out_nobody(cluster):
                 socket.create_connection((host, port), DEADLINE_S, ("127.0.0.9", 0))
             )
 
+        for greedy in more:
+            while begin(stack, cluster, "/v1/events", greedy).status == 200:
+                pass
         assert begin(stack, cluster, "/v1/events", other).status == 200
         assert on_new_connection(cluster, "GET", "/v1/nodes", leaky).status == 200
         problems = on_new_connection(cluster, "GET", "/v1/problems?severity=warning").text
-        assert all(word in problems for word in ("client_overload", "token:leaky", "127.0.0.9"))
+        assert all(word in problems for word in ("client_overload", "token:greedy2"))
         metrics = on_new_connection(cluster, "GET", "/metrics").text
         assert 'brood_overload_refusals_total{client="token:leaky"}' in metrics
+        assert 'brood_overload_refusals_total{client="127.0.0.9"}' in metrics
         assert "token:other" not in problems + metrics
         assert cluster.run("token", "rm", "leaky").returncode == 0
 
