@@ -1,5 +1,5 @@
-/* quota.h — divides one resource of an agent among named clients. As on a server, a client may hold
- * twice as much as is still free, so it always leaves room for the next. Pure; for one thread. */
+/* quota.h — divides one resource of an agent among named clients, by the rule of threshold.h. Pure;
+ * for one thread. */
 #ifndef BROOD_AGENT_DECIDE_QUOTA_H
 #define BROOD_AGENT_DECIDE_QUOTA_H
 

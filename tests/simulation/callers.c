@@ -318,17 +318,23 @@ static bool is_postponed_by_clock_skew(const char *name)
     return clocks_differ && sleeper != NULL && sleeper->wake_at_ms > date_ms;
 }
 
+static uint64_t stored_alarm_at_ms(const char *name)
+{
+    g_autoptr(child_scope) child = state_child_or_sleeper(server_state(servers_leader()), name);
+    return child != NULL && child->stored != NULL ? child->stored->alarm_at_ms : 0;
+}
+
 char *callers_unsettled(void)
 {
     if (callers.unfinished > 0)
         return g_strdup_printf("%u calls have not succeeded", callers.unfinished);
     for (unsigned i = 0; i < COUNTERS; i++) {
         const char *name = callers.counters[i].name;
-        uint64_t at_ms = version_get(version_committed(name))->alarm_at_ms;
+        uint64_t at_ms = stored_alarm_at_ms(name);
         if (is_postponed_by_clock_skew(name)) continue;
         /* It is later only if a clock has been set back. */
         if (at_ms != 0 && at_ms <= earliest_date_ms() + ALARM_WITHIN_MS)
-            return g_strdup_printf("the alarm of %s has not fired", name);
+            return g_strdup_printf("the alarm of %s has not fired, or was not cleared", name);
     }
     return NULL;
 }

@@ -128,9 +128,12 @@ static bool check_kept(const struct state *state, const struct kept *kept)
     bool exists = child != NULL && !child->removing && child->create_index == kept->create_index;
     if (exists) {
         unsigned stored = parse_version(stored_state_text(child->stored));
+        /* An alarm may outlast its reply, if a new agent has read that. It then fires again, which
+         * callers_unsettled checks. */
+        uint64_t alarm_at_ms = version_get(stored)->alarm_at_ms;
         if (stored != kept->version)
             world_fail("%s has version %u instead of %u", kept->name, stored, kept->version);
-        else if (stored != 0 && child->stored->alarm_at_ms != version_get(stored)->alarm_at_ms)
+        else if (alarm_at_ms != 0 && child->stored->alarm_at_ms != alarm_at_ms)
             world_fail("%s does not have the alarm of its version %u", kept->name, stored);
     } else if (callers_use(kept->name)) {
         world_fail("%s is gone, though nobody has removed it", kept->name);
