@@ -15,6 +15,9 @@
 
 #include <string.h>
 
+/* After a recovery, rendering one node examines all stray processes of the cluster. */
+#define NODES_PER_STEP 8
+
 /* With the read lock held. */
 static char *render(struct controlplane *plane, const struct state *state,
                     const struct node_record *node)
@@ -26,19 +29,25 @@ static char *render(struct controlplane *plane, const struct state *state,
                        leader_loop_lease_remaining_ms(plane->leader, node->name, node->session));
 }
 
-void nodes_list(struct request *request)
+static bool list_next(struct request *request)
 {
-    struct list list;
-
-    if (!list_open(&list, request)) return;
-    /* There are few nodes, so they are rendered under the lock. */
-    const struct state *state = request_read_lock(request);
-    EACH_NODE (node, state, list.after) {
-        if (!list_has_room(&list)) break;
-        list_add(&list, node->name, render(request->thread->plane, state, node));
+    struct list *list = request->data;
+    unsigned added = 0;
+    const struct state *state = request_read_lock_again(request);
+    EACH_NODE (node, state, list->after) {
+        if (!list_has_room(list)) break;
+        list_add(list, node->name, render(request->thread->plane, state, node));
+        added++;
+        if (added == NODES_PER_STEP) break;
     }
     request_read_unlock(request);
-    list_respond(&list);
+    list_advance(list, list->last);
+    return added == NODES_PER_STEP;
+}
+
+void nodes_list(struct request *request)
+{
+    list_run(request, list_next);
 }
 
 void nodes_get(struct request *request)
