@@ -11,7 +11,7 @@
 #include "raft_fsm/store/services.h"
 
 #define BATCH_BYTES (LIMIT_COMMAND_BYTES / 2) /* of the items of one command */
-#define BATCH_REPLICAS 4000
+#define BATCH_RECORDS 2000
 #define NAMES_SHOWN 10
 
 /* ------------------------------------------------------------------ the response */
@@ -84,30 +84,35 @@ struct batch {
     GPtrArray *items; /* Brood__ResealSecrets__Item */
     size_t bytes;
     const struct state *state;
-    const struct service_record *service; /* that was counted last */
-    size_t replicas;                      /* whose records the command replaces */
+    const char *workload; /* that was counted last */
+    size_t records;       /* that the command replaces, unless workloads share a plain secret */
 };
 
-/* Counts the replicas of a workload. Returns false if they have to wait for the next command. */
-static bool admit_workload(struct batch *batch, const char *name)
+/* Whether another secret of that workload fits into the command. */
+static bool has_room(const struct batch *batch, const char *name)
 {
+    if (batch->bytes >= BATCH_BYTES) return false;
+    return batch->records < BATCH_RECORDS || g_strcmp0(name, batch->workload) == 0;
+}
+
+static void count_workload(struct batch *batch, const char *name)
+{
+    if (g_strcmp0(name, batch->workload) == 0) return;
+    batch->workload = name;
+    batch->records++;
     const struct service_record *service = state_service(batch->state, name);
-    if (service == NULL || service == batch->service) return true;
-    if (batch->replicas >= BATCH_REPLICAS) return false;
-    batch->service = service;
-    batch->replicas += state_service_counts(batch->state, service).replicas;
-    return true;
+    if (service != NULL) batch->records += state_service_counts(batch->state, service).replicas;
 }
 
 static void add_secret(const char *name, const Brood__SecretEntry *secret, void *data)
 {
     struct batch *batch = data;
-    if (batch->bytes >= BATCH_BYTES || g_strcmp0(secret->value->sealed_with, batch->key) == 0 ||
+    if (!has_room(batch, name) || g_strcmp0(secret->value->sealed_with, batch->key) == 0 ||
         !g_hash_table_add(batch->seen, secret_digest(secret)))
         return;
     message_autofree Brood__SecretEntry *copy = message_copy(&secret->base);
     if (!secret_keys_reseal(batch->keys, copy)) return; /* the response lists it */
-    if (!admit_workload(batch, name)) return;
+    count_workload(batch, name);
     Brood__ResealSecrets__Item *item = message_new(&brood__reseal_secrets__item__descriptor);
     item->digest = secret_digest(secret);
     item->value.len = copy->value->value.len;

@@ -1,6 +1,7 @@
 /* steps.c — derives the steps of a change by comparing the children that it requires with those
  * that exist. A rollback or an amendment derives them again, and so accounts for any progress. */
 #include "lib/base/message.h"
+#include "lib/model/arena.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -29,7 +30,9 @@ struct derivation {
 bool spec_change_disrupts(const struct spec *from, const struct spec *to)
 {
     if (spec_equal(from, to)) return false;
-    message_autofree Brood__ChildSpec *a = spec_unpack(from), *b = spec_unpack(to);
+    ARENA_SCOPE(arena);
+    const Brood__ChildSpec *a = spec_unpack_in(from, &arena.allocator);
+    const Brood__ChildSpec *b = spec_unpack_in(to, &arena.allocator);
     return spec_changes_life(a, b);
 }
 

@@ -1,6 +1,7 @@
 #include "raft_fsm/store/sealed_secrets.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/model/arena.h"
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/history.h"
@@ -36,7 +37,8 @@ struct walk {
 static void visit_spec(const struct walk *walk, const char *name, const struct spec *spec)
 {
     if (spec == NULL || !spec->has_secrets) return;
-    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    ARENA_SCOPE(arena);
+    const Brood__ChildSpec *message = spec_unpack_in(spec, &arena.allocator);
     for (size_t i = 0; i < message->n_secrets; i++)
         walk->visit(name, message->secrets[i], walk->data);
 }

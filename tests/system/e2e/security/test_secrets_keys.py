@@ -276,3 +276,23 @@ def test_a_reseal_allows_backup_tokens_and_dry_runs_reveal_no_secret(cluster):
     expect_equal(plan("wrong", reader), plan("current-value", reader), "the plans of two guesses")
     changed = [plan(value, {})["changed"] for value in ("wrong", "current-value")]
     expect_equal(changed, [True, False], "whether an admin's plans change something")
+
+
+@pytest.mark.cluster(kind=ClosedCluster, servers=1, agents=0)
+def test_a_large_reseal_takes_several_requests(cluster):
+    for name, fields in (("a", {"count": 1000}), ("b", {"count": 1000}), ("c", {}), ("d", {})):
+        entry = SLEEP | fields | {"name": name, "secrets": {"A": name, "B": name}}
+        cluster.api("POST", "/v1/apply", {"children": [entry]})
+    key = os.path.join(cluster.directory, "secrets.key")
+    call(cluster.brood, "secret", "key", key)
+    cluster.server(1).stop()
+    cluster.server(1).flags = ["--secrets-key-file", key]
+    cluster.start()
+
+    def first_batch():
+        response = cluster.request("POST", "/v1/secrets/reseal")
+        return response.status == 200 and json.loads(response.body)
+
+    report = wait_until("the server has reported its key", first_batch)
+    assert [use["names"] for use in report["uses"]] == [["c", "d"], ["a", "b"]]
+    assert reseal(cluster, 0)["complete"]
