@@ -8,81 +8,12 @@ void *message_new(const ProtobufCMessageDescriptor *descriptor)
     return message;
 }
 
-/* Whether a field that is not repeated would be packed. */
-static bool is_present(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field)
-{
-    if (field->label == PROTOBUF_C_LABEL_REQUIRED) return true;
-    g_assert(field->label == PROTOBUF_C_LABEL_OPTIONAL); /* the schemas are proto2 */
-    if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0 &&
-        G_STRUCT_MEMBER(uint32_t, message, field->quantifier_offset) != field->id)
-        return false;
-    if (field->type != PROTOBUF_C_TYPE_STRING && field->type != PROTOBUF_C_TYPE_MESSAGE)
-        return G_STRUCT_MEMBER(protobuf_c_boolean, message, field->quantifier_offset) != 0;
-    const void *value = G_STRUCT_MEMBER(void *, message, field->offset);
-    return value != NULL && value != field->default_value;
-}
-
-static void copy_value(const ProtobufCFieldDescriptor *field, void *to, const void *from)
-{
-    if (field->type == PROTOBUF_C_TYPE_STRING) {
-        const char *text = *(char *const *)from;
-        *(char **)to = g_strdup(text != NULL ? text : "");
-    } else if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-        const ProtobufCMessage *part = *(void *const *)from;
-        *(void **)to = part != NULL ? message_copy(part) : message_new(field->descriptor);
-    } else if (field->type == PROTOBUF_C_TYPE_BYTES) {
-        ProtobufCBinaryData bytes = *(const ProtobufCBinaryData *)from;
-        bytes.data = g_memdup2(bytes.data, bytes.len);
-        *(ProtobufCBinaryData *)to = bytes;
-    } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
-        *(protobuf_c_boolean *)to = *(const protobuf_c_boolean *)from != 0;
-    } else {
-        memcpy(to, from, message_value_size(field));
-    }
-}
-
-static void copy_repeated(const ProtobufCFieldDescriptor *field, ProtobufCMessage *to,
-                          const ProtobufCMessage *from)
-{
-    size_t count = G_STRUCT_MEMBER(size_t, from, field->quantifier_offset);
-    if (count == 0) return;
-    size_t size = message_value_size(field);
-    const char *values = G_STRUCT_MEMBER(void *, from, field->offset);
-    char *copies = g_malloc_n(count, size);
-    for (size_t i = 0; i < count; i++)
-        copy_value(field, copies + i * size, values + i * size);
-    G_STRUCT_MEMBER(void *, to, field->offset) = copies;
-    G_STRUCT_MEMBER(size_t, to, field->quantifier_offset) = count;
-}
-
-static void copy_single(const ProtobufCFieldDescriptor *field, ProtobufCMessage *to,
-                        const ProtobufCMessage *from)
-{
-    copy_value(field, (char *)to + field->offset, (const char *)from + field->offset);
-    if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0)
-        G_STRUCT_MEMBER(uint32_t, to, field->quantifier_offset) = field->id;
-    else if (field->quantifier_offset != 0)
-        G_STRUCT_MEMBER(protobuf_c_boolean, to, field->quantifier_offset) = true;
-}
-
-/* The result is what packing and unpacking would give. That is slower, and every change of a child
- * copies messages. */
 void *message_copy(const ProtobufCMessage *message)
 {
-    const ProtobufCMessageDescriptor *descriptor = message->descriptor;
-    ProtobufCMessage *copy = message_new(descriptor);
-    for (unsigned i = 0; i < descriptor->n_fields; i++) {
-        const ProtobufCFieldDescriptor *field = &descriptor->fields[i];
-        if (field->label == PROTOBUF_C_LABEL_REPEATED) copy_repeated(field, copy, message);
-        else if (is_present(message, field)) copy_single(field, copy, message);
-    }
-    copy->n_unknown_fields = message->n_unknown_fields;
-    copy->unknown_fields = g_new(ProtobufCMessageUnknownField, message->n_unknown_fields);
-    for (unsigned i = 0; i < message->n_unknown_fields; i++) {
-        ProtobufCMessageUnknownField unknown = message->unknown_fields[i];
-        unknown.data = g_memdup2(unknown.data, unknown.len);
-        copy->unknown_fields[i] = unknown;
-    }
+    size_t size;
+    g_autofree uint8_t *bytes = message_pack(message, &size);
+    void *copy = protobuf_c_message_unpack(message->descriptor, NULL, size, bytes);
+    g_assert(copy != NULL);
     return copy;
 }
 

@@ -16,32 +16,6 @@ START_TEST(a_copy_is_equal_and_shares_nothing)
 }
 END_TEST
 
-START_TEST(a_copy_has_only_what_would_be_packed)
-{
-    Brood__Child child = BROOD__CHILD__INIT;
-    child.pid = 7; /* without has_pid */
-    child.reason = NULL;
-    MESSAGE_SET(&child, ready, 4);
-    message_autofree Brood__Child *copy = message_copy(&child.base);
-    ck_assert(!copy->has_pid && copy->pid == 0);
-    ck_assert_str_eq(copy->reason, "");
-    ck_assert_ptr_eq(copy->status_text, child.status_text); /* the default */
-    ck_assert_int_eq(copy->ready, 1);
-    ck_assert(message_equal(&child.base, &copy->base));
-}
-END_TEST
-
-START_TEST(a_copy_keeps_unknown_fields)
-{
-    static const uint8_t packed[] = {0xf8, 0xff, 0x7f, 42};
-    message_autofree Brood__Child *child = brood__child__unpack(NULL, sizeof packed, packed);
-    message_autofree Brood__Child *copy = message_copy(&child->base);
-    ck_assert_uint_eq(copy->base.n_unknown_fields, 1);
-    ck_assert_ptr_ne(copy->base.unknown_fields[0].data, child->base.unknown_fields[0].data);
-    ck_assert(message_equal(&child->base, &copy->base));
-}
-END_TEST
-
 START_TEST(fields_are_borrowed_by_name_and_type)
 {
     Brood__StringEntry label = BROOD__STRING_ENTRY__INIT, *labels[] = {&label};
@@ -65,8 +39,6 @@ TCase *message_tests(void)
 {
     TCase *tests = tcase_create("message");
     tcase_add_test(tests, a_copy_is_equal_and_shares_nothing);
-    tcase_add_test(tests, a_copy_has_only_what_would_be_packed);
-    tcase_add_test(tests, a_copy_keeps_unknown_fields);
     tcase_add_test(tests, fields_are_borrowed_by_name_and_type);
     return tests;
 }
