@@ -130,7 +130,7 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
     fleet = Fleet(cluster, SIMULATED_NODES, lambda name: node_context(cluster, name))
     fleet.wait_registered()
     names = populate(cluster, options.replicas)
-    wait_until("all replicas run", lambda: fleet.reported > options.replicas - 10, 300, 0.2)
+    wait_until("all replicas run", lambda: fleet.reported >= options.replicas - 10, 120, 0.2)
 
     headers = holder(cluster, "flood", "admin all") | {"Content-Type": "application/json"}
     leader = cluster.wait_leader()
@@ -139,11 +139,15 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
     term = cluster.api("GET", "/v1/cluster")["term"]
     memory_kib = {server: cluster.server(server).rss_kib() for server in servers}
     growths_kib, delays_s, refused = [], {}, []
+    changed_nodes = set()
+    log = open(cluster.server(leader).log, encoding="utf-8", errors="replace")
+    log.read()
 
-    def check(label, index, failed=None):
+    def check(label, failed=()):
         assert cluster.api("GET", "/v1/cluster")["term"] == term, f"an election during {label}"
-        for event in cluster.events(index, "topic=node", leader):
-            assert event["state"] not in ("silent", "lost") or event["name"] == failed, label
+        # The log, because a flood of writes displaces the events. f1 is drained on purpose.
+        changed_nodes.update(re.findall(r"node (\w+): state", log.read()))
+        assert changed_nodes <= {"f1", *failed}, label
         assert not fleet.ran_out, label
         assert [len(cluster.starts(f"kept-{node}")) for node in ("n1", "n2")] == [1, 1], label
         growths_kib.extend(cluster.server(n).rss_kib() - memory_kib[n] for n in servers)
@@ -157,13 +161,12 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
             continue
         request = valid_request(route, paths[route["path"]][route["method"].lower()], names)
         label = " ".join(request[:2])
-        index = cluster.get("/v1/cluster").index
         with Flood(addresses, options.connections, (*request, headers)) as flood:
             end = time.monotonic() + options.flood_ms / 1000
             delays_s[request] = serve_other_token(cluster, servers)
             while time.monotonic() < end:
                 delays_s[request] = max(delays_s[request], serve_other_token(cluster, servers))
-            check(label, index)
+            check(label)
         print(f"{delays_s[request]:.2f} s {growths_kib[-2:]} KiB {label} {dict(flood.statuses)}")
         assert not flood.statuses.keys() & {400, 401, 403, 500}, label
         if min(flood.statuses, default=200) >= 300:
@@ -176,10 +179,11 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
         deadline = time.monotonic() + 120
         while child["node"] == "n3" or child["state"] != "running":
             assert time.monotonic() < deadline, f"no failover during {worst}"
-            index = cluster.get("/v1/cluster").index
             serve_other_token(cluster, servers)
-            check(worst, index, failed="n3")
+            check(worst, failed=["n3"])
             child = cluster.child("moved")
+    assert "n3" in changed_nodes
+    log.close()
     fleet.end()
     remark(f"{len(refused)} well-formed requests were refused in this state: {refused}")
     remark(
