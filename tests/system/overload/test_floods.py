@@ -124,9 +124,6 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
         cluster.put(
             cluster.witness_spec(f"kept-{node}", placement={"require": [f"node == {node}"]})
         )
-    cluster.put(cluster.witness_spec("moved", placement=ON_REAL_NODES))
-    if cluster.child("moved")["node"] != "n3":
-        cluster.api("POST", "/v1/children/moved/move?wait", {"node": "n3"})
     fleet = Fleet(cluster, SIMULATED_NODES, lambda name: node_context(cluster, name))
     fleet.wait_registered()
     names = populate(cluster, options.replicas)
@@ -172,17 +169,19 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
         if min(flood.statuses, default=200) >= 300:
             refused.append(label)
 
+    cluster.put(cluster.witness_spec("moved", placement=ON_REAL_NODES))
+    if cluster.child("moved")["node"] != "n3":
+        cluster.api("POST", "/v1/children/moved/move?wait", {"node": "n3"})
     worst = max(delays_s, key=delays_s.get)
     with Flood(addresses, options.connections, (*worst, headers)):
         cluster.kill_node("n3")
         child = cluster.child("moved")
         deadline = time.monotonic() + 120
-        while child["node"] == "n3" or child["state"] != "running":
+        while "n3" not in changed_nodes or child["node"] == "n3" or child["state"] != "running":
             assert time.monotonic() < deadline, f"no failover during {worst}"
             serve_other_token(cluster, servers)
             check(worst, failed=["n3"])
             child = cluster.child("moved")
-    assert "n3" in changed_nodes
     log.close()
     fleet.end()
     remark(f"{len(refused)} well-formed requests were refused in this state: {refused}")
