@@ -187,7 +187,7 @@ const struct route routes[] = {
     ROUTE(POST, NODE "/drain", OPERATE, ALL, nodes_drain, WAITS(DRAINED)),
     ROUTE(GET, NODE "/outcome", READ, ALL, outcome_of_name, .goal = GOAL_DRAINED,
           .parameters = {WAIT, "since"}),
-    ROUTE(POST, NODE "/undrain", OPERATE, ALL, ON_NODE(UNDRAIN)),
+    ROUTE(POST, NODE "/undrain", OPERATE, ALL, ON_NODE(UNCORDON)),
     ROUTE(POST, NODE "/revoke", ADMIN, ALL, nodes_revoke, .parameters = {"force"}),
     ROUTE(POST, NODE "/confirm-dead", ADMIN, ALL, nodes_confirm_dead),
     ROUTE_AT(HERE, GET, NODE "/data", READ, ALL, data_list),

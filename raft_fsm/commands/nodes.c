@@ -433,7 +433,7 @@ static bool has_no_effect(const struct node_record *node, Brood__NodeChange__Kin
     case BROOD__NODE_CHANGE__KIND__SILENT: return node->state != BROOD__NODE_STATE__NODE_READY;
     case BROOD__NODE_CHANGE__KIND__HEARD: return node->state != BROOD__NODE_STATE__NODE_SILENT;
     case BROOD__NODE_CHANGE__KIND__LOST: return node_is_gone(node);
-    case BROOD__NODE_CHANGE__KIND__UNDRAIN: return !node->draining;
+    case BROOD__NODE_CHANGE__KIND__UNCORDON: return !node->draining;
     case BROOD__NODE_CHANGE__KIND__DRAIN_DUE: return node->drain_until_ms == 0;
     default: return false;
     }
@@ -479,7 +479,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
         node_confirm_dead(state, command->confirmed, next);
         break;
     case BROOD__NODE_CHANGE__KIND__DRAIN: node_drain(state, command, next); break;
-    case BROOD__NODE_CHANGE__KIND__UNDRAIN: node_undrain(state, next); break;
+    case BROOD__NODE_CHANGE__KIND__UNCORDON: node_undrain(state, next); break;
     case BROOD__NODE_CHANGE__KIND__SET_CONDITION:
         set_condition(state, next, command->node_condition);
         state_store_node(state, next, NULL);

@@ -609,7 +609,7 @@ static bool drains_or_cordons(const Brood__NodeChange *change)
     if (change->kind == BROOD__NODE_CHANGE__KIND__PATCH)
         return change->patch != NULL && change->patch->n_labels == 0 && !change->patch->has_weight;
     return change->kind == BROOD__NODE_CHANGE__KIND__DRAIN ||
-           change->kind == BROOD__NODE_CHANGE__KIND__UNDRAIN;
+           change->kind == BROOD__NODE_CHANGE__KIND__UNCORDON;
 }
 
 static bool may_put_child(struct trial *trial, const Brood__Command *command)

@@ -196,7 +196,7 @@ static void operate_full_node(const char *fields)
     submit(register_node("n0", "n0", "boot"));
     tick();
     submit(forced_drain("full"));
-    submit(node_change("full", NODE(UNDRAIN)));
+    submit(node_change("full", NODE(UNCORDON)));
     remove_supervisor("local");
 }
 

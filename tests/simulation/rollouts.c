@@ -247,7 +247,7 @@ static Brood__Command *draw_deployment_request(const GPtrArray *all)
 
 static void undrain(void *node)
 {
-    workload_submit(workload_node(node, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
+    workload_submit(workload_node(node, BROOD__NODE_CHANGE__KIND__UNCORDON), NULL, NULL);
     g_free(node);
 }
 

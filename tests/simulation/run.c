@@ -107,7 +107,7 @@ void run_until(moment until)
 static void undrain_node(const struct node_record *node)
 {
     if (node->draining || !node->eligible)
-        workload_submit(workload_node(node->name, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
+        workload_submit(workload_node(node->name, BROOD__NODE_CHANGE__KIND__UNCORDON), NULL, NULL);
 }
 
 /* Ends all faults. */

@@ -410,7 +410,7 @@ static void draw_submission(void)
         command = workload_child(name, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL);
     } else if (choice < 98) {
         command = workload_node(node, choice < 95 ? BROOD__NODE_CHANGE__KIND__DRAIN
-                                                  : BROOD__NODE_CHANGE__KIND__UNDRAIN);
+                                                  : BROOD__NODE_CHANGE__KIND__UNCORDON);
     } else if (choice < 99) {
         command = command_new(BROOD__COMMAND__KIND_REBALANCE);
         command->rebalance = g_new(Brood__Rebalance, 1);

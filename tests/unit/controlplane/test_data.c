@@ -96,7 +96,7 @@ START_TEST(a_drain_stops_a_bound_child_until_the_undrain)
     must(node_change("n1", NODE(DRAIN)));
     ends();
     ck_waits("run 'brood node undrain n1' to start it");
-    must(node_change("n1", NODE(UNDRAIN)));
+    must(node_change("n1", NODE(UNCORDON)));
     ck_assert_str_eq(place(), "n1");
 }
 END_TEST

@@ -337,7 +337,7 @@ START_TEST(a_chain_follows_a_move_a_drain_and_a_loss)
     EXPECT("arp:n2 db:n2 vip:n2");
     must(node_change("n2", NODE(DRAIN)));
     EXPECT("arp:n2! db:n2! vip:n2!");
-    deploy(node_change("n2", NODE(UNDRAIN)));
+    deploy(node_change("n2", NODE(UNCORDON)));
     deploy(node_change("n2", NODE(LOST)));
     EXPECT("arp:n1 db:n1 vip:n1");
 }
@@ -491,7 +491,7 @@ START_TEST(a_bound_child_keeps_its_memory_while_it_waits_or_is_stopped)
     deploy(MANIFEST(ENTRY("db", GIB_3 BOUND("")), ENTRY("later", GIB_2)));
     boot("n2", 1, "boot");
     deploy(node_change("n1", NODE(DRAIN)));
-    must(node_change("n1", NODE(UNDRAIN)));
+    must(node_change("n1", NODE(UNCORDON)));
     must(assign(state, "later", "n1"));
     settle();
     EXPECT("db:n1 later:-");
@@ -514,7 +514,7 @@ START_TEST(a_follower_waits_out_a_drain_with_its_bound_target)
     deploy(MANIFEST(ENTRY("db", BOUND("")), ENTRY("vip", FOLLOWS("db"))));
     deploy(node_change("n1", NODE(DRAIN)));
     EXPECT("db:- vip:-");
-    deploy(node_change("n1", NODE(UNDRAIN)));
+    deploy(node_change("n1", NODE(UNCORDON)));
     EXPECT("db:n1 vip:n1");
 }
 END_TEST
@@ -646,7 +646,7 @@ START_TEST(a_drain_keeps_a_child_until_its_dependents_have_left)
     boot("n2", 4, "boot");
     EXPECT("db:n1? web:n1!");
     if (_i == 0) end("web");
-    else must(_i == 1 ? node_change("n1", NODE(UNDRAIN)) : forced_drain("n1"));
+    else must(_i == 1 ? node_change("n1", NODE(UNCORDON)) : forced_drain("n1"));
     static const char *const ends[] = {"db:n1! web:-", "db:n1 web:n1!", "db:n1! web:n1!"};
     EXPECT(ends[_i]);
 }

@@ -372,7 +372,7 @@ START_TEST(undrain_cancels_the_waits_of_the_drain_but_not_a_requested_move)
     run_web("n1 n1 n1", "");
     drain(false, 600000);
     must(child_request("web-2", REQUEST(MOVE), "n2"));
-    must(node_change("n1", NODE(UNDRAIN)));
+    must(node_change("n1", NODE(UNCORDON)));
     ck_web("n1! n1 n1?");
     ck_assert_str_eq(child("web-1")->reason, "");
     arrive("web-0");

@@ -187,7 +187,7 @@ START_TEST(a_blocked_drain_differs_from_one_that_has_emptied_its_node)
     AFTER(OUTCOME_GRACE_MS, UNPLACED);
     DO(assign(state, "web-0", "n2"));
     AFTER(0, SUCCEEDED);
-    DO(NODE("n1", UNDRAIN));
+    DO(NODE("n1", UNCORDON));
     AFTER(0, SUPERSEDED);
 }
 END_TEST

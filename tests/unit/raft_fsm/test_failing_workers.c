@@ -606,7 +606,7 @@ START_TEST(a_drain_waits_for_sleep_until_either_deadline)
     DO(register_node("n2", "n2", "boot"));
     DO(CHANGE_NODE(DRAIN));
     ck_assert(is_awaited('a'));
-    DO(CHANGE_NODE(UNDRAIN));
+    DO(CHANGE_NODE(UNCORDON));
     ck_assert(!is_awaited('a'));
     report_as('a', STATE(RUNNING), true);
     DO(CHANGE_NODE(DRAIN));

@@ -76,7 +76,7 @@ START_TEST(no_operation_stops_a_second_member_unless_it_is_forced)
     ck_assert(plan->blocked);
     DO(NODE("n2", DRAIN));
     ck_assert_pstr_eq(member(1)->assigned->move_waits_for, db[0]);
-    DO(NODE("n2", UNDRAIN));
+    DO(NODE("n2", UNCORDON));
     DO(DB("'restart'"));
     DO(DB("'rollback'"));
     DO(db_release(3, ""));
@@ -124,7 +124,7 @@ START_TEST(a_member_waits_past_the_deadline_of_a_drain_and_then_stops_gracefully
     MESSAGE_SET(drain->node_change, deadline_ms, 0);
     DO(drain);
     ck_others_serve();
-    DO(NODE("n1", UNDRAIN));
+    DO(NODE("n1", UNCORDON));
     start(0);
     ck_assert(member(1)->want_down);
     ck_assert_int_eq(member(1)->assigned->stop_within_ms, -1);

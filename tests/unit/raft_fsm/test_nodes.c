@@ -435,7 +435,7 @@ START_TEST(a_drain_stops_its_children_and_takes_no_new_ones)
     ck_assert_str_eq(state_node_state_name(state, state_node(state, "n1")), "drained");
     ck_assert_int_eq(apply_code(state, assign(state, "web", "n1")), FAULT_NONE);
     ck_state("web", PENDING);
-    ck_assert_int_eq(apply_code(state, node_change("n1", KIND(UNDRAIN))), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, node_change("n1", KIND(UNCORDON))), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, assign(state, "web", "n1")), FAULT_NONE);
     ck_state("web", STARTING);
 }

@@ -431,7 +431,7 @@ static Brood__Command *random_node_command(GRand *random)
     case 0: return node_change(node, BROOD__NODE_CHANGE__KIND__LOST);
     case 1: return node_change(node, BROOD__NODE_CHANGE__KIND__DRAIN);
     case 2:
-    case 3: return node_change(node, BROOD__NODE_CHANGE__KIND__UNDRAIN);
+    case 3: return node_change(node, BROOD__NODE_CHANGE__KIND__UNCORDON);
     default: return register_node(node, node, "boot");
     }
 }

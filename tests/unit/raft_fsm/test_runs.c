@@ -301,7 +301,7 @@ START_TEST(a_job_that_a_drain_has_stopped_has_failed_even_after_an_undrain)
     begin_attempt();
     DO(drain(true));
     ck_assert(job()->want_down);
-    DO(node_change("n1", BROOD__NODE_CHANGE__KIND__UNDRAIN));
+    DO(node_change("n1", BROOD__NODE_CHANGE__KIND__UNCORDON));
     END(STOPPED);
     EXPECT_RUNS("1/failed");
     ck_assert(child_run(job(), 1)->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED);

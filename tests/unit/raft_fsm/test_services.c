@@ -203,7 +203,7 @@ START_TEST(a_per_node_service_follows_its_nodes)
         DO(report(state, replicas[i], BROOD__CHILD_STATE__STOPPED, true));
     }
     ck_assert(state_child(state, "log-n1")->removing);
-    DO(NODE("n1", UNDRAIN));
+    DO(NODE("n1", UNCORDON));
     ck_assert(!state_child(state, "log-n1")->removing);
 }
 END_TEST

@@ -32,7 +32,7 @@ START_TEST(no_other_replica_takes_the_place_of_a_canary)
     if (_i >= 2) DO(logger(2, "'canary':1,'max_failures':2"));
     EXPECT("paused: 1/waiting");
     DO(register_node("c", "c", "boot"));
-    DO(_i % 2 == 0 ? NODE("a", UNDRAIN) : register_node("a", "a", "boot"));
+    DO(_i % 2 == 0 ? NODE("a", UNCORDON) : register_node("a", "a", "boot"));
     settle();
     EXPECT("paused: 2/done 1/waiting 1/waiting");
     ck_assert_uint_eq(state_child(state, "log-c")->lineage.revision, 1);
