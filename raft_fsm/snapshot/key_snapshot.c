@@ -46,6 +46,7 @@ static void append_key(GByteArray *bytes, const struct kept_keys *kept,
     message.rare = key->rare;
     message.incarnation = key->incarnation;
     message.restarts = key->restarts;
+    message.number = key->number;
     message.worked_revision = key->worked_revision;
     message.exits_at_once = key->exits_at_once;
     message.has_run = key->has_run;
@@ -120,6 +121,7 @@ const char *key_restore(struct state *state, Brood__SnapshotKey *message)
     key->rare = g_steal_pointer(&message->rare);
     key->incarnation = message->incarnation;
     key->restarts = message->restarts;
+    key->number = message->number;
     key->worked_revision = message->worked_revision;
     key->exits_at_once = message->exits_at_once;
     key->has_run = message->has_run;

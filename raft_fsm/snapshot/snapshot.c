@@ -164,6 +164,7 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
         MESSAGE_SET(header, longest_certificate_ms, state->tokens->longest_certificate_ms);
     MESSAGE_SET(header, forgotten_revision, state->forgotten_revision);
     header->cluster_id = g_strdup(state->cluster_id);
+    if (state->last_key_number != 0) MESSAGE_SET(header, last_key_number, state->last_key_number);
     header->route_key = g_strdup(state->route_key);
     header->cluster_name = g_strdup(state->cluster_name);
     MESSAGE_SET(header, lease_ms, state->lease_ms);

@@ -77,6 +77,7 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->cluster_index = header->cluster_index;
     state->specs_index = header->specs_index;
     state->routes_index = header->revision;
+    state->last_key_number = header->last_key_number;
     string_set(&state->route_key, header->route_key);
     state->blobs->removed_index = header->blob_removed_index;
     events_set_oldest_index(state->events, header->events_dropped);

@@ -157,6 +157,7 @@ void sleeper_store(struct state *state, const struct child_record *worker)
     key->started_at_ms = worker->started_at_ms;
     key->incarnation = worker->incarnation;
     key->restarts = worker->restarts;
+    key->number = worker->rare->key_number;
     key->worked_revision = worker->rare->worked_revision;
     key->exits_at_once = worker->rare->exits_at_once;
     key->has_run = worker->has_run;
@@ -224,6 +225,7 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     next->started_at_ms = key->started_at_ms;
     next->incarnation = key->incarnation;
     next->restarts = key->restarts;
+    next->rare->key_number = key->number;
     next->rare->worked_revision = key->worked_revision;
     next->rare->exits_at_once = key->exits_at_once;
     next->has_run = key->has_run && key->revision == service->revision;

@@ -28,6 +28,7 @@ struct key_record {
     Brood__ChildRare *rare;      /* only the fields that outlast a process; usually NULL */
     uint32_t incarnation, restarts;
     uint32_t worked_revision;
+    uint32_t number; /* see dynamic_users.h */
     bool exits_at_once;
     bool has_run;
     bool has_files; /* in its BROOD_DATA_DIR on `node` */

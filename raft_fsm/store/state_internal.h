@@ -158,6 +158,7 @@ struct state {
     uint64_t routes_index; /* see state_routes_index */
     GTree *exposed;        /* see exposed.c */
     char *cluster_name;
+    uint32_t last_key_number; /* see dynamic_users.h */
     uint32_t format;
     int64_t lease_ms, kill_budget_ms, max_outage_ms, maintenance_ms; /* see cluster_settings */
     uint64_t maintenance_until;
