@@ -206,7 +206,7 @@ static void recall_token(struct api_files *files, const struct supervisor *super
     g_autofree char *name = g_strndup(file, strcspn(file, "@"));
     const Brood__Assignment *assignment = supervisor_assignment(supervisor, name);
     g_autofree char *wanted = assignment != NULL ? token_path(files->directory, assignment) : NULL;
-    if (g_strcmp0(path, wanted) != 0) {
+    if (assignment == NULL || g_strcmp0(path, wanted) != 0) {
         remove_file(path);
         return;
     }

@@ -231,7 +231,7 @@ static unsigned admit_request(struct visitor *visitor)
     if (!forwarding_read_destination(request, all->domain, all->key_header, &exchange->destination))
         return HTTP_STATUS_BAD_REQUEST;
     if (visitor->is_for_metrics)
-        return strcmp(exchange->destination.path, "/metrics") == 0 ? 0 : HTTP_STATUS_NOT_FOUND;
+        return g_strcmp0(exchange->destination.path, "/metrics") == 0 ? 0 : HTTP_STATUS_NOT_FOUND;
     split_host_name(exchange);
     if (exchange->workload[0] == '\0') return HTTP_STATUS_NOT_FOUND;
     /* A front proxy sets the key header after a login. A visitor must not get around that, either

@@ -2,6 +2,7 @@
  * See docs/decisions/0073-joining.md. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/handlers.h"
 
 /* How long a name is reserved for a machine that has joined, but whose agent has not registered. */
@@ -99,6 +100,7 @@ static Brood__AddServer with_new_id(const struct state *state, Brood__AddServer 
 
 bool check_join(const struct state *state, const Brood__Join *command, struct apply_result *result)
 {
+    if (!name_check(command->name, "/name", &result->fault)) return false;
     if (!check_name(state, command, &result->fault)) return false;
     if (command->server == NULL || is_known_server(state, command->server)) return true;
     if (command->server->id != 0)

@@ -89,9 +89,11 @@ static void amend_deployments(struct state *state, GPtrArray *amended, const cha
     g_autoptr(GPtrArray) batch = g_ptr_array_new();
     for (guint i = 0; i < amended->len; i++) {
         struct change *change = amended->pdata[i];
-        const struct change *next = i + 1 < amended->len ? amended->pdata[i + 1] : NULL;
         g_ptr_array_add(batch, change);
-        if (next != NULL && next->deployment == change->deployment) continue;
+        if (i + 1 < amended->len) {
+            const struct change *next = amended->pdata[i + 1];
+            if (next->deployment == change->deployment) continue;
+        }
         state->deployments->acting = change->deployment->head->create_index;
         changes_follow_node(state, batch, node);
         state->deployments->acting = 0;

@@ -62,7 +62,7 @@ void state_each_secret(const struct state *state, secret_visitor visit, void *da
         visit_generations(walk, service->name, service_generation(service));
     const struct spec *previous = NULL;
     EACH_CHILD (child, walk_children(state, NULL)) {
-        bool repeats = child->spec == previous && child->spec->service != NULL &&
+        bool repeats = child->spec->service != NULL && child->spec == previous &&
                        child->lineage.history == NULL && child->prefetch == NULL;
         previous = child->spec;
         if (repeats) continue; /* replicas share their spec */

@@ -1,5 +1,6 @@
 #include "agent/agent_http.h"
 #include "lib/base/clock.h"
+#include "lib/base/files/descriptor_table.h"
 #include "lib/base/files/folder.h"
 #include "lib/client/client.h"
 #include "tests/lib/busy_daemon.h"
@@ -41,6 +42,7 @@ static void set_up(void)
 {
     int out[2], err[2];
     struct agent_http_hooks hooks = {.knows = knows, .ended = ended};
+    descriptor_table_enlarge(); /* as the agent does; the limit on readers depends on it */
     ended_epoch = 4;
     directory = g_dir_make_tmp("brood-http-XXXXXX", NULL);
     ck_assert_int_eq(uv_loop_init(&loop), 0);

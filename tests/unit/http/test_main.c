@@ -1,3 +1,4 @@
+#include "lib/base/files/descriptor_table.h"
 #include "tests/lib/cases.h"
 #include "tests/unit/http/suites.h"
 
@@ -9,5 +10,6 @@ int main(void)
         forwarding_tests,     messages_tests,   openapi_tests,  audit_tests,
         openapi_server_tests, log_places_tests, services_tests, fair_share_tests,
     };
+    descriptor_table_enlarge(); /* as the server does; the limit on connections depends on it */
     return cases_run("http", cases, sizeof cases / sizeof cases[0]);
 }

@@ -150,6 +150,7 @@ END_TEST
 
 START_TEST(a_name_is_reserved_for_a_while_after_a_join)
 {
+    EXPECT(INVALID, join_node("n 1", "a"));
     EXPECT(NONE, join_node("n1", "a"));
     EXPECT(EXISTS, join_node("n1", "b"));
     now_ms += HOUR_MS;

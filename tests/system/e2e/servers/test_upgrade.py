@@ -178,7 +178,7 @@ def test_a_rolling_upgrade_and_downgrade_lose_no_write_and_restart_no_child(clus
     )
     written = sorted(
         (int(child["spec"]["env"]["COUNT"]), child["revision"])
-        for child in cluster.children("prefix=k")
+        for child in cluster.children("prefix=p")
     )
     expect(
         written == [(number, 1) for number in range(int(found["acknowledged"]))],
