@@ -241,7 +241,8 @@ static bool make_one(struct exec_context *context, const Brood__Directory *direc
     bool gives = order->has_uid && is_childs;
     bool good = (!is_childs || give_contents(context, directory, made, other_user)) &&
                 (!gives || fchown(made, order->uid, order->gid) == 0) &&
-                fchmod(made, (mode_t)g_ascii_strtoull(directory->mode, NULL, 8)) == 0;
+                fchmod(made, (mode_t)g_ascii_strtoull(
+                                 directory->mode != NULL ? directory->mode : "0755", NULL, 8)) == 0;
     close(made);
     return good;
 }

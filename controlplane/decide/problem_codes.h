@@ -64,6 +64,8 @@ ROW(WORKER_LIMIT_NEAR, WARNING, SERVICE, "A limit of an on-demand service is at 
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
 ROW(CHILD_INCIDENT, WARNING, CHILD,
     "A child has recently lost its state or a message, or failed to sleep", "brood logs {}")
+ROW(STORAGE_UNDECLARED, WARNING, CHILD, "A state directory seems to be on shared storage",
+    "set 'shared: true' for the directory")
 ROW(WORKERS_FAILED, WARNING, SERVICE, "Workers were recently put to sleep after failing",
     "fix the cause; the next request for a key tries again")
 ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",

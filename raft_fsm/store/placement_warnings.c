@@ -97,8 +97,7 @@ static bool is_planned(const struct node_survey *survey, const char *target)
 static void check_sharing(const struct state *state, const Brood__ChildSpec *spec,
                           GPtrArray *warnings)
 {
-    if (!spec_has_state_directory(spec) || spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
-        return;
+    if (!spec_has_local_state(spec) || spec->restart == BROOD__RESTART_POLICY__TEMPORARY) return;
     g_autoptr(child_scope) child = child_record_new(spec->name, spec_new(spec));
     struct claims_survey claims = claims_survey(state, child, NULL);
     if (claims.has_owner)

@@ -47,7 +47,8 @@ struct spec {
     bool has_time_limit : 1;
     bool scheduled : 1;                          /* it has a schedule: see schedules.h */
     bool bound : 1;                              /* to its data: see data_locations.h */
-    bool has_state : 1;                          /* it has a state directory */
+    bool has_state : 1;                          /* it has a state directory that is not shared */
+    bool has_shared : 1;                         /* it has one that is */
     bool has_readiness : 1;                      /* it is not ready as soon as it starts */
     bool has_secrets : 1, has_plain_secrets : 1; /* plain: not sealed */
     uint8_t packed[];

@@ -51,7 +51,8 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->scheduled =
         message->schedule != NULL && message->restart == BROOD__RESTART_POLICY__TEMPORARY;
     spec->bound = spec_is_bound(message);
-    spec->has_state = spec_has_state_directory(message);
+    spec->has_state = spec_has_local_state(message);
+    spec->has_shared = spec_has_shared_state(message);
     spec->level = (uint8_t)spec_level(message);
     spec->has_secrets = message->n_secrets > 0;
     for (size_t i = 0; i < message->n_secrets; i++)

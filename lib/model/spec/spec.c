@@ -587,7 +587,10 @@ bool spec_ends_with_lease(const Brood__ChildSpec *spec)
 
 Brood__PartitionPolicy spec_partition(const Brood__ChildSpec *spec)
 {
-    bool holds = spec->partition == BROOD__PARTITION_POLICY__AUTO && spec_is_bound(spec);
+    /* The kernel of a fenced node still writes its dirty pages when it reaches the storage again.
+     */
+    bool has_data = spec_is_bound(spec) || spec_has_shared_state(spec);
+    bool holds = spec->partition == BROOD__PARTITION_POLICY__AUTO && has_data;
     return holds ? BROOD__PARTITION_POLICY__HOLD : spec->partition;
 }
 

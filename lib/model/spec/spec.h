@@ -53,7 +53,12 @@ bool spec_ends_with_lease(const Brood__ChildSpec *spec);
 /* The policy of a new assignment: `auto` becomes `hold` for a child that is bound to its data. */
 Brood__PartitionPolicy spec_partition(const Brood__ChildSpec *spec);
 
-bool spec_has_state_directory(const Brood__ChildSpec *spec);
+/* Whether it is a state directory on the node's own storage. */
+bool directory_is_local_state(const Brood__Directory *directory);
+/* Whether the spec has such a directory. */
+bool spec_has_local_state(const Brood__ChildSpec *spec);
+/* Whether the spec has a state directory on shared storage. */
+bool spec_has_shared_state(const Brood__ChildSpec *spec);
 /* Does the child start only where its data is? See placement.bind_to_data. */
 bool spec_is_bound(const Brood__ChildSpec *spec);
 

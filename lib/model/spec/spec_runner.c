@@ -69,10 +69,22 @@ bool spec_needs_cleanup(const Brood__ChildSpec *spec)
     return spec_hooks(spec)->n_after_stop > 0 || spec_sandbox(spec)->private_tmp;
 }
 
-bool spec_has_state_directory(const Brood__ChildSpec *spec)
+bool directory_is_local_state(const Brood__Directory *directory)
+{
+    return directory->type == BROOD__DIRECTORY__TYPE__STATE && !directory->shared;
+}
+
+bool spec_has_local_state(const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_directories; i++)
-        if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__STATE) return true;
+        if (directory_is_local_state(spec->directories[i])) return true;
+    return false;
+}
+
+bool spec_has_shared_state(const Brood__ChildSpec *spec)
+{
+    for (size_t i = 0; i < spec->n_directories; i++)
+        if (spec->directories[i]->shared) return true;
     return false;
 }
 
@@ -80,7 +92,7 @@ bool spec_is_bound(const Brood__ChildSpec *spec)
 {
     if (spec->placement != NULL && spec->placement->has_bind_to_data)
         return spec->placement->bind_to_data;
-    return spec_has_state_directory(spec);
+    return spec_has_local_state(spec);
 }
 
 bool spec_can_reload(const Brood__ChildSpec *spec)
@@ -118,6 +130,12 @@ static bool is_below(const char *path)
            strstr(framed, "/../") == NULL && strchr(framed, ':') == NULL;
 }
 
+static bool is_mode(const char *text)
+{
+    size_t digits = strlen(text);
+    return digits >= 3 && digits <= 4 && strspn(text, "01234567") == digits;
+}
+
 static bool check_each(char *const *texts, size_t count, bool (*is_good)(const char *text),
                        const char *what, const char *key, const struct json_path *at,
                        struct fault *fault)
@@ -134,12 +152,11 @@ static bool check_each(char *const *texts, size_t count, bool (*is_good)(const c
 static bool check_directory(const Brood__Directory *directory, const struct json_path *at,
                             struct fault *fault)
 {
-    size_t digits = strlen(directory->mode);
     if (directory->path == NULL || !is_below(directory->path))
         return json_path_refuse_key(
             at, "path", fault,
             "'path' must be a relative path such as \"redis\", without '.', '..' or ':'");
-    if (digits < 3 || digits > 4 || strspn(directory->mode, "01234567") != digits)
+    if (directory->mode != NULL && !is_mode(directory->mode))
         return json_path_refuse_key(at, "mode", fault,
                                     "invalid mode '%.64s': must be 3 or 4 octal digits",
                                     directory->mode);
@@ -147,6 +164,9 @@ static bool check_directory(const Brood__Directory *directory, const struct json
         return json_path_refuse_key(
             at, "preserve", fault,
             "'preserve' is allowed only with type runtime: other directories are never removed");
+    if (directory->shared && directory->type != BROOD__DIRECTORY__TYPE__STATE)
+        return json_path_refuse_key(at, "shared", fault,
+                                    "'shared' is allowed only with type state");
     return true;
 }
 
