@@ -43,6 +43,7 @@ struct spec {
     bool apart : 1;       /* placement.apart_from is not empty */
     bool channel : 1;
     bool exposed : 1; /* it has `expose` */
+    bool may_run_twice : 1;
     bool has_stop_before : 1;
     bool has_time_limit : 1;
     bool scheduled : 1;                          /* it has a schedule: see schedules.h */

@@ -47,6 +47,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->keep_runs = message->keep_runs;
     spec->channel = message->channel;
     spec->exposed = message->expose != NULL;
+    spec->may_run_twice = message->may_run_twice;
     spec->has_stop_before = message->n_stop_before > 0;
     spec->scheduled =
         message->schedule != NULL && message->restart == BROOD__RESTART_POLICY__TEMPORARY;
