@@ -10,7 +10,6 @@ static bool is_privileged(const Brood__ChildSpec *spec, const struct field_rule 
     switch (rule->privileged) {
     case PRIVILEGED_NEVER: return false;
     case PRIVILEGED_IF_USED: return field_is_used(values);
-    case PRIVILEGED_IF_UNUSED: return !field_is_used(values);
     case PRIVILEGED_IF_NEW_PRIVILEGES:
         return field_is_used(values) && !spec_sandbox(spec)->no_new_privileges;
     case PRIVILEGED_IF_NEGATIVE:
@@ -43,5 +42,6 @@ static const char *find_privileged(const Brood__ChildSpec *spec, const struct fi
 
 const char *spec_privileged_field(const Brood__ChildSpec *spec)
 {
+    if (spec->user == NULL) return "/user";
     return find_privileged(spec, child_spec_rules, &spec->base);
 }
