@@ -228,8 +228,8 @@ bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
     memset(result, 0, sizeof *result);
     if (!entry_read_header(entry, size, &header)) return false;
     arena_begin(&arena);
-    Brood__Command *command =
-        brood__command__unpack(&arena.allocator, (size_t)header.size, entry + ENTRY_HEADER_SIZE);
+    Brood__Command *command = message_unpack(&brood__command__descriptor, &arena.allocator,
+                                             (size_t)header.size, entry + ENTRY_HEADER_SIZE);
     if (command == NULL) {
         arena_end(&arena);
         return false;

@@ -17,6 +17,39 @@ void *message_copy(const ProtobufCMessage *message)
     return copy;
 }
 
+static bool has_valid_numbers(const ProtobufCMessage *message)
+{
+    if (message == NULL) return true;
+    for (size_t i = 0; i < message->n_unknown_fields; i++)
+        if (message->unknown_fields[i].tag == 0) return false;
+    EACH_IN (const ProtobufCFieldDescriptor, field, message->descriptor->fields,
+             message->descriptor->n_fields) {
+        if (field->type != PROTOBUF_C_TYPE_MESSAGE) continue;
+        const void *member = (const char *)message + field->offset;
+        const void *quantifier = (const char *)message + field->quantifier_offset;
+        bool is_oneof = (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
+        if (is_oneof && *(const uint32_t *)quantifier != field->id) continue;
+        ProtobufCMessage *const *values = member;
+        size_t count = 1;
+        if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+            values = *(ProtobufCMessage * *const *)member;
+            count = *(const size_t *)quantifier;
+        }
+        for (size_t i = 0; i < count; i++)
+            if (!has_valid_numbers(values[i])) return false;
+    }
+    return true;
+}
+
+void *message_unpack(const ProtobufCMessageDescriptor *descriptor, ProtobufCAllocator *allocator,
+                     size_t size, const uint8_t *bytes)
+{
+    ProtobufCMessage *message = protobuf_c_message_unpack(descriptor, allocator, size, bytes);
+    if (has_valid_numbers(message)) return message;
+    protobuf_c_message_free_unpacked(message, allocator);
+    return NULL;
+}
+
 void message_free(void *message)
 {
     protobuf_c_message_free_unpacked(message, NULL);

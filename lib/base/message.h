@@ -10,6 +10,10 @@
 void *message_new(const ProtobufCMessageDescriptor *descriptor);
 /* A deep copy, which the caller frees. */
 void *message_copy(const ProtobufCMessage *message);
+/* Like protobuf_c_message_unpack, for bytes that may be damaged. Also returns NULL if an unknown
+ * field has an invalid number, because such a message could not be copied or stored. */
+void *message_unpack(const ProtobufCMessageDescriptor *descriptor, ProtobufCAllocator *allocator,
+                     size_t size, const uint8_t *bytes);
 /* Frees a message that is new, copied, unpacked or decoded, and all that it owns. Accepts NULL. */
 void message_free(void *message);
 /* Returns the packed message (`*size` bytes), never NULL; the caller frees it with g_free. */

@@ -117,7 +117,7 @@ static struct spec *restore_spec(const struct state *state, const ProtobufCBinar
                                  const char *name)
 {
     message_autofree Brood__ChildSpec *message =
-        brood__child_spec__unpack(NULL, bytes->len, bytes->data);
+        message_unpack(&brood__child_spec__descriptor, NULL, bytes->len, bytes->data);
     if (message == NULL || g_strcmp0(message->name, name) != 0 ||
         (message->service != NULL && strcmp(message->service, name) != 0))
         return NULL;

@@ -134,8 +134,9 @@ static bool check_digest(const uint8_t *bytes, size_t size, char **digest)
 static Brood__SnapshotDescription *read_description(const uint8_t *records, size_t size)
 {
     if (size <= LENGTH_BYTES) return NULL;
-    message_autofree Brood__SnapshotRecord *first = brood__snapshot_record__unpack(
-        NULL, (size_t)little_endian_get(records, LENGTH_BYTES), records + LENGTH_BYTES);
+    message_autofree Brood__SnapshotRecord *first =
+        message_unpack(&brood__snapshot_record__descriptor, NULL,
+                       (size_t)little_endian_get(records, LENGTH_BYTES), records + LENGTH_BYTES);
     if (first == NULL || first->kind_case != BROOD__SNAPSHOT_RECORD__KIND_HEADER) return NULL;
     const Brood__SnapshotDescription *saved = first->header->saved;
     for (size_t i = 0; saved != NULL && i < saved->n_blobs; i++) {

@@ -346,7 +346,7 @@ static const char *restore_next(struct state *state, const uint8_t *bytes, size_
     size_t length = (size_t)little_endian_get(bytes + *at, 4);
     if (length > size - *at - 4) return "it is truncated within a record";
     message_autofree Brood__SnapshotRecord *record =
-        brood__snapshot_record__unpack(NULL, length, bytes + *at + 4);
+        message_unpack(&brood__snapshot_record__descriptor, NULL, length, bytes + *at + 4);
     const char *fault = record == NULL ? "a record cannot be read" : restore_record(state, record);
     if (fault == NULL) *at += 4 + length;
     return fault;

@@ -16,6 +16,29 @@ START_TEST(a_copy_is_equal_and_shares_nothing)
 }
 END_TEST
 
+START_TEST(whatever_is_unpacked_can_be_copied)
+{
+    ProtobufCMessageUnknownField unknown = {.tag = 2000, .len = 1, .data = (uint8_t[]){1}};
+    Brood__Backoff backoff = BROOD__BACKOFF__INIT;
+    backoff.base.unknown_fields = &unknown;
+    backoff.base.n_unknown_fields = 1;
+    Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
+    spec.backoff = &backoff;
+    size_t size;
+    g_autofree uint8_t *bytes = message_pack(&spec.base, &size);
+    for (size_t at = 0; at < size; at++) {
+        g_autofree uint8_t *damaged = g_memdup2(bytes, size);
+        for (unsigned value = 0; value <= UINT8_MAX; value++) {
+            damaged[at] = (uint8_t)value;
+            message_autofree ProtobufCMessage *message =
+                message_unpack(spec.base.descriptor, NULL, size, damaged);
+            if (value == bytes[at]) ck_assert_ptr_nonnull(message);
+            if (message != NULL) message_free(message_copy(message));
+        }
+    }
+}
+END_TEST
+
 START_TEST(fields_are_borrowed_by_name_and_type)
 {
     Brood__StringEntry label = BROOD__STRING_ENTRY__INIT, *labels[] = {&label};
@@ -39,6 +62,7 @@ TCase *message_tests(void)
 {
     TCase *tests = tcase_create("message");
     tcase_add_test(tests, a_copy_is_equal_and_shares_nothing);
+    tcase_add_test(tests, whatever_is_unpacked_can_be_copied);
     tcase_add_test(tests, fields_are_borrowed_by_name_and_type);
     return tests;
 }
