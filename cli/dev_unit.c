@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -189,12 +189,12 @@ static void guard(pid_t pid, pid_t parent)
     prctl(PR_SET_PDEATHSIG, SIGTERM);
     setpgid(0, 0);
     close_range(STDERR_FILENO + 1, ~0u, 0);
-    struct pollfd ends[] = {{.fd = pidfd_open(pid, 0), .events = POLLIN},
+    struct pollfd ends[] = {{.fd = (int)syscall(SYS_pidfd_open, pid, 0), .events = POLLIN},
                             {.fd = signalfd(-1, &wanted, SFD_CLOEXEC), .events = POLLIN}};
     if (ends[0].fd < 0) _exit(EXIT_SUCCESS); /* it has ended already */
     while (getppid() == parent && ends[0].revents == 0 && ends[1].revents == 0)
         poll(ends, 2, -1);
-    if (ends[0].revents == 0) pidfd_send_signal(ends[0].fd, SIGTERM, NULL, 0);
+    if (ends[0].revents == 0) syscall(SYS_pidfd_send_signal, ends[0].fd, SIGTERM, NULL, 0);
     _exit(EXIT_SUCCESS);
 }
 

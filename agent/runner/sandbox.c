@@ -1,13 +1,13 @@
 /* sandbox.c — a mount namespace with read-only paths and a private /tmp. It ends with the child's
  * last process. */
 #include "agent/runner/exec_context.h"
+#include "agent/runner/mount_calls.h"
 #include "agent/warden/kernel/kernel_files.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/openat2.h>
 #include <sched.h>
-#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>

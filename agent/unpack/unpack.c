@@ -31,6 +31,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#ifndef LANDLOCK_ACCESS_FS_REFER /* since the headers of Linux 5.19 */
+#define LANDLOCK_ACCESS_FS_REFER (1ULL << 13)
+#endif
+
 #define BLOCK_BYTES 65536
 /* The agent prepends its cache's path, and could not remove a path longer than PATH_MAX. */
 #define PATH_BYTES_MAX (PATH_MAX / 2)

@@ -93,3 +93,26 @@ def test_the_tarball_is_complete_and_passes_distcheck(options):
         packed = {name.partition("/")[2] for name in call("tar", "-tf", tarball).splitlines()}
         tracked = call("git", "ls-files", ":!:*.gitignore", ":!:*.gitkeep", cwd=ROOT).splitlines()
         expect_equal(sorted(set(tracked) - packed), [], "the files that the tarball lacks")
+
+
+@pytest.mark.manual
+@pytest.mark.timeout(1200)
+def test_the_source_builds_with_the_oldest_supported_glibc(directory):
+    """SYSROOT has glibc 2.34 and the headers of Linux 5.14, as RHEL 9 does. The other libraries are
+    this machine's, so their own references to a newer glibc are ignored."""
+    root = os.environ.get("SYSROOT") or pytest.skip("SYSROOT is not set")
+    triplet = call("gcc", "-print-multiarch").strip()
+    run(ROOT / "configure", "--enable-werror", "CFLAGS=-O0", cwd=directory)
+    # Some libraries put the multiarch directory, with its part of glibc, on the include path.
+    headers = (
+        f"-isystem {root}/usr/include -idirafter /usr/include/{triplet} -idirafter /usr/include"
+    )
+    libraries = f"-B{root}/usr/lib64 -L{root}/usr/lib64 -L/usr/lib/{triplet}"
+    run(
+        *("make", "-s", "-C", directory, f"-j{os.cpu_count()}", "all", "MANS="),
+        f"CC=gcc --sysroot={root} {headers} {libraries} -Wl,--allow-shlib-undefined",
+    )
+    for program in pathlib.Path(directory).glob("brood*"):
+        if program.is_file() and program.read_bytes().startswith(b"\x7fELF"):
+            versions = re.findall(r"GLIBC_2\.(\d+)", call("objdump", "-p", program))
+            assert all(int(minor) <= 34 for minor in versions), program
