@@ -124,6 +124,7 @@ static Brood__AgentRegistration *agent_describe(void *data)
     registration->http_key = g_strdup(agent_http_key(agent->http));
     registration->token_key = api_files_public_key(agent->api_files);
     registration->version = g_strdup(agent->options->version);
+    registration->default_user = g_strdup(launch_default_user(agent->launch));
     MESSAGE_SET(registration, spec_level, SPEC_LEVEL);
     registration->has_containment = TRUE;
     registration->containment = agent->weak ? BROOD__CONTAINMENT__WEAK : BROOD__CONTAINMENT__CGROUP;
@@ -533,6 +534,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->usage = usage_open(&agent->loop, options->name, agent->supervisor);
     notify_path_remove_stale();
     agent->launch = launch_new(options->name, options->data_dir, options->ports);
+    launch_set_default_user(agent->launch, options->default_user);
     if (options->tls != NULL) launch_set_secured(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);

@@ -46,12 +46,13 @@ struct agent {
     struct api_files *api_files;
     struct cleanups *cleanups;
     struct job_pool *accounts, *owner_changes;
-    GHashTable *awaited;    /* name → struct awaited_start: has not been sent to the warden */
-    uv_work_t own_lookup;   /* of the agent's own user */
-    GQueue queued_starts;   /* those of `awaited` that wait for their batch */
+    GHashTable *awaited;      /* name → struct awaited_start: has not been sent to the warden */
+    uv_work_t default_lookup; /* of the default user */
+    struct start_failure default_failure; /* why that lookup failed */
+    GQueue queued_starts;                 /* those of `awaited` that wait for their batch */
     uint64_t next_batch_ms; /* earliest next batch, so that a slow disk cannot hog the loop */
     bool in_burst;          /* more than a batch of assignments or starts is being handled */
-    bool looks_up_self;     /* own_lookup is in progress */
+    bool looks_up_default;  /* default_lookup is in progress */
     struct child_checks *checks;
     struct artifact_needs *artifacts;
     struct logs *logs;

@@ -2,6 +2,7 @@
  * Whatever may block (a name service, a file server) runs in another thread. */
 #include "agent/agent_internal.h"
 #include "agent/decide/assignment_events.h"
+#include "agent/decide/user_report.h"
 #include "agent/start/owner_change.h"
 #include "agent/start/runner_order.h"
 #include "lib/base/clock.h"
@@ -90,8 +91,9 @@ static void awaited_start_free(void *data)
 /* The three steps of a start return false and set `failure`. This first step completes the record.
  */
 static bool prepare_start(struct agent *agent, const struct supervisor_effect *effect,
-                          struct start_failure *failure)
+                          const struct account *account, struct start_failure *failure)
 {
+    supervisor_set_user(agent->supervisor, effect->name, account->name);
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, effect->name);
     if (status->runner != NULL && start_failure_of_node(assignment->spec, agent->weak, failure))
@@ -167,13 +169,14 @@ static bool send_start(struct agent *agent, const struct supervisor_effect *effe
     return started;
 }
 
-/* `account` is NULL if the spec names no user. `recorded`: the record was saved with its batch. */
+/* `recorded`: the record was saved with its batch. */
 static void start_as(struct agent *agent, const struct supervisor_effect *effect,
                      const struct account *account, bool recorded)
 {
     struct start_failure failure = {.retry = false};
     if (!recorded)
-        recorded = prepare_start(agent, effect, &failure) && record_start(agent, effect, &failure);
+        recorded = prepare_start(agent, effect, account, &failure) &&
+                   record_start(agent, effect, &failure);
     if (recorded && send_start(agent, effect, account, &failure)) {
         g_message("start name=%s epoch=%" PRIu64 " incarnation=%u", effect->name, effect->epoch,
                   effect->incarnation);
@@ -204,49 +207,66 @@ static void on_owner_changed(const struct account *account, void *awaited)
     end_awaited(awaited, account, &(struct start_failure){0});
 }
 
-static void on_account(const struct account *account, const struct start_failure *failure,
-                       void *data)
+/* Returns false if the child's data directory needs no change. */
+static bool begin_owner_change(struct awaited_start *awaited, const struct account *account)
 {
-    struct awaited_start *awaited = data;
     struct agent *agent = awaited->agent;
-    const Brood__ChildSpec *spec =
-        account != NULL && !agent->warden_lost
-            ? supervisor_assignment(agent->supervisor, awaited->name)->spec
-            : NULL;
-    awaited->lookup = NULL;
-    if (spec == NULL || !launch_needs_owner_change(agent->launch, spec, account)) {
-        end_awaited(awaited, account, failure);
-        return;
-    }
+    const Brood__ChildSpec *spec = supervisor_assignment(agent->supervisor, awaited->name)->spec;
+    if (!launch_needs_owner_change(agent->launch, spec, account)) return false;
     g_message("changing the owner of the data directory name=%s uid=%u", awaited->name,
               account->uid);
     awaited->owner_change = owner_change_begin(agent->owner_changes, agent->launch, spec, account,
                                                on_owner_changed, awaited);
+    return true;
 }
 
-/* ---------------------------------------------------------------- the agent's own user */
-
-static void look_up_own(uv_work_t *work)
+static void on_account(const struct account *account, const struct start_failure *failure,
+                       void *data)
 {
-    const struct agent *agent = work->data;
-    launch_look_up_own(agent->launch);
+    struct awaited_start *awaited = data;
+    awaited->lookup = NULL;
+    if (account != NULL && !awaited->agent->warden_lost) {
+        if (begin_owner_change(awaited, account)) return;
+    }
+    end_awaited(awaited, account, failure);
 }
 
-static void on_own(uv_work_t *work, int status)
+/* ---------------------------------------------------------------- the default user */
+
+static void look_up_default(uv_work_t *work)
+{
+    struct agent *agent = work->data;
+    launch_find_default(agent->launch, &agent->default_failure);
+}
+
+/* Leaves only those starts in the queue that can now proceed. */
+static void on_default(uv_work_t *work, int status)
 {
     struct agent *agent = work->data;
     (void)status;
-    agent->looks_up_self = false;
     if (agent->warden_lost || agent->link == NULL) return; /* the agent is exiting */
+    agent->looks_up_default = false;
+    const struct account *account = launch_known_default(agent->launch);
+    for (GList *link = agent->queued_starts.head; link != NULL;) {
+        struct awaited_start *awaited = link->data;
+        link = link->next;
+        if (account == NULL) {
+            agent_fail_start(agent, &awaited->effect, &agent->default_failure);
+            g_hash_table_remove(agent->awaited, awaited->name);
+        } else if (begin_owner_change(awaited, account)) {
+            g_queue_unlink(&agent->queued_starts, &awaited->queued);
+            awaited->queued.data = NULL;
+        }
+    }
     finish_turn(agent);
 }
 
-static void begin_own_lookup(struct agent *agent)
+static void begin_default_lookup(struct agent *agent)
 {
-    if (agent->looks_up_self) return;
-    agent->looks_up_self = true;
-    agent->own_lookup.data = agent;
-    uv_queue_work(&agent->loop, &agent->own_lookup, look_up_own, on_own);
+    if (agent->looks_up_default) return;
+    agent->looks_up_default = true;
+    agent->default_lookup.data = agent;
+    uv_queue_work(&agent->loop, &agent->default_lookup, look_up_default, on_default);
 }
 
 /* ---------------------------------------------------------------- batches */
@@ -281,13 +301,14 @@ static size_t save_batch(struct agent *agent, GPtrArray *records)
 static void start_batch(struct agent *agent)
 {
     g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)g_bytes_unref);
+    const struct account *account = launch_known_default(agent->launch);
     bool prepared[BATCH_STARTS];
     size_t count = 0;
     for (GList *link = agent->queued_starts.head; link != NULL && count < BATCH_STARTS;
          link = link->next) {
         const struct awaited_start *awaited = link->data;
         struct start_failure failure;
-        prepared[count] = prepare_start(agent, &awaited->effect, &failure);
+        prepared[count] = prepare_start(agent, &awaited->effect, account, &failure);
         if (prepared[count++]) add_record(agent, awaited->name, records);
     }
     size_t saved = save_batch(agent, records), used = 0;
@@ -298,14 +319,14 @@ static void start_batch(struct agent *agent)
             agent->next_batch_ms = clock_boot_ms() + BATCH_POLL_MS;
             return;
         }
-        start_as(agent, &awaited->effect, NULL, recorded);
+        start_as(agent, &awaited->effect, account, recorded);
         g_hash_table_remove(agent->awaited, awaited->name);
     }
 }
 
 static bool has_batch(const struct agent *agent)
 {
-    return agent->queued_starts.length > 0 && !agent->looks_up_self && agent->link != NULL;
+    return agent->queued_starts.length > 0 && !agent->looks_up_default && agent->link != NULL;
 }
 
 static bool has_backlog(const struct agent *agent)
@@ -321,20 +342,26 @@ static bool is_of_burst(const struct agent *agent, const struct supervisor_effec
     return agent->in_burst || (effect->incarnation == 1 && has_backlog(agent));
 }
 
+static void start_as_default(struct agent *agent, struct awaited_start *awaited)
+{
+    const struct account *account = launch_known_default(agent->launch);
+    if (account == NULL) begin_default_lookup(agent);
+    else if (begin_owner_change(awaited, account)) return;
+    if (account == NULL || is_of_burst(agent, &awaited->effect)) {
+        awaited->queued.data = awaited;
+        g_queue_push_tail_link(&agent->queued_starts, &awaited->queued);
+        return;
+    }
+    start_as(agent, &awaited->effect, account, false);
+    g_hash_table_remove(agent->awaited, awaited->name);
+}
+
 /* Continues a start whose artifacts are installed. */
 static void find_user(struct agent *agent, struct awaited_start *awaited)
 {
     const Brood__ChildSpec *spec = supervisor_assignment(agent->supervisor, awaited->name)->spec;
-    if (spec->user != NULL || launch_needs_owner_change(agent->launch, spec, NULL)) {
-        awaited->lookup = account_lookup_begin(agent->accounts, spec->user, on_account, awaited);
-    } else if (!is_of_burst(agent, &awaited->effect) && launch_knows_own(agent->launch)) {
-        start_as(agent, &awaited->effect, NULL, false);
-        g_hash_table_remove(agent->awaited, awaited->name);
-    } else {
-        awaited->queued.data = awaited;
-        g_queue_push_tail_link(&agent->queued_starts, &awaited->queued);
-        if (!launch_knows_own(agent->launch)) begin_own_lookup(agent);
-    }
+    if (spec_uses_default_user(spec)) start_as_default(agent, awaited);
+    else awaited->lookup = account_lookup_begin(agent->accounts, spec->user, on_account, awaited);
 }
 
 static void on_artifacts(const GError *error, void *data)
@@ -394,8 +421,8 @@ static bool cancel_start(struct agent *agent, const struct supervisor_effect *ef
         BROOD__CHILD_STATUS__FAILURE__START_FAILED, true, "stopped while waiting for %s",
         awaited->fetch != NULL          ? "artifacts to be fetched"
         : awaited->owner_change != NULL ? "the owner of the data directory to be changed"
-        : awaited->lookup != NULL || agent->looks_up_self ? "the user lookup"
-                                                          : "its turn to start");
+        : awaited->lookup != NULL || agent->looks_up_default ? "the user lookup"
+                                                             : "its turn to start");
     if (awaited->fetch != NULL) artifact_wait_cancel(awaited->fetch);
     if (awaited->lookup != NULL) account_lookup_cancel(awaited->lookup);
     if (awaited->owner_change != NULL) owner_change_cancel(awaited->owner_change);
@@ -570,6 +597,10 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
         data_watch_has_files(agent->data_watch, status);
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, status->name);
     if (assignment != NULL && assignment->key != NULL) agent_watch_idle(agent);
+    g_autoptr(GPtrArray) texts = g_ptr_array_new_with_free_func(g_free);
+    if (assignment != NULL)
+        user_report_fill(&reported, assignment->spec, launch_default_user(agent->launch),
+                         agent->options->default_user != NULL, texts);
     reports_put(agent->reports, &reported);
 }
 

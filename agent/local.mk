@@ -74,6 +74,7 @@ agent_libagent_a_SOURCES = \
 	agent/session/request_slot.c agent/session/request_slot.h \
 	agent/session/lease_holder.c agent/session/lease_holder.h \
 	agent/session/witness_socket.c agent/session/witness_socket.h \
+	agent/decide/user_report.c agent/decide/user_report.h \
 	agent/decide/vouch_log.c agent/decide/vouch_log.h \
 	agent/decide/vouches.c agent/decide/vouches.h \
 	agent/decide/formats/runner_program.h \

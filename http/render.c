@@ -173,6 +173,18 @@ static Brood__ScheduleStatus *fill_schedule(const struct child_record *child,
     return status;
 }
 
+/* Returns a borrowed name, or NULL if it is not known yet. `spec` is the child's newest spec. */
+static const char *effective_user(const struct child_record *child, const struct node_record *node,
+                                  const Brood__ChildSpec *spec, struct arena *arena)
+{
+    if (child->prefetch != NULL)
+        spec = spec_unpack_in(child_assigned_spec(child), &arena->allocator);
+    if (spec_process(spec)->privileges != BROOD__PRIVILEGES__USER) return "root";
+    if (child->assigned->user != NULL) return child->assigned->user;
+    if (node != NULL && spec_uses_default_user(spec)) return node->registration->default_user;
+    return spec->user;
+}
+
 static char *encode_child(const struct child_record *child, const struct node_record *node,
                           char *(*encode)(const ProtobufCMessage *message, size_t *size))
 {
@@ -201,6 +213,7 @@ static char *encode_child(const struct child_record *child, const struct node_re
     MESSAGE_SET(&message, state, child->state);
     message.reason = (char *)child->reason;
     fill_place(child, node, &message);
+    message.user = (char *)effective_user(child, node, spec, &arena);
     message.n_ports = child->port_count;
     message.ports = pointers;
     MESSAGE_SET(&message, restarts, child_restarts(child));

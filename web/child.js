@@ -174,6 +174,7 @@ export class ChildDrawer extends Drawer {
       child.handoff || child.handoff_reason
           ? ['Hand-off', [child.handoff, child.handoff_reason].filter(Boolean).join(': ')]
           : null,
+      child.user ? ['User', child.user] : null,
       child.status_text ? ['Status text', child.status_text] : null,
       child.reload ? ['Last reload', child.reload.reason || child.reload.state] : null,
       [

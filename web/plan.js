@@ -37,6 +37,7 @@ function stepItem(step) {
     step.restarts && 'with a restart',
     step.reloads && 'with a reload',
     step.moves && 'on another node',
+    step.privileged_field && `as root (“${step.privileged_field.slice(1)}”)`,
     step.reason,
     others.length > 0 && `changes to “${others.join('”, “')}”`,
   ].filter(Boolean);

@@ -32,7 +32,7 @@ struct check_order {
     uv_work_t work;
     struct launch *launch;
     struct account_lookup *lookup; /* NULL: none is in progress */
-    struct account account;        /* no name: the agent's own user */
+    struct account account;        /* no name: the default user */
     Brood__Assignment *assignment; /* the order borrows from it */
     Brood__ChildStatus *status;
     struct launch_order order;

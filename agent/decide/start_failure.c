@@ -108,9 +108,9 @@ static struct start_failure from_limits(const Brood__Limits *limits, const char 
                             text->len > 0 ? text->str + 2 : "none", why);
 }
 
-static bool runs_artifact_as_user(const Brood__ChildSpec *spec)
+static bool runs_artifact(const Brood__ChildSpec *spec)
 {
-    return spec->user != NULL && spec->n_command > 0 && artifacts_hold_path(spec, spec->command[0]);
+    return spec->n_command > 0 && artifacts_hold_path(spec, spec->command[0]);
 }
 
 struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enum warden_step step,
@@ -121,18 +121,21 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
     struct start_failure failure;
     switch (step) {
     case WARDEN_STEP_EXEC:
-        if (error_number == EACCES && runs_artifact_as_user(spec)) {
+        if (error_number == EACCES && runs_artifact(spec)) {
             return start_failure_of(
                 BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false,
-                "cannot execute command '%.200s': the file is not executable, or user "
-                "'%.64s' cannot enter the agent's data directory or one of its parents",
-                spec->command[0], spec->user);
+                "cannot execute command '%.200s': permission denied (the file is not executable, "
+                "or the user "
+                "cannot enter the agent's data directory or one of its parents)",
+                spec->command[0]);
         }
         return from_exec(spec->n_command > 0 ? spec->command[0] : "", spec->cwd, error_number);
     case WARDEN_STEP_USER:
+        if (spec->user == NULL)
+            return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
+                                    "cannot switch to the child's user: %s", why);
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
-                                "cannot switch to user '%s': %s",
-                                spec->user != NULL ? spec->user : "", why);
+                                "cannot switch to user '%s': %s", spec->user, why);
     case WARDEN_STEP_DIRECTORY:
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
                                 "cannot enter the working directory '%s': %s",

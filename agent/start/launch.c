@@ -9,6 +9,7 @@
 #include "agent/start/port_owner.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/tenancy.h"
+#include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/manifest/worker_key.h"
@@ -31,8 +32,11 @@ struct launch {
     bool secured;
     struct port_pool *ports; /* the owners are "CHILD/LABEL" */
     struct port_owners *owners;
-    GMutex mutex;       /* of `own` */
-    struct account own; /* the agent's own user; no name: not looked up yet */
+    char *default_user; /* NULL: the agent's user */
+    char *own_name;     /* of the agent's user, as far as it is known without a lookup */
+    GMutex mutex;       /* held while `default_account` is looked up */
+    struct account default_account;
+    int knows_default; /* atomic; once it is set, `default_account` does not change */
 };
 
 struct launch *launch_new(const char *node, const char *data_dir, struct port_range ports)
@@ -43,6 +47,7 @@ struct launch *launch_new(const char *node, const char *data_dir, struct port_ra
     /* The seed differs between the agents of a machine, and from that of the previous agent. */
     launch->ports = port_pool_new(ports, (uint32_t)restart_seed(node, clock_boot_ms(), 0));
     launch->owners = port_owners_new();
+    launch->own_name = geteuid() == 0 ? g_strdup("root") : g_strdup_printf("%u", geteuid());
     g_mutex_init(&launch->mutex);
     return launch;
 }
@@ -57,6 +62,16 @@ void launch_set_secured(struct launch *launch)
     launch->secured = true;
 }
 
+void launch_set_default_user(struct launch *launch, const char *user)
+{
+    launch->default_user = g_strdup(user);
+}
+
+const char *launch_default_user(const struct launch *launch)
+{
+    return launch->default_user != NULL ? launch->default_user : launch->own_name;
+}
+
 void launch_free(struct launch *launch)
 {
     if (launch == NULL) return;
@@ -65,7 +80,9 @@ void launch_free(struct launch *launch)
     g_free(launch->node);
     g_free(launch->address);
     g_free(launch->data_dir);
-    account_clear(&launch->own);
+    g_free(launch->default_user);
+    g_free(launch->own_name);
+    account_clear(&launch->default_account);
     g_mutex_clear(&launch->mutex);
     g_free(launch);
 }
@@ -186,7 +203,8 @@ char *launch_data_directory(const struct launch *launch, const char *name)
 struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account)
 {
     struct ownership wanted = {.takes_back = true};
-    if (spec->user != NULL) wanted = (struct ownership){.uid = account->uid, .gid = account->gid};
+    if (spec->user != NULL || account->uid != 0)
+        wanted = (struct ownership){.uid = account->uid, .gid = account->gid};
     g_strlcpy(wanted.holder, spec->name, sizeof wanted.holder);
     return wanted;
 }
@@ -300,6 +318,7 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
                              g_strerror(cause));
         return false;
     }
+    if (start->uid == 0 && start->gid == 0) return true; /* it may have given the directory away */
     bool is_own = status.st_uid == start->uid && status.st_gid == start->gid;
     if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM)
         return fail_directory(path, failure);
@@ -349,26 +368,36 @@ static bool is_another(const char *user, const struct account *account)
 }
 
 /* Looked up lazily: adopting running children must not wait for a name service. */
-static const struct account *own_account(struct launch *launch, struct start_failure *failure)
+const struct account *launch_find_default(struct launch *launch, struct start_failure *failure)
 {
-    g_mutex_lock(&launch->mutex);
-    bool found = launch->own.name != NULL || account_find(NULL, &launch->own, failure);
-    g_mutex_unlock(&launch->mutex);
-    return found ? &launch->own : NULL;
+    LOCK_SCOPE(&launch->mutex);
+    struct account *account = &launch->default_account;
+    if (launch_known_default(launch) != NULL) return account;
+    if (!account_find(launch->default_user, account, failure)) {
+        g_strlcat(failure->reason, " (the agent's default-user)", sizeof failure->reason);
+        return NULL;
+    }
+    account->group_count = 0;
+    g_atomic_int_set(&launch->knows_default, true);
+    return account;
 }
 
-void launch_look_up_own(struct launch *launch)
+const struct account *launch_known_default(const struct launch *launch)
 {
-    struct start_failure failure; /* launch_prepare tries again, and reports it */
-    own_account(launch, &failure);
+    return g_atomic_int_get(&launch->knows_default) ? &launch->default_account : NULL;
 }
 
-bool launch_knows_own(struct launch *launch)
+/* Only the node knows which uid its default user has, so the servers cannot make this check. */
+static bool check_root(const Brood__Assignment *assignment, const struct account *account,
+                       struct start_failure *failure)
 {
-    if (!g_mutex_trylock(&launch->mutex)) return false; /* it is being looked up */
-    bool known = launch->own.name != NULL;
-    g_mutex_unlock(&launch->mutex);
-    return known;
+    if (!assignment->forbids_root || assignment->spec->user != NULL || account->uid != 0)
+        return true;
+    *failure = start_failure_of(
+        BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
+        "the node's default user is root, which this cluster does not allow: "
+        "set the agent's default-user to another account, or set 'user' in the spec");
+    return false;
 }
 
 /* A retry may succeed: the next epoch fetches the values again, perhaps from another server. */
@@ -444,8 +473,9 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     const Brood__ChildSpec *spec = assignment->spec;
     if (!check_secrets(spec, failure)) return false;
     if (!check_key(assignment, failure)) return false;
-    if (account == NULL) account = own_account(launch, failure);
+    if (account == NULL) account = launch_find_default(launch, failure);
     if (account == NULL) return false;
+    if (!check_root(assignment, account, failure)) return false;
     g_autofree char *data_dir = launch_data_directory(launch, spec->name);
     g_autofree char *notify_socket = spec_uses_notify(spec) ? notify_path_new() : NULL;
     g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
@@ -484,7 +514,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     start->notify = notify_socket != NULL;
     launch_copy_spec(start, spec);
     order->is_job = spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
-    if (is_another(spec->user, account)) copy_account(start, account);
+    if (is_another(spec->user ?: launch->default_user, account)) copy_account(start, account);
     if (!data_directory_claim_for_key(data_dir, assignment->key_index, failure)) return false;
     bool made = (!launch->secured || data_directory_claim(data_dir, start, failure)) &&
                 data_directory_make(data_dir, start, failure);

@@ -22,6 +22,11 @@ void launch_set_address(struct launch *launch, const char *address);
 /* For a node with TLS: prevents a user from inheriting another user's data directory, and sets
  * BROOD_CACERT. Call it before launch_prepare. */
 void launch_set_secured(struct launch *launch);
+/* Sets the USER[:GROUP] of specs without a user to a copy of `user`. NULL means the agent's user.
+ * Call it at most once, before any lookup. */
+void launch_set_default_user(struct launch *launch, const char *user);
+/* Returns a borrowed name or number for the default user, without consulting the name service. */
+const char *launch_default_user(const struct launch *launch);
 
 /* Allocates the ports of a spec. A fixed port is used as given. A dynamic port keeps its number
  * from `status` if possible, and otherwise gets the number that has been free longest.
@@ -42,8 +47,7 @@ void launch_release(struct launch *launch, const char *name);
 char *launch_data_directory(const struct launch *launch, const char *name);
 /* The directory that records a change of owner of the data directory `path`. For g_free. */
 char *launch_owner_mark(const char *path);
-/* Returns the required owner of that directory. If the spec names no user, `account` is ignored and
- * may be NULL. */
+/* Returns the required owner of that directory. */
 struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account);
 /* Whether the directory exists and needs an owner_change before the start. Always false after
  * launch_set_secured. */
@@ -51,16 +55,17 @@ bool launch_needs_owner_change(const struct launch *launch, const Brood__ChildSp
                                const struct account *account);
 
 /* Fills `order`, for launch_order_clear, and makes the child's directory. `status` gives
- * incarnation and ports; `account` is NULL if the spec names no user. Any thread. */
+ * incarnation and ports; `account` may be NULL for the default user. Any thread. */
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure);
 /* Fills in the fields that depend only on the spec: umask, stop, channel and limits. */
 void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec);
-/* Looks up the agent's own user, once. May block. Any thread. */
-void launch_look_up_own(struct launch *launch);
-/* Whether the agent's own user has been looked up. Never blocks. */
-bool launch_knows_own(struct launch *launch);
+/* Looks up the default user, unless an earlier call has found it. The account has no supplementary
+ * groups, and belongs to `launch`. Returns NULL with `failure`. May block. Any thread. */
+const struct account *launch_find_default(struct launch *launch, struct start_failure *failure);
+/* Returns that account, or NULL if it has not been found yet. Never blocks. */
+const struct account *launch_known_default(const struct launch *launch);
 void launch_order_clear(struct launch_order *order);
 
 /* Describes a limit that this node cannot grant, such as a limits.nofile above fs.nr_open. For

@@ -66,6 +66,8 @@ static void print_plan(const cJSON *report)
 {
     g_autoptr(GString) remarks = g_string_new(NULL);
     JSON_EACH (step, json_member(report, "plan")) {
+        g_autofree char *root = plan_root_text(step);
+        if (root != NULL) g_string_append_printf(remarks, "%s %s\n", name_of(step), root);
         if (json_string(step, "reason") == NULL) continue;
         g_string_append_printf(remarks, "%s%s: %s\n", json_string(step, "name"),
                                json_true(step, "moves") ? " moves" : "",

@@ -132,6 +132,8 @@ static bool begin(struct api *api, const cJSON *spec, bool begins_run,
     if (prints_progress()) printf("%s: %s\n", name, outcome(response, begins_run));
     if (prints_progress() && options.dry_run && json_string(response->json, "reason") != NULL)
         printf("%s: %s\n", name, json_string(response->json, "reason"));
+    g_autofree char *root = plan_root_text(response->json);
+    if (prints_progress() && root != NULL) printf("%s: %s\n", name, root);
     fflush(stdout);
     print_warnings(api, spec, response);
     if (options.dry_run || begins_run || has_schedule(spec) || !is_over(response->json))

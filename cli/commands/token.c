@@ -6,6 +6,7 @@
 #include "controlplane/server/token_files.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include <stdio.h>
 
 static struct {
@@ -191,14 +192,16 @@ static Brood__Rule *add_rule(GPtrArray *rules, Brood__Rule__Right right, const c
 /* Brood__Rule *, which borrow their strings from the options. */
 static GPtrArray *rules_of_options(bool *takes_users)
 {
+    static char *default_users[] = {(char *)DEFAULT_USER_NAME, NULL};
     GPtrArray *rules = g_ptr_array_new_with_free_func(g_free);
     for (int right = BROOD__RULE__RIGHT__READ; right <= BROOD__RULE__RIGHT__CALL; right++) {
         for (char **scope = options.scopes[right]; scope != NULL && *scope != NULL; scope++) {
             Brood__Rule *rule = add_rule(rules, (Brood__Rule__Right)right, *scope);
             if (!token_rule_takes_users(rule)) continue;
             *takes_users = true;
-            rule->users = options.users;
-            rule->n_users = options.users != NULL ? g_strv_length(options.users) : 0;
+            if (options.no_programs) continue;
+            rule->users = options.users != NULL ? options.users : default_users;
+            rule->n_users = g_strv_length(rule->users);
         }
     }
     if (options.metrics) add_rule(rules, BROOD__RULE__RIGHT__METRICS, "all");
@@ -223,7 +226,7 @@ static const struct cli_option create_options[] = {
      "May save snapshots if all stored secrets are encrypted; a snapshot contains all specs"},
     {"user", 'u', OPTION_TEXTS(&options.users, "USER"),
      "Allow the token to deploy children that run as this system user (repeatable); 'root' allows "
-     "all users"},
+     "all users (default: " DEFAULT_USER_NAME ")"},
     {"no-programs", 0, OPTION_FLAG(&options.no_programs),
      "Instead of --user: the token may register names, but may not write service or child specs"},
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms), "Time until the token expires (default: never)"},
@@ -239,15 +242,9 @@ static int run_token_create(const struct invocation *call)
                                         "--deploy, --admin, --call, --metrics or --backup");
     if (options.no_programs && options.users != NULL)
         return command_fail(EXIT_USAGE, "--no-programs and --user cannot be used together");
-    if (takes_users != (options.users != NULL || options.no_programs)) {
-        return command_fail(
-            EXIT_USAGE,
-            takes_users
-                ? "a token with deploy rights can run programs on the nodes: use --user to name "
-                  "the system user for those programs, or --no-programs to forbid them"
-                : "--user and --no-programs require --deploy or --admin; they do not apply to "
-                  "'--admin all'");
-    }
+    if (!takes_users && (options.users != NULL || options.no_programs))
+        return command_fail(EXIT_USAGE, "--user and --no-programs require --deploy or --admin; "
+                                        "they do not apply to '--admin all'");
     Brood__TokenRequest request = BROOD__TOKEN_REQUEST__INIT;
     request.name = call->arguments[0];
     MESSAGE_BORROW_ARRAY(&request, rules, rules);

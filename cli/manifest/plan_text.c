@@ -20,6 +20,14 @@ char *plan_replicas_text(const cJSON *step)
     return g_strdup_printf("%.0f -> %.0f", before, after);
 }
 
+char *plan_root_text(const cJSON *step)
+{
+    const char *field = json_string_or_empty(step, "privileged_field");
+    if (*field != '/') return NULL;
+    if (strcmp(field, "/user") == 0) return g_strdup("runs as root");
+    return g_strdup_printf("acts as root for '%s'", field + 1);
+}
+
 char *plan_left_over(const cJSON *report)
 {
     int count = cJSON_GetArraySize(json_member(report, "left_over"));
@@ -99,8 +107,9 @@ static void add_service_changes(GString *text, enum plan_style style, const cJSO
 
 static bool is_alike(const cJSON *step, const cJSON *other)
 {
-    static const char *const fields[] = {"action",  "restarts", "reloads", "moves",         "diff",
-                                         "changes", "service",  "count",   "previous_count"};
+    static const char *const fields[] = {"action",         "restarts",        "reloads", "moves",
+                                         "diff",           "changes",         "service", "count",
+                                         "previous_count", "privileged_field"};
     for (size_t i = 0; i < G_N_ELEMENTS(fields); i++) {
         const cJSON *a = json_member(step, fields[i]), *b = json_member(other, fields[i]);
         if (a != b && !cJSON_Compare(a, b, true)) return false;
@@ -122,6 +131,8 @@ static const cJSON *add_steps(GString *text, enum plan_style style, const cJSON 
                            json_true(step, "moves") ? ", move" : "");
     g_autofree char *replicas = plan_replicas_text(step);
     if (*replicas != '\0') g_string_append_printf(head, " (replicas: %s)", replicas);
+    g_autofree char *root = plan_root_text(step);
+    if (root != NULL) g_string_append_printf(head, "; %s", root);
     bool creates = json_is(step, "action", "create"), deletes = json_is(step, "action", "delete");
     add_line(text, style, creates ? '+' : deletes ? '-' : '!', head->str);
     add_diff(text, style, json_member(step, "diff"));

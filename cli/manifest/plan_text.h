@@ -13,6 +13,8 @@ char *plan_text(const cJSON *report, enum plan_style style);
 
 /* The replicas of a service's step: "3", or "2 -> 3" if their number changes. "" for a child. */
 char *plan_replicas_text(const cJSON *step);
+/* Says how the spec of a step uses root, such as "runs as root". NULL if it does not. */
+char *plan_root_text(const cJSON *step);
 /* How many steps have this action. */
 unsigned plan_count(const cJSON *report, const char *action);
 /* A line on the services and children that keep running although the manifests leave them out, or

@@ -296,8 +296,9 @@ static void show_hooks(const cJSON *hooks, const cJSON *reload)
     hooks_field("after stop", json_member(hooks, "after_stop"));
 }
 
-static void show_spec(const cJSON *spec)
+static void show_spec(const cJSON *object)
 {
+    const cJSON *spec = json_member(object, "spec");
     words_field("command", json_member(spec, "command"));
     show_hooks(json_member(spec, "hooks"), json_member(spec, "reload"));
     words_field("env files", json_member(spec, "env_files"));
@@ -305,7 +306,7 @@ static void show_spec(const cJSON *spec)
     JSON_EACH (secret, json_member(spec, "secrets"))
         field("secret", "%s, set at %s", secret->string, json_string_or(secret, "set_at", "?"));
     field("cwd", "%s", json_string_or(spec, "cwd", ""));
-    field("user", "%s", json_string_or(spec, "user", ""));
+    field("user", "%s", json_string_or(object, "user", json_string_or(spec, "user", "")));
     field("description", "%s", json_string_or(spec, "description", ""));
     field("supervisor", "%s", json_string_or(spec, "supervisor", ""));
     field("owner", "%s", json_string_or(spec, "owner", ""));
@@ -392,7 +393,7 @@ void show_child(const cJSON *child)
     field("containment", "%s", json_string_or(child, "containment", ""));
     words_field("limits", json_member(child, "limits_in_force"));
     show_usage(json_member(child, "usage"));
-    show_spec(spec);
+    show_spec(child);
 }
 
 const struct column place_columns[] = {
@@ -474,7 +475,7 @@ void show_service(const cJSON *service)
     field("desired", "%s", json_string_or(service, "desired", ""));
     pairs_field("update", json_member(service, "update"));
     if (json_true(service, "start_first")) field("start first", "yes");
-    show_spec(json_member(service, "spec"));
+    show_spec(service);
 }
 
 /* ---------------------------------------------------------------- events */

@@ -13,6 +13,7 @@
 #include "lib/tls/managed.h"
 #include <errno.h>
 #include <grp.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -317,12 +318,40 @@ static void set_credentials(struct daemon *daemon)
     if (daemon_has(daemon, "insecure")) daemon_set(daemon, "insecure", "false");
 }
 
+/* Keeps an administrator's choice. If the package's account is missing, --dir uses its number: a
+ * process needs no entry in /etc/passwd, and "nobody" is shared with brood-unpack and with root on
+ * NFS. */
+static bool set_default_user(struct host *host, GError **error)
+{
+    struct daemon *agent = &host->agent;
+    if (geteuid() != 0)
+        fputs("warning: unless root starts the agent, children run as the agent's user, and can "
+              "read its credentials\n",
+              stderr);
+    g_autofree char *former = config_file_get(agent->found, "default-user");
+    if (former != NULL && strcmp(former, DEFAULT_USER_NAME) != 0) return true;
+    if (host->is_system || getpwnam(DEFAULT_USER_NAME) != NULL) {
+        daemon_set(agent, "default-user", DEFAULT_USER_NAME);
+        return true;
+    }
+    if (getpwuid(DEFAULT_USER_ID) != NULL || getgrgid(DEFAULT_USER_ID) != NULL)
+        return error_set(error, ERROR_STALE,
+                         "the user '" DEFAULT_USER_NAME
+                         "' does not exist, and its ID %u is taken; create that user, or set "
+                         "default-user in '%s'",
+                         DEFAULT_USER_ID, agent->config);
+    g_autofree char *number = g_strdup_printf("%u", DEFAULT_USER_ID);
+    daemon_set(agent, "default-user", number);
+    return true;
+}
+
 bool host_configure(struct host *host, bool with_server, const char *peer, GError **error)
 {
     g_autofree char *usual = g_strdup(options.address);
     if (!set_address(&host->agent, "http", PORT_AGENT, peer, &usual, error)) return false;
     daemon_set(&host->agent, "name", host->name);
     set_credentials(&host->agent);
+    if (!set_default_user(host, error)) return false;
     if (!with_server) return true;
     if (daemon_has(&host->server, "bootstrap-expect") && host->self == NULL)
         return error_set(error, ERROR_STALE, "'%s' sets bootstrap-expect; remove that line first",

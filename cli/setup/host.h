@@ -45,10 +45,11 @@ bool host_open(struct host *host, GError **error);
 void host_close(struct host *host);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(setup_host, host_close)
 
-/* Sets the agent's listen address, name and credentials in `wanted`, and `with_server` also those
- * of the server. Existing addresses stay, unless an option replaces them or they are the loopback
- * addresses of an open cluster. The default is the address from which this machine reaches `peer`
- * (host:port; NULL: the default route). Fails if it cannot listen on an address. */
+/* Sets the agent's listen address, name, default user and credentials in `wanted`, and
+ * `with_server` also those of the server. Existing addresses stay, unless an option replaces them
+ * or they are the loopback addresses of an open cluster. The default is the address from which this
+ * machine reaches `peer` (host:port; NULL: the default route). Fails if it cannot listen on an
+ * address. */
 bool host_configure(struct host *host, bool with_server, const char *peer, GError **error);
 /* Durably replaces the configuration files that have changed. Both are written in full before the
  * first is replaced. */

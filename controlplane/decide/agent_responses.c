@@ -10,6 +10,7 @@
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
 
 #define STATES_BYTES (4u * 1024 * 1024) /* in one response */
@@ -23,6 +24,7 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->session = node != NULL ? node->session : 0;
     collected->revision = state_revision(state);
     collected->after = index;
+    collected->forbids_root = state_forbids_root_by_default(state);
     collected->route_key = g_strdup(state_route_key(state));
     collected->children = state_assigned(state, name, index);
     collected->strays = state_strays(state, NULL, name);
@@ -168,6 +170,8 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     EACH_POINTER (const Brood__Stray, stray, collected->strays)
         if (stray->fate != FATE(KILL) && stray->index > collected->after)
             g_ptr_array_add(all, assignment_of_stray(stray));
+    EACH_POINTER (Brood__Assignment, assignment, all)
+        if (collected->forbids_root) MESSAGE_SET(assignment, forbids_root, true);
     Brood__Assignments *response = message_new(&brood__assignments__descriptor);
     /* The response is complete up to our revision, so the agent continues from there. If nothing is
      * new it keeps its index, which may be ahead of this server. */

@@ -7,8 +7,9 @@
 /* A node's assignments that changed after `index` (0: all). Collect them under the state's lock;
  * they are references, so the response can be built without it. */
 struct agent_assignments {
-    bool known;   /* there is such a node */
-    bool empties; /* it is draining or leaving */
+    bool known;        /* there is such a node */
+    bool empties;      /* it is draining or leaving */
+    bool forbids_root; /* see state_forbids_root_by_default */
     uint64_t session, revision, after;
     char *route_key;     /* see state_route_key */
     GPtrArray *children; /* struct child_record * */

@@ -418,7 +418,7 @@ static bool is_unchanged(const struct child_record *child, const Brood__ChildSta
            (status->last_exit == NULL || child->exit_at_ms == status->last_exit->at) &&
            g_strcmp0(child->assigned->status_text, status->status_text) == 0 &&
            g_strcmp0(child->assigned->last_failure, status->last_failure) == 0 &&
-           same_ports(child, status);
+           g_strcmp0(child->assigned->user, status->user) == 0 && same_ports(child, status);
 }
 
 bool child_apply_status(struct state *state, const char *node, const Brood__ChildStatus *status)

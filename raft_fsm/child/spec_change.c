@@ -4,6 +4,7 @@
 #include "lib/model/arena.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
+#include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/child/misplaced.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
@@ -324,6 +325,7 @@ void plan_add_warnings(const struct state *state, Brood__ChildSpec *const *specs
     for (size_t i = 0; i < count; i++) {
         Brood__PlanStep *step = plan->pdata[i];
         placement_warnings(&survey, specs[i], &step->warnings, &step->n_warnings);
+        string_set(&step->privileged_field, spec_privileged_field(specs[i]));
     }
     node_survey_clear(&survey);
 }

@@ -14,6 +14,7 @@
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
 
 #define READ BROOD__RULE__RIGHT__READ
@@ -38,19 +39,28 @@ static bool blame(struct trial *trial, const char *field)
     return false;
 }
 
+/* The field for which a spec requires the right to deploy as root, or NULL. */
+static const char *find_root_field(const struct state *state, const Brood__ChildSpec *spec)
+{
+    if (spec_uses_default_user(spec) && !state_forbids_root_by_default(state)) return "/user";
+    return spec_privileged_field(spec);
+}
+
 static bool may_run(struct trial *trial, const Brood__ChildSpec *spec,
                     const struct subject *subject)
 {
-    const char *privileged = spec_privileged_field(spec);
+    const char *privileged = find_root_field(trial->state, spec);
     const char *user = privileged != NULL ? "root" : spec->user;
     if (token_allows_user(trial->token, subject, user)) return true;
-    const char *why = privileged == NULL   ? ""
-                      : spec->user == NULL ? ": without 'user', the child runs as the agent's user"
-                                           : ": this field uses the agent's privileges";
+    const char *why = "";
+    if (privileged != NULL && strcmp(privileged, "/user") != 0)
+        why = ": this field uses the agent's privileges";
+    else if (privileged != NULL && spec->user == NULL)
+        why = ": without 'user', the child may run as the agent's user";
     return fault_set(trial->fault, FAULT_FORBIDDEN, privileged != NULL ? privileged : "/user",
                      "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' "
                      "for the child '%s'%s",
-                     trial->token->name, user, spec->name, why);
+                     trial->token->name, user ?: DEFAULT_USER_NAME, spec->name, why);
 }
 
 /* The change of the active deployment that writes this name, or NULL. */
@@ -163,13 +173,13 @@ static bool may_replace(struct trial *trial, const char *name, const struct spec
     ARENA_SCOPE(arena);
     const Brood__ChildSpec *spec = spec_unpack_in(present, &arena.allocator);
     if (!may_delegate_api(trial, name, spec->api)) return false;
-    const char *user = spec_privileged_field(spec) != NULL ? "root" : spec->user;
+    const char *user = find_root_field(trial->state, spec) != NULL ? "root" : spec->user;
     return token_allows_user(trial->token, &subject, user) ||
            fault_set(
                trial->fault, FAULT_FORBIDDEN, "",
                "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' to "
                "change the child '%s', because its current or pending spec requires that user",
-               trial->token->name, user, name);
+               trial->token->name, user ?: DEFAULT_USER_NAME, name);
 }
 
 /* A write would abort the rollout, and inherit the secrets that the rollout was about to set. */

@@ -1,6 +1,7 @@
 /* preview.c — the plan that a dry run shows for a rollback, a scale or a restart. */
 #include "lib/base/message.h"
 #include "lib/model/spec/spec_diff.h"
+#include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/rollout/rollout.h"
 
@@ -35,6 +36,8 @@ void change_preview(const struct state *state, const struct change *change,
     if (change->target == NULL) return;
     if (step->service && change->count >= 0) MESSAGE_SET(step, count, (uint32_t)change->count);
     if (change->returns_to != 0) MESSAGE_SET(step, returns_to, change->returns_to);
+    message_autofree Brood__ChildSpec *target = spec_unpack(change->target);
+    step->privileged_field = g_strdup(spec_privileged_field(target));
     if (exists) plan_step_set_specs(step, now.newest.spec, change->target);
     step->restarts = kind == DEPLOYMENT_KIND(RESTART) ||
                      (kind != DEPLOYMENT_KIND(SCALE) && restarts_any(state, change));

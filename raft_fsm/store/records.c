@@ -275,6 +275,7 @@ void child_copy_status(struct child_record *child, const Brood__ChildStatus *sta
     child->rare->restart_at_ms = status->has_restart_at ? status->restart_at : 0;
     child->ready = status->ready;
     string_set(&child->assigned->status_text, status->status_text);
+    string_set(&child->assigned->user, status->user);
     string_set(&child->assigned->last_failure, status->last_failure);
     child->assigned->reloaded_index = status->reloaded_index;
     string_set(&child->assigned->reload_error, status->reload_trouble);

@@ -242,6 +242,14 @@ uint8_t *supervisor_pack_record(const struct supervisor *supervisor, const char 
     return child_pack_record(child, size);
 }
 
+void supervisor_set_user(struct supervisor *supervisor, const char *name, const char *user)
+{
+    struct child *child = g_tree_lookup(supervisor->children, name);
+    if (child == NULL) return;
+    g_free(child->status->user);
+    child->status->user = g_strdup(user);
+}
+
 void supervisor_set_ports(struct supervisor *supervisor, const char *name,
                           Brood__PortEntry *const *ports, size_t count)
 {

@@ -157,6 +157,8 @@ struct supervisor_watched supervisor_watched(const struct supervisor *supervisor
 /* The record to keep on disk, packed, for g_free; NULL when the child is not known. */
 uint8_t *supervisor_pack_record(const struct supervisor *supervisor, const char *name,
                                 size_t *size);
+/* Sets the user of the child's next process in its status. Copies `user`. */
+void supervisor_set_user(struct supervisor *supervisor, const char *name, const char *user);
 /* Sets the ports for the child's next process in its status. Copies `ports`. */
 void supervisor_set_ports(struct supervisor *supervisor, const char *name,
                           Brood__PortEntry *const *ports, size_t count);

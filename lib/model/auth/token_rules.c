@@ -197,6 +197,7 @@ static bool covers(const Brood__Rule *rule, const struct subject *subject)
 /* Compared as text: only a node knows which name has which number, or which groups. */
 static bool has_user(const Brood__Rule *rule, const char *user)
 {
+    if (user == NULL) return rule->n_users > 0;
     return strings_contain(rule->users, rule->n_users, user) ||
            strings_contain(rule->users, rule->n_users, "root");
 }

@@ -186,7 +186,7 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
         if (spec->user[0] == '\0' || has_control_character(spec->user)) {
             return json_path_refuse_key(at, "user", fault,
                                         "'user' must not be empty or contain control characters; "
-                                        "omit it to run as the agent's user");
+                                        "omit it to run as the node's default user");
         }
         const char *colon = strchr(spec->user, ':');
         if (colon != NULL && (colon == spec->user || colon[1] == '\0' || strchr(colon + 1, ':'))) {
@@ -612,6 +612,11 @@ static unsigned raise_level(unsigned level, const struct field_rule *rules,
             level = raise_level(level, rules[i].fields, field_message_at(&values, j));
     }
     return level;
+}
+
+bool spec_uses_default_user(const Brood__ChildSpec *spec)
+{
+    return spec->user == NULL && !spec->dynamic_user;
 }
 
 unsigned spec_level(const Brood__ChildSpec *spec)

@@ -40,8 +40,16 @@ static const char *find_privileged(const Brood__ChildSpec *spec, const struct fi
     return NULL;
 }
 
+/* `user` is USER or USER:GROUP. Only a node knows about other names for uid 0. */
+static bool is_root(const char *user)
+{
+    size_t size = strcspn(user, ":");
+    if (strspn(user, "0") == size) return true;
+    return size == strlen("root") && g_str_has_prefix(user, "root");
+}
+
 const char *spec_privileged_field(const Brood__ChildSpec *spec)
 {
-    if (spec->user == NULL) return "/user";
+    if (spec->user != NULL && is_root(spec->user)) return "/user";
     return find_privileged(spec, child_spec_rules, &spec->base);
 }
