@@ -58,6 +58,16 @@ class Cluster:
         os.makedirs(self.data, exist_ok=True)
         os.makedirs(self.witness_dir, exist_ok=True)
 
+    def public_copy(self, program):
+        """Returns the path of a copy that other users can execute. The build may be private."""
+        copy = os.path.join(self.directory, "public", os.path.basename(program))
+        if not os.path.exists(copy):
+            os.makedirs(os.path.dirname(copy), exist_ok=True)
+            shutil.copy(program, copy)
+            for path in (self.directory, os.path.dirname(copy), copy):
+                os.chmod(path, 0o755)
+        return copy
+
     def install(self, build):
         """Runs copies of `build`'s programs from now on. Earlier copies are replaced by rename, as
         a package manager does."""

@@ -3,6 +3,7 @@ scenario gets one with `@pytest.mark.cluster(kind=ManagedCluster)`."""
 
 import os
 import pathlib
+import shutil
 import ssl
 import subprocess
 
@@ -21,6 +22,14 @@ class ManagedCluster(Cluster):
         self.lease_ms = max(lease_ms, int(3000 * self.slow))
         self.ca = os.path.join(directory, "ca.pem")
         self.token = self.context = None
+        # If the tests run as root, children run as an unprivileged user.
+        os.chmod(directory, 0o755)
+        os.chmod(self.data, 0o755)
+        os.chmod(self.witness_dir, 0o777)
+
+    def witness_spec(self, name, *options, **fields):
+        self.witness = self.public_copy(self.witness)
+        return super().witness_spec(name, *options, **fields)
 
     def url(self, server=1):
         return f"https://{self.address(server)}"

@@ -26,13 +26,16 @@ class Site:
         self.version = 0
         self.ids = itertools.count()
         self.visits = []
+        self.program = cluster.public_copy(f"{cluster.build}/tests/system/e2e/web_worker")
+        self.journal.touch()
+        self.journal.chmod(0o666)  # the workers may run as another user
 
     def release(self):
         """Deploys the next version, and waits for the rollout."""
         self.version += 1
         manifest = {
             "name": "site",
-            "command": [f"{self.cluster.build}/tests/system/e2e/web_worker", str(self.journal)],
+            "command": [self.program, str(self.journal)],
             "env": {"VERSION": str(self.version)},
             "ports": {"http": 0},
             "expose": "http",

@@ -231,6 +231,7 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
         } else if (reported == BROOD__CHILD_STATE__STARTING && g_rand_boolean(random)) {
             MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__DATA_MISSING);
         } else if (!ended && g_rand_boolean(random)) {
+            status->user = g_strdup("former-default");
             status->limits_in_force = g_new0(char *, 1);
             status->limits_in_force[status->n_limits_in_force++] = g_strdup("memory:cgroup1");
         }

@@ -34,7 +34,7 @@ def run(cluster, *arguments, **options):
 
 def start_dns(cluster):
     listen = f"127.0.0.1:{cluster.port + 53}"
-    variables = f"--var=brood={os.path.abspath(cluster.brood)}", f"--var=listen={listen}"
+    variables = f"--var=brood={cluster.public_copy(cluster.brood)}", f"--var=listen={listen}"
     run(cluster, "apply", "--no-wait", "-f", ROOT / "examples/recipes/dns.yaml", *variables)
     return cluster.wait_all_running(1)[0]
 
@@ -115,8 +115,6 @@ def test_the_recipe_and_curl_work_in_an_open_cluster(cluster):
 @pytest.mark.root
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_token_is_private_has_only_its_rights_and_ends_with_the_assignment(cluster):
-    for directory in (cluster.directory, cluster.data, cluster.home(1)):
-        os.chmod(directory, 0o755)
     spec = {
         "name": "helper",
         "command": SLEEP,
@@ -132,6 +130,7 @@ def test_a_token_is_private_has_only_its_rights_and_ends_with_the_assignment(clu
         ("PUT", "/v1/names/own-name", {"address": "192.0.2.7"}, 201),
         ("PUT", "/v1/names/other", {"address": "192.0.2.7"}, 403),
         ("PUT", "/v1/children/own-child", {"command": SLEEP, "user": "nobody"}, 403),
+        ("PUT", "/v1/children/own-child", {"command": SLEEP}, 403),
         ("POST", "/v1/children/helper/stop", None, 403),
         ("POST", "/v1/certificates/metrics", {}, 403),
         ("GET", "/v1/tokens", None, 403),
