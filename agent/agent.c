@@ -12,6 +12,7 @@
 #include "lib/base/message.h"
 #include "lib/client/endpoints.h"
 #include "lib/model/json/json.h"
+#include "lib/model/spec/constraint.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
@@ -20,6 +21,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #define HTTP_DEFAULT "127.0.0.1:0"
@@ -91,6 +93,18 @@ static void describe_labels(Brood__AgentRegistration *registration, const char *
     registration->n_labels = count;
 }
 
+static void describe_platform(const struct agent *agent, Brood__AgentRegistration *registration)
+{
+    struct utsname system;
+    if (uname(&system) == 0) {
+        registration->arch = g_strdup(label_arch_of(system.machine));
+        registration->os = g_ascii_strdown(system.sysname, -1);
+    }
+    for (int i = 0; i < WARDEN_RESOURCES; i++)
+        if (agent->controllers.limits[i] == WARDEN_NO_FORCE)
+            MESSAGE_APPEND(registration, unenforced_limits, g_strdup(warden_resource_name(i)));
+}
+
 void agent_describe_identity(Brood__AgentRegistration *registration,
                              const struct identity *identity)
 {
@@ -128,6 +142,7 @@ static Brood__AgentRegistration *agent_describe(void *data)
     MESSAGE_SET(registration, spec_level, SPEC_LEVEL);
     registration->has_containment = TRUE;
     registration->containment = agent->weak ? BROOD__CONTAINMENT__WEAK : BROOD__CONTAINMENT__CGROUP;
+    describe_platform(agent, registration);
     describe_labels(registration, agent->options->labels);
     registration->has_weight = true;
     registration->weight = agent->options->weight;
@@ -449,6 +464,20 @@ static void open_cleanups(struct agent *agent)
     agent->cleanups = cleanups_open(&agent->loop, agent->store, agent->logs, &hooks);
 }
 
+static void report_findings(const Brood__ProcessFindings *findings, void *data)
+{
+    const struct agent *agent = data;
+    renewer_set_findings(session_renewer(agent->session), findings);
+}
+
+static void open_usage(struct agent *agent)
+{
+    const struct process_watch_hooks hooks = {
+        .data = agent, .child_changed = report_child, .findings = report_findings};
+    agent->usage = usage_open(&agent->loop, agent->options->name, agent->supervisor);
+    agent->process_watch = process_watch_open(&agent->loop, agent->supervisor, &hooks);
+}
+
 static char **blob_urls(void *data)
 {
     const struct agent *agent = data;
@@ -531,7 +560,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->data_watch =
         data_watch_open(&agent->loop, options->data_dir, agent->supervisor, report_child, agent);
     http_hooks.files = agent->files = child_files_open(agent);
-    agent->usage = usage_open(&agent->loop, options->name, agent->supervisor);
+    open_usage(agent);
     notify_path_remove_stale();
     agent->launch = launch_new(options->name, options->data_dir, options->ports);
     launch_set_default_user(agent->launch, options->default_user);
@@ -591,6 +620,7 @@ void agent_close(struct agent *agent)
     api_files_close(agent->api_files);
     agent_http_close(agent->http);
     usage_close(agent->usage);
+    process_watch_close(agent->process_watch);
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */
     states_close(agent->states);
     channels_close(agent->channels);

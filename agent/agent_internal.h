@@ -22,6 +22,7 @@
 #include "agent/start/launch.h"
 #include "agent/status_socket.h"
 #include "agent/store/store.h"
+#include "agent/usage/process_watch.h"
 #include "agent/usage/usage.h"
 #include "agent/warden_link.h"
 #include "lib/base/deadline.h"
@@ -91,6 +92,8 @@ struct agent {
     } measurement;
     uint64_t wrong_cluster_log_ms; /* earliest next "wrong cluster" warning */
     char *pid_file;
+    struct process_watch *process_watch;
+    struct warden_controllers controllers;
     bool weak;                       /* the warden has no cgroups */
     char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */
     bool ready;                      /* the warden has listed its processes */

@@ -595,6 +595,7 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     artifact_needs_show(agent->artifacts, &reported);
     reported.has_keeps_files = reported.keeps_files =
         data_watch_has_files(agent->data_watch, status);
+    reported.replaced_file = (char *)process_watch_replaced_file(agent->process_watch, status);
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, status->name);
     if (assignment != NULL && assignment->key != NULL) agent_watch_idle(agent);
     g_autoptr(GPtrArray) texts = g_ptr_array_new_with_free_func(g_free);

@@ -95,6 +95,7 @@ agent_libagent_a_SOURCES = \
 	agent/store/record_file.c agent/store/record_file.h \
 	agent/store/secret_files.c agent/store/secret_files.h \
 	agent/store/store.c agent/store/store.h \
+	agent/usage/process_watch.c agent/usage/process_watch.h \
 	agent/usage/sampler.c agent/usage/sampler.h \
 	agent/usage/usage.c agent/usage/usage.h
 # A health command starts as its child does.

@@ -28,6 +28,7 @@ static void on_hello(const struct warden_hello *message, void *data)
     const char *cgroup = agent->weak ? NULL : agent->cgroup;
     child_checks_set_cgroup(agent->checks, cgroup, warden_fenced_prefix(message->protocol));
     usage_start(agent->usage, cgroup, warden_fenced_prefix(message->protocol));
+    process_watch_start(agent->process_watch, cgroup, warden_fenced_prefix(message->protocol));
     /* A new warden has no lease. Give it the one that was saved when the previous warden died. */
     struct warden_lease *lease = &agent->inherited_lease;
     if (!store_take_lease(agent->store, lease) || message->lease.end_ms != 0)
@@ -42,6 +43,12 @@ static void on_hello(const struct warden_hello *message, void *data)
               "lease_left_ms=%" PRId64,
               message->child_count, agent->weak ? "weak" : "cgroup", message->agent_starts,
               end_ms > clock_boot_ms() ? (int64_t)(end_ms - clock_boot_ms()) : 0);
+}
+
+static void on_controllers(const struct warden_controllers *message, void *data)
+{
+    struct agent *agent = data;
+    agent->controllers = *message;
 }
 
 static struct supervisor_event event_about(enum supervisor_event_kind kind,
@@ -341,6 +348,7 @@ static void on_lost(void *data)
 
 const struct warden_link_hooks agent_warden_hooks = {
     .hello = on_hello,
+    .controllers = on_controllers,
     .child = on_child,
     .ready = on_ready,
     .started = on_started,

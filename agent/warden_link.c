@@ -106,6 +106,7 @@ static size_t size_of(uint32_t kind)
 {
     switch (kind) {
     case WARDEN_HELLO: return sizeof(struct warden_hello);
+    case WARDEN_CONTROLLERS: return sizeof(struct warden_controllers);
     case WARDEN_CHILD: return sizeof(struct warden_child);
     case WARDEN_STARTED: return sizeof(struct warden_started);
     case WARDEN_NOT_STARTED: return sizeof(struct warden_not_started);
@@ -152,6 +153,7 @@ static void dispatch(struct warden_link *link, const void *message,
     }
     switch (kind) {
     case WARDEN_HELLO: hooks->hello(message, hooks->data); break;
+    case WARDEN_CONTROLLERS: hooks->controllers(message, hooks->data); break;
     case WARDEN_CHILD: hooks->child(message, descriptors, descriptors[2], hooks->data); break;
     case WARDEN_READY: hooks->ready(hooks->data); break;
     case WARDEN_STARTED: hooks->started(message, descriptors, descriptors[2], hooks->data); break;

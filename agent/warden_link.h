@@ -14,6 +14,7 @@
 struct warden_link_hooks {
     void *data;
     void (*hello)(const struct warden_hello *message, void *data);
+    void (*controllers)(const struct warden_controllers *message, void *data);
     void (*child)(const struct warden_child *message, const int output[2], int channel, void *data);
     void (*ready)(void *data);
     void (*started)(const struct warden_started *message, const int output[2], int channel,

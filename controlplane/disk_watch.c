@@ -59,6 +59,7 @@ static void measure(uv_work_t *work)
         Brood__MachineResources resources = machine_resources(resources_measure(watch->data_dir));
         resources.total_bytes = 0;
         watch->state.condition = machine_condition(&resources, watch->state.condition);
+        replaced_code_find(getpid(), watch->state.replaced_file);
     }
     bool probes = watch->polls % ((watch->is_slow ? SLOW_PROBE_MS : PROBE_MS) / POLL_MS) == 0;
     watch->state.probe_ms = probes ? time_flush(watch->data_dir) : -1;

@@ -4,6 +4,7 @@
 #define BROOD_CONTROLPLANE_DISK_WATCH_H
 
 #include "controlplane/decide/disk_reserve.h"
+#include "lib/base/replaced_code.h"
 #include "lib/model/machine.h"
 #include <uv.h>
 
@@ -12,6 +13,7 @@ struct disk_state {
     uint64_t free_bytes, reserve_bytes;
     Brood__Machine__Condition condition; /* never LOW_SPACE, which `level` covers */
     int probe_ms; /* how long a flush took in this measurement; -1: none was tried */
+    char replaced_file[REPLACED_PATH_SIZE]; /* that this server still runs, or "" */
 };
 
 struct disk_watch;

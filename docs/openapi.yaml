@@ -3008,7 +3008,7 @@ paths:
     post:
       operationId: uncordonNode
       tags: ["nodes"]
-      summary: "Make a cordoned node, or one that was set aside, eligible again"
+      summary: "Let a cordoned, drained or avoided node receive children again"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -3077,27 +3077,6 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/nodes/{name}/undrain:
-    post:
-      operationId: undrainNode
-      tags: ["nodes"]
-      summary: "Let a drained node receive children again"
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-      responses:
-        "200":
-          description: "The node"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/confirm-dead:
     post:
@@ -4311,6 +4290,10 @@ components:
         witness: {"$ref": "#/components/schemas/Witness"}
         spec_level: {"type": "integer", "format": "int64", "minimum": 0, "description": "Which fields of a spec the agent supports. 1 adds artifacts, secrets, reloads, hooks and the sandbox. The default is 0."}
         shutting_down: {"type": "boolean", "description": "As in a report."}
+        arch: {"type": "string", "description": "The value of the label `arch`, such as `amd64` or `arm64`."}
+        os: {"type": "string", "description": "The value of the label `os`."}
+        unenforced_limits: {"type": "array", "items": {"type": "string"}, "description": "The limits for which the node has no cgroup controller: any of `memory`, `cpu` and `pids`."}
+        default_user: {"type": "string", "maxLength": 256, "description": "The user of children whose spec names none."}
     AgentReport:
       type: "object"
       required: ["session"]
@@ -4391,10 +4374,14 @@ components:
               path_hash: {"type": "integer", "format": "int64"}
               mark: {"type": "string"}
               filled: {"type": "boolean"}
+              mounted: {"type": "boolean", "nullable": true}
+              remote: {"type": "boolean", "nullable": true}
           description: "How to recognise its state directories on this node."
         due_at: {"type": "string", "format": "date-time", "nullable": true}
         key: {"type": "string", "nullable": true}
         key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With `key`: the index at which the key was created. The worker gets no files of an earlier key of the same name."}
+        dynamic_user: {"$ref": "#/components/schemas/DynamicUser"}
+        create_index: {"type": "integer", "format": "int64", "nullable": true, "description": "The index at which the child's workload or key was created. A removed one of the same name had another index."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "With `key`: the parameters that were given for it. The spec has the defaults."}
         workload: {"type": "string", "nullable": true, "description": "With `expose` in the spec: the service or child under whose name the proxy reaches the process."}
         route_secret: {"type": "string", "nullable": true, "description": "With `workload`: its secret, as in `GET /v1/proxy/routes`."}
@@ -4405,6 +4392,7 @@ components:
         per_node: {"type": "boolean", "nullable": true}
         order_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With `ordered`: siblings start in the order of this index, then of `order_place`, then of their names."}
         order_place: {"type": "integer", "format": "int64", "nullable": true}
+        forbids_root: {"type": "boolean", "nullable": true, "description": "A spec without `user` may come from a token that lacks the root right, so the node must not run it as root."}
     Assignments:
       type: "object"
       required: ["index", "session", "assignments", "states"]
@@ -4454,7 +4442,7 @@ components:
         csr: {"type": "string", "description": "A PKCS #10 request in PEM format. Only its public key is used."}
     Child:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key"]
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key"]
       properties:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         revision: {"type": "integer", "format": "int64", "description": "The revision of its workload that the child has."}
@@ -4480,6 +4468,7 @@ components:
         incarnation: {"type": "integer", "format": "int64", "nullable": true, "description": "Counts the starts within one epoch."}
         fence: {"type": "integer", "format": "int64", "nullable": true, "description": "The fencing token, for external resources: epoch · 65536 + incarnation."}
         pid: {"type": "integer", "format": "int64", "nullable": true}
+        user: {"type": "string", "nullable": true, "description": "The user that the child runs as; null if that depends on a node, and the child has none."}
         ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number."}
         address: {"type": "string", "nullable": true}
         restarts: {"type": "integer", "format": "int64"}
@@ -4561,7 +4550,8 @@ components:
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
-        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the agent's user.", "example": "www-data:adm"}
+        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user.", "example": "www-data:adm"}
+        dynamic_user: {"type": "boolean", "x-default": false, "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
         umask: {"type": "string", "x-default": "0022", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
@@ -4591,7 +4581,8 @@ components:
         schedule: {"$ref": "#/components/schemas/Schedule"}
         on_demand: {"$ref": "#/components/schemas/OnDemand"}
         placement: {"$ref": "#/components/schemas/Placement"}
-        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "x-default": "auto", "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data or on the only node, and fences others."}
+        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "x-default": "auto", "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data, has a shared directory or is on the only node, and fences others."}
+        may_run_twice: {"type": "boolean", "x-default": false, "description": "Allows a command whose work brood cannot stop, such as `docker run`, and gives up the promise of at most one instance. The partition policy `auto` then means `hold`, and `fence` is refused."}
         limits: {"$ref": "#/components/schemas/Limits"}
         logs: {"$ref": "#/components/schemas/LogLimits"}
         directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
@@ -4628,11 +4619,13 @@ components:
         ran_ms: {"type": "integer", "format": "int64"}
         ready: {"type": "boolean", "x-default": false}
         status_text: {"type": "string"}
+        user: {"type": "string", "description": "The user of its newest process. A report omits it if the spec or the node's registration names that user."}
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook"], "x-default": "none"}
         ended: {"type": "boolean", "x-default": false, "description": "All processes of this epoch are gone. The agent will not restart it, so this finishes the assignment."}
         limit_reached: {"type": "boolean", "x-default": false, "description": "With `ended`: the local restart budget is exhausted; the child may be tried on another node."}
         unkillable: {"type": "boolean", "x-default": false}
-        limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "The mechanism that enforces each limit while it runs: \"memory:cgroup1\", \"cpu:cgroup2\", \"pids:rlimit\", \"cpu:none\"."}
+        limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "The mechanism that enforces each limit while it runs: \"memory:cgroup1\", \"cpu:cgroup2\", \"pids:none\"."}
+        replaced_file: {"type": "string", "description": "A program or library that one of its processes still runs, although the file has been replaced."}
         good_ends: {"type": "integer", "format": "int64"}
         fetched: {"type": "integer", "format": "int64"}
         fetch_trouble: {"type": "string"}
@@ -4683,7 +4676,11 @@ components:
                   path_hash: {"type": "integer", "format": "int64"}
                   mark: {"type": "string"}
                   filled: {"type": "boolean"}
+                  mounted: {"type": "boolean", "nullable": true}
+                  remote: {"type": "boolean", "nullable": true}
             missing_data: {"type": "string"}
+            data_wait_round: {"type": "integer", "format": "int64"}
+            storage_warning: {"type": "string"}
         leftovers: {"type": "string"}
         reloaded_index: {"type": "integer", "format": "int64"}
         reload_trouble: {"type": "string"}
@@ -4697,6 +4694,8 @@ components:
               path_hash: {"type": "integer", "format": "int64"}
               mark: {"type": "string"}
               filled: {"type": "boolean"}
+              mounted: {"type": "boolean", "nullable": true}
+              remote: {"type": "boolean", "nullable": true}
         keeps_files: {"type": "boolean"}
         awaits_dependents: {"type": "boolean", "description": "Its stop is waiting until the children that depend on it have stopped."}
         idle: {"type": "boolean", "description": "A worker has not been used for its `idle_ms`. The agent repeats this after each further period."}
@@ -4948,6 +4947,14 @@ components:
       properties:
         deadline_ms: {"type": "integer", "format": "int64", "description": "Time within which every child must have stopped. Replicas wait for their availability budget only as long as that leaves them their time to stop. An earlier deadline of the same drain still applies."}
         force: {"type": "boolean", "description": "Stop all children at once, regardless of availability budgets and of whether they fit elsewhere."}
+    DynamicUser:
+      type: "object"
+      nullable: true
+      description: "The user of a child whose spec has `dynamic_user`."
+      properties:
+        owner: {"type": "string", "nullable": true, "description": "Whose user it is: `SUPERVISOR/WORKLOAD`, or `WORKER@KEY_INDEX` for a key."}
+        uid: {"type": "integer", "format": "int64", "nullable": true, "description": "The uid and gid that the node uses, unless they belong to someone else there."}
+        key_number: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a key: its serial number. The agent returns it when it registers."}
     Event:
       type: "object"
       required: ["index", "at", "topic", "type", "name", "state", "previous_state", "node", "previous_node", "reason", "epoch", "incarnation", "supervisor", "pid", "by", "from", "request_id", "previous_supervisor"]
@@ -5134,6 +5141,13 @@ components:
         assignments_index: {"type": "integer", "format": "int64", "description": "The index of the last assignments that the agent has received in this session, or 0. If it is present, the leader checks that the node receives its assignments and its grants."}
         clock_ms: {"type": "integer", "format": "int64", "description": "The node's time of day, in milliseconds since 1970. It is used only to report clock skew."}
         since_fence_ms: {"type": "integer", "format": "int64", "description": "Time since the node last stopped a child because its lease was expiring."}
+        findings:
+          type: "object"
+          description: "Absent if there are none."
+          properties:
+            agent_replaced_file: {"type": "string", "description": "A program or library that the agent still runs, although the file has been replaced."}
+            warden_replaced_file: {"type": "string", "description": "The same for the warden."}
+            unkillable_child: {"type": "string", "description": "A child with a process that has survived SIGKILL. It may no longer be assigned to the node."}
     LeaseTerms:
       type: "object"
       nullable: true
@@ -5180,7 +5194,7 @@ components:
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
     ListedChild:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key"]
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key"]
       properties:
         spec: {"$ref": "#/components/schemas/ListedSpec"}
         revision: {"type": "integer", "format": "int64", "description": "The revision of its workload that the child has."}
@@ -5206,6 +5220,7 @@ components:
         incarnation: {"type": "integer", "format": "int64", "nullable": true, "description": "Counts the starts within one epoch."}
         fence: {"type": "integer", "format": "int64", "nullable": true, "description": "The fencing token, for external resources: epoch · 65536 + incarnation."}
         pid: {"type": "integer", "format": "int64", "nullable": true}
+        user: {"type": "string", "nullable": true, "description": "The user that the child runs as; null if that depends on a node, and the child has none."}
         ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number."}
         address: {"type": "string", "nullable": true}
         restarts: {"type": "integer", "format": "int64"}
@@ -5306,7 +5321,8 @@ components:
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
-        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the agent's user."}
+        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user."}
+        dynamic_user: {"type": "boolean", "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
         umask: {"type": "string", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
@@ -5336,7 +5352,8 @@ components:
         schedule: {"$ref": "#/components/schemas/StoredSchedule"}
         on_demand: {"$ref": "#/components/schemas/StoredOnDemand"}
         placement: {"$ref": "#/components/schemas/StoredPlacement"}
-        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data or on the only node, and fences others."}
+        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data, has a shared directory or is on the only node, and fences others."}
+        may_run_twice: {"type": "boolean", "description": "Allows a command whose work brood cannot stop, such as `docker run`, and gives up the promise of at most one instance. The partition policy `auto` then means `hold`, and `fence` is refused."}
         limits: {"$ref": "#/components/schemas/StoredLimits"}
         logs: {"$ref": "#/components/schemas/StoredLogLimits"}
         directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
@@ -5359,6 +5376,7 @@ components:
         ends: {"type": "integer", "format": "int64", "nullable": true, "description": "How many processes of this epoch have failed."}
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Its memory limit."}
         key: {"type": "string", "nullable": true, "description": "Of a worker: its key."}
+        key_number: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker with a dynamic user: the serial number of its key."}
         key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker: the index at which its key was created."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}}
     LogLimits:
@@ -5386,8 +5404,10 @@ components:
       properties:
         type: {"type": "string", "enum": ["runtime", "state", "cache", "logs", "configuration"], "x-default": "runtime", "description": "Selects the parent directory: `/run`, `/var/lib`, `/var/cache`, `/var/log` or `/etc`."}
         path: {"type": "string", "description": "A relative path, such as `db-${BROOD_REPLICA}`. Required.", "example": "redis"}
-        mode: {"type": "string", "x-default": "0755", "description": "The permissions, in octal."}
+        mode: {"type": "string", "nullable": true, "description": "The permissions, in octal. The default is `0700` for a `state` directory and for those of a dynamic user, and otherwise `0755`.", "example": "0750"}
         preserve: {"type": "boolean", "x-default": false, "description": "Keeps a `runtime` directory after a stop. Other types are never deleted."}
+        shared: {"type": "boolean", "x-default": false, "description": "This `state` directory is on storage that several nodes mount."}
+        confined: {"type": "boolean", "nullable": true, "description": "The directory takes nothing from the system or from other users. It is set for a directory that is added by a token that may not deploy as root, and later specs inherit it."}
     Manifest:
       type: "object"
       required: ["children"]
@@ -5487,7 +5507,7 @@ components:
         notifier_error: {"type": "string", "maxLength": 1024, "description": "Why `brood cluster notify`, which keeps its state under this name, cannot deliver messages. It is reported as a problem."}
     Node:
       type: "object"
-      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "lease_remaining_ms", "children", "version", "containment", "boot_id", "session", "create_index", "modify_index", "weight", "memory_bytes", "memory_committed_bytes", "penalty", "condition", "resources", "drain_deadline_at"]
+      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "lease_remaining_ms", "children", "version", "containment", "unenforced_limits", "boot_id", "session", "create_index", "modify_index", "weight", "memory_bytes", "memory_committed_bytes", "penalty", "condition", "resources", "drain_deadline_at"]
       properties:
         name: {"type": "string"}
         id: {"type": "string"}
@@ -5501,6 +5521,7 @@ components:
         children: {"type": "integer", "format": "int64"}
         version: {"type": "string"}
         containment: {"type": "string", "enum": ["cgroup", "weak"]}
+        unenforced_limits: {"type": "array", "items": {"type": "string"}, "description": "The limits that the node cannot enforce, because it has no cgroup controller for them: any of `memory`, `cpu` and `pids`."}
         boot_id: {"type": "string"}
         session: {"type": "integer", "format": "int64"}
         create_index: {"type": "integer", "format": "int64"}
@@ -5541,8 +5562,8 @@ components:
       type: "object"
       additionalProperties: false
       properties:
-        labels: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Map of strings. Replaces the agent's labels. On a cluster without tokens, this lasts only until the agent is started with different ones."}
-        eligible: {"type": "boolean"}
+        labels: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Map of strings. Replaces all labels except `arch` and `os`; an empty map removes them. On a cluster without tokens, this lasts only until the agent is started with different ones."}
+        eligible: {"type": "boolean", "description": "false cordons the node. true uncordons it, which also ends a drain."}
         weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "Replaces the agent's weight. On a cluster without tokens, this lasts only until the agent registers again."}
     NodeRemoval:
       type: "object"
@@ -5603,7 +5624,7 @@ components:
         prefer: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints that preferred nodes meet."}
         apart_from: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Children, or `group:NAME`, whose nodes are excluded."}
         same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on the same node, and moves with the other child. It is pending while the other child has no node. The name of a service is rejected, and so is a cycle. It requires the right `operate` for that name."}
-        bind_to_data: {"type": "boolean", "nullable": true, "description": "Starts the child only on the node that has its data. It is true by default with a `state` directory."}
+        bind_to_data: {"type": "boolean", "nullable": true, "description": "Starts the child only on the node that has its data. It is true by default with a `state` directory that is not `shared`."}
         strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "x-default": "spread", "description": "`spread` chooses the least loaded node, and `binpack` the fullest. `ring` chooses by a hash of the name."}
     Placing:
       type: "object"
@@ -5644,7 +5665,7 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     PlanStep:
       type: "object"
-      required: ["name", "action", "restarts", "reloads", "changes", "revision", "moves", "reason", "warnings", "service", "count", "previous_count", "returns_to"]
+      required: ["name", "action", "restarts", "reloads", "changes", "revision", "moves", "reason", "warnings", "privileged_field", "service", "count", "previous_count", "returns_to"]
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
@@ -5655,6 +5676,7 @@ components:
         moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node, or because its new memory limit does not fit there."}
         reason: {"type": "string", "nullable": true, "description": "Why the child moves, or why it stays on a node that its placement excludes."}
         warnings: {"type": "array", "items": {"type": "string"}, "description": "Warnings about what the spec requires and the cluster lacks: a label, a node, enough memory, or the child of same_node_as."}
+        privileged_field: {"type": "string", "nullable": true, "description": "The JSON Pointer of a field by which the spec uses root's privileges, such as `/user`; null if there is none."}
         service: {"type": "boolean", "description": "The step is for a service and all its replicas."}
         count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: its replicas after the change."}
         previous_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: the replicas that exist now."}
@@ -6168,7 +6190,7 @@ components:
     StoredChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
-      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
+      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "dynamic_user", "umask", "env", "env_files", "secrets", "ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
       properties:
         name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
         supervisor: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
@@ -6179,7 +6201,8 @@ components:
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
-        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the agent's user."}
+        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user."}
+        dynamic_user: {"type": "boolean", "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
         umask: {"type": "string", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
@@ -6209,7 +6232,8 @@ components:
         schedule: {"$ref": "#/components/schemas/StoredSchedule"}
         on_demand: {"$ref": "#/components/schemas/StoredOnDemand"}
         placement: {"$ref": "#/components/schemas/StoredPlacement"}
-        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data or on the only node, and fences others."}
+        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data, has a shared directory or is on the only node, and fences others."}
+        may_run_twice: {"type": "boolean", "description": "Allows a command whose work brood cannot stop, such as `docker run`, and gives up the promise of at most one instance. The partition policy `auto` then means `hold`, and `fence` is refused."}
         limits: {"$ref": "#/components/schemas/StoredLimits"}
         logs: {"$ref": "#/components/schemas/StoredLogLimits"}
         directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
@@ -6292,12 +6316,14 @@ components:
     StoredManagedDirectory:
       type: "object"
       description: "Created before each start, for the child's user, like systemd's RuntimeDirectory= etc. and their variables."
-      required: ["type", "path", "mode", "preserve"]
+      required: ["type", "path", "mode", "preserve", "shared", "confined"]
       properties:
         type: {"type": "string", "enum": ["runtime", "state", "cache", "logs", "configuration"], "description": "Selects the parent directory: `/run`, `/var/lib`, `/var/cache`, `/var/log` or `/etc`."}
         path: {"type": "string", "description": "A relative path, such as `db-${BROOD_REPLICA}`. Required."}
-        mode: {"type": "string", "description": "The permissions, in octal."}
+        mode: {"type": "string", "nullable": true, "description": "The permissions, in octal. The default is `0700` for a `state` directory and for those of a dynamic user, and otherwise `0755`."}
         preserve: {"type": "boolean", "description": "Keeps a `runtime` directory after a stop. Other types are never deleted."}
+        shared: {"type": "boolean", "description": "This `state` directory is on storage that several nodes mount."}
+        confined: {"type": "boolean", "nullable": true, "description": "The directory takes nothing from the system or from other users. It is set for a directory that is added by a token that may not deploy as root, and later specs inherit it."}
     StoredOnDemand:
       type: "object"
       nullable: true
@@ -6329,7 +6355,7 @@ components:
         prefer: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints that preferred nodes meet."}
         apart_from: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Children, or `group:NAME`, whose nodes are excluded."}
         same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on the same node, and moves with the other child. It is pending while the other child has no node. The name of a service is rejected, and so is a cycle. It requires the right `operate` for that name."}
-        bind_to_data: {"type": "boolean", "nullable": true, "description": "Starts the child only on the node that has its data. It is true by default with a `state` directory."}
+        bind_to_data: {"type": "boolean", "nullable": true, "description": "Starts the child only on the node that has its data. It is true by default with a `state` directory that is not `shared`."}
         strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "description": "`spread` chooses the least loaded node, and `binpack` the fullest. `ring` chooses by a hash of the name."}
     StoredProcessSpec:
       type: "object"

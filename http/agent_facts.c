@@ -29,12 +29,24 @@ void agent_facts_free(struct agent_facts *facts)
     g_free(facts);
 }
 
-static void copy_error(char copy[TLS_ERROR_SIZE], const char *error)
+static void copy_text(char *copy, size_t size, const char *text)
 {
     const char *end;
-    g_strlcpy(copy, error != NULL ? error : "", TLS_ERROR_SIZE);
+    g_strlcpy(copy, text != NULL ? text : "", size);
     g_utf8_validate(copy, -1, &end); /* the last character may have been cut */
     copy[end - copy] = '\0';
+}
+
+static struct process_facts copy_findings(const Brood__ProcessFindings *findings)
+{
+    struct process_facts copy = {0};
+    if (findings == NULL) return copy;
+    copy_text(copy.agent_replaced_file, sizeof copy.agent_replaced_file,
+              findings->agent_replaced_file);
+    copy_text(copy.warden_replaced_file, sizeof copy.warden_replaced_file,
+              findings->warden_replaced_file);
+    copy_text(copy.unkillable_child, sizeof copy.unkillable_child, findings->unkillable_child);
+    return copy;
 }
 
 void agent_facts_note(struct agent_facts *facts, const char *node, const struct tls_identity *shown,
@@ -49,9 +61,11 @@ void agent_facts_note(struct agent_facts *facts, const char *node, const struct 
     }
     if (shown->issued_s > fact->validity.from_s) fact->attempts = (struct renewal_attempts){0};
     fact->validity = (struct validity){shown->issued_s, shown->expires_s};
-    copy_error(fact->error, request->credentials_error);
-    copy_error(fact->renewal_error, request->renewal_error);
+    copy_text(fact->error, sizeof fact->error, request->credentials_error);
+    copy_text(fact->renewal_error, sizeof fact->renewal_error, request->renewal_error);
     fact->authority_version = shown->authority_version;
+    fact->session = request->session;
+    fact->processes = copy_findings(request->findings);
 }
 
 bool agent_facts_ask_renewal(struct agent_facts *facts, const char *node,
@@ -70,6 +84,14 @@ struct agent_fact agent_facts_get(struct agent_facts *facts, const char *node)
     LOCK_SCOPE(&facts->mutex);
     const struct agent_fact *fact = g_hash_table_lookup(facts->by_node, node);
     return fact != NULL ? *fact : (struct agent_fact){0};
+}
+
+struct process_facts agent_facts_processes(struct agent_facts *facts,
+                                           const struct node_record *node)
+{
+    struct agent_fact fact = agent_facts_get(facts, node->name);
+    bool is_current = fact.session == node->session && !node_is_gone(node);
+    return is_current ? fact.processes : (struct process_facts){0};
 }
 
 static void on_probed(const struct client_response *response, void *data)

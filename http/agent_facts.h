@@ -1,9 +1,10 @@
-/* agent_facts.h — what the leader knows about each agent's certificate and HTTP port. Renewals show
- * the former. The latter needs probes, because the agent opens the connection for its renewals.
- * Not replicated. Any thread; take the state's lock first. */
+/* agent_facts.h — what the leader knows about each agent's certificate, processes and HTTP port.
+ * Renewals show the first two. The port needs probes, because the agent opens the connection for
+ * its renewals. Not replicated. Any thread; take the state's lock first. */
 #ifndef BROOD_HTTP_AGENT_FACTS_H
 #define BROOD_HTTP_AGENT_FACTS_H
 
+#include "controlplane/decide/cluster_problems.h"
 #include "http/request.h"
 #include "lib/model/auth/renewal.h"
 #include "lib/tls/watch.h"
@@ -18,6 +19,8 @@ struct agent_fact {
     char renewal_error[TLS_ERROR_SIZE]; /* why the last of them failed, or "" */
     unsigned failed_probes;             /* in a row */
     uint64_t probe_due_ms;
+    uint64_t session; /* in which it has reported `processes` */
+    struct process_facts processes;
 };
 struct agent_facts *agent_facts_new(void);
 void agent_facts_free(struct agent_facts *facts);
@@ -31,6 +34,9 @@ bool agent_facts_ask_renewal(struct agent_facts *facts, const char *node,
                              uint64_t authority_version);
 /* A copy; all zero if the node has not renewed its lease here. */
 struct agent_fact agent_facts_get(struct agent_facts *facts, const char *node);
+/* What the node has reported in its current session; empty if it is gone. */
+struct process_facts agent_facts_processes(struct agent_facts *facts,
+                                           const struct node_record *node);
 /* Forgets removed nodes, and begins at most one probe. Takes the state's read lock. */
 void agent_facts_tick(struct agent_facts *facts, struct http_thread *thread);
 

@@ -9,6 +9,7 @@
 #include "http/reading.h"
 #include "http/response.h"
 #include "http/waiting.h"
+#include "lib/base/message.h"
 #include "lib/httpd/connections.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/auth/secrets.h"
@@ -464,6 +465,29 @@ void *request_decode(struct request *request, const ProtobufCMessageDescriptor *
 void *request_decode_tolerant(struct request *request, const ProtobufCMessageDescriptor *type)
 {
     return decode_by(json_decode_tolerant, request, type);
+}
+
+void *request_decode_patch(struct request *request, const ProtobufCMessageDescriptor *type,
+                           cJSON **fields)
+{
+    bool is_empty = request->body == NULL || request->body->len == 0;
+    g_autoptr(cJSON) body = is_empty ? cJSON_CreateObject() : request_parse_body(request);
+    if (body == NULL) return NULL;
+    struct fault fault = {.code = FAULT_NONE};
+    message_autofree ProtobufCMessage *patch = json_decode(type, body, "", &fault);
+    if (patch == NULL) {
+        response_fault(request, &fault);
+        return NULL;
+    }
+    JSON_EACH (field, body) {
+        if (!cJSON_IsNull(field)) continue;
+        g_autofree char *path = g_strconcat("/", field->string, NULL);
+        response_problem(request, FAULT_INVALID, path,
+                         "'%s' must not be null; omit it to leave it unchanged", field->string);
+        return NULL;
+    }
+    if (fields != NULL) *fields = g_steal_pointer(&body);
+    return g_steal_pointer(&patch);
 }
 
 cJSON *request_parse_body(struct request *request)

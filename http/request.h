@@ -160,6 +160,12 @@ void *request_decode(struct request *request, const ProtobufCMessageDescriptor *
 /* The same for what another part of brood sends: see json_decode_tolerant. */
 void *request_decode_tolerant(struct request *request, const ProtobufCMessageDescriptor *type);
 
+/* Like request_decode, for a PATCH. It refuses a field that is null, which one client would send to
+ * keep a value and another to remove it. A message cannot tell an empty list or map from an absent
+ * one, so on success `*fields` is set to the body, for cJSON_Delete. `fields` may be NULL. */
+void *request_decode_patch(struct request *request, const ProtobufCMessageDescriptor *type,
+                           cJSON **fields);
+
 /* The body as a tree for cJSON_Delete; a missing body is an error. NULL after responding with a
  * problem. */
 cJSON *request_parse_body(struct request *request);

@@ -182,13 +182,12 @@ function describeDrain({steps, blocked, data_left_behind}) {
 const node_actions = {
   cordon: {done: 'accepts no new children'},
   uncordon: {done: 'accepts children again'},
-  undrain: {done: 'accepts children again'},
   drain: {
     done: 'is draining',
     question: (node) => ({
       title: `Drain ${node.name}?`,
       confirm: 'Drain',
-      text: 'The node accepts no children until it is undrained.',
+      text: 'The node accepts no children until it is uncordoned.',
       describe: describeDrain
     })
   },
@@ -224,7 +223,7 @@ async function nodeAction(kind, node) {
 
 const problem_rights = {
   start: 'operate',
-  undrain: 'operate',
+  uncordon: 'operate',
   scale: 'deploy',
   rollback: 'deploy',
   'confirm-dead': 'admin',
@@ -254,7 +253,7 @@ async function problemAction(action) {
     case 'open':
       location.hash = action.href;
       break;
-    case 'undrain':
+    case 'uncordon':
     case 'confirm-dead':
     case 'forget':
       await nodeAction(action.kind, {name: action.node});

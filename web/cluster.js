@@ -109,10 +109,10 @@ export class ClusterView {
     redraw(part(item, 'state'), state, () => [stateElement(state)]);
     const drained = node.state === 'draining' || node.state === 'drained';
     const button = part(item, 'drain');
-    setText(button, drained ? 'Undrain' : 'Drain');
+    setText(button, drained ? 'Uncordon' : 'Drain');
     button.hidden =
         !may('operate') || !(drained || node.state === 'ready' || node.state === 'silent');
-    button.onclick = () => this.#actions.node(drained ? 'undrain' : 'drain', node);
+    button.onclick = () => this.#actions.node(drained ? 'uncordon' : 'drain', node);
     const left = this.#store.away ? null : node.lease_remaining_ms;
     const lease = this.#store.cluster?.lease_ms || 15000;
     const share = Math.min(1, Math.max(0, left ?? 0) / lease);

@@ -160,7 +160,7 @@ function buttonsOf({state, eligible, children}) {
   return [
     operator && state === 'ready' && (eligible ? ['cordon', 'Cordon'] : ['uncordon', 'Uncordon']),
     operator && (state === 'ready' || state === 'silent') && ['drain', 'Drain…'],
-    operator && (state === 'draining' || state === 'drained') && ['undrain', 'Undrain'],
+    operator && (state === 'draining' || state === 'drained') && ['uncordon', 'Uncordon'],
     may('admin') && away && children > 0 && ['confirm-dead', 'Confirm it is dead…'],
     may('admin') && (state === 'lost' || state === 'left') && children === 0 &&
         ['forget', 'Forget…'],

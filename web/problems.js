@@ -142,7 +142,7 @@ function nodeProblem({code, subject, child_count: count}, store) {
 }
 
 const isDrained = (node) => node?.state === 'drained' || node?.state === 'draining';
-const undrain = ({name}) => ({kind: 'undrain', node: name, label: `Undrain ${name}`});
+const uncordon = ({name}) => ({kind: 'uncordon', node: name, label: `Uncordon ${name}`});
 
 function childProblem(item, {children, nodes}) {
   const name = firstChild(item);
@@ -150,7 +150,7 @@ function childProblem(item, {children, nodes}) {
   const drained = ['node', 'data'].includes(waiting_for) && nodes.find(isDrained);
   let action = {kind: 'open', href: childAddress(name), label: 'Open'};
   if (state === 'failed') action = {kind: 'start', child: name, label: 'Start again'};
-  else if (drained) action = undrain(drained);
+  else if (drained) action = uncordon(drained);
   else if (['backoff', 'starting', 'running'].includes(state))
     action = {kind: 'open', href: childAddress(name, 'logs'), label: 'Read its log'};
   return {action, restartAt: restart_at};
@@ -160,7 +160,7 @@ function dataProblem(item, {children, nodes}) {
   const name = firstChild(item);
   const home = nodes.find((node) => node.name === children.get(name)?.binding?.node);
   return {
-    action: isDrained(home) ? undrain(home)
+    action: isDrained(home) ? uncordon(home)
                             : {kind: 'open', href: childAddress(name), label: 'Open'}
   };
 }

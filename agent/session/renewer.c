@@ -77,6 +77,7 @@ struct renewer {
     struct lease_view view;
     bool view_changed, given_up;
     char *certificate_error;           /* NULL: none */
+    Brood__ProcessFindings *findings;  /* NULL: none */
     Brood__MachineResources resources; /* all zero once they have been sent */
     atomic_bool leaving, reports_pending, records_stale;
     _Atomic uint64_t assignments_index, fenced_ms; /* 0: none */
@@ -309,6 +310,8 @@ static bool send_renewal(struct renewer *renewer, const char *server,
     Brood__MachineResources resources = renewer->resources;
     renewer->resources = (Brood__MachineResources){0};
     g_autofree char *certificate_error = g_strdup(renewer->certificate_error);
+    message_autofree Brood__ProcessFindings *findings =
+        renewer->findings != NULL ? message_copy(&renewer->findings->base) : NULL;
     g_mutex_unlock(&renewer->mutex);
     if (resources.base.descriptor != NULL) request.resources = &resources;
     MESSAGE_SET(&request, assignments_index, renewer->assignments_index);
@@ -321,6 +324,7 @@ static bool send_renewal(struct renewer *renewer, const char *server,
     g_autofree char *credentials_error = get_credentials_error(renewer);
     request.credentials_error = credentials_error;
     request.renewal_error = certificate_error;
+    request.findings = findings;
     lease_holder_fill_request(renewer->holder, &request, &report);
     attempt->is_overdue = is_overdue(renewer);
     attempt->is_superseded = false;
@@ -484,6 +488,14 @@ void renewer_set_certificate_error(struct renewer *renewer, const char *error)
     renewer->certificate_error = error != NULL ? g_utf8_make_valid(error, -1) : NULL;
 }
 
+void renewer_set_findings(struct renewer *renewer, const Brood__ProcessFindings *findings)
+{
+    bool is_empty = protobuf_c_message_get_packed_size(&findings->base) == 0;
+    LOCK_SCOPE(&renewer->mutex);
+    message_free(renewer->findings);
+    renewer->findings = is_empty ? NULL : message_copy(&findings->base);
+}
+
 void renewer_set_resources(struct renewer *renewer, const Brood__MachineResources *resources)
 {
     LOCK_SCOPE(&renewer->mutex);
@@ -531,6 +543,7 @@ static void renewer_free(uv_handle_t *handle)
     g_free(renewer->cluster_id);
     g_free(renewer->balancer);
     g_free(renewer->certificate_error);
+    message_free(renewer->findings);
     g_free(renewer->node);
     g_free(renewer);
 }

@@ -63,6 +63,8 @@ void renewer_note_fence(struct renewer *renewer);
 void renewer_set_reports_pending(struct renewer *renewer, bool pending);
 /* Why the node's certificate could not be renewed, or NULL. Renewals pass a copy to the leader. */
 void renewer_set_certificate_error(struct renewer *renewer, const char *error);
+/* Copies the findings, which every renewal repeats until they are replaced. */
+void renewer_set_findings(struct renewer *renewer, const Brood__ProcessFindings *findings);
 /* Copies a measurement, for the next renewal. */
 void renewer_set_resources(struct renewer *renewer, const Brood__MachineResources *resources);
 /* Whether an exit or a removal cannot be recorded. If that lasts, the leader lets the lease expire.

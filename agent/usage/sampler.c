@@ -176,16 +176,20 @@ static void read_io(struct meter *meter, const GArray *pids, struct usage_sample
 
 /* ---------------------------------------------------------------- with a cgroup */
 
+static struct process_owner owner_of(const struct sampler_target *target)
+{
+    return (struct process_owner){.cgroup = target->cgroup,
+                                  .prefix = target->prefix,
+                                  .name = target->subject.name,
+                                  .epoch = target->subject.epoch,
+                                  .incarnation = target->subject.incarnation,
+                                  .pid = target->subject.pid};
+}
+
 /* Returns the pids of the child's processes, for g_array_unref. */
 static GArray *read_cgroup(const struct sampler_target *target, struct usage_sample *sample)
 {
-    const struct usage_subject *subject = &target->subject;
-    struct process_owner owner = {.cgroup = target->cgroup,
-                                  .prefix = target->prefix,
-                                  .name = subject->name,
-                                  .epoch = subject->epoch,
-                                  .incarnation = subject->incarnation,
-                                  .pid = subject->pid};
+    struct process_owner owner = owner_of(target);
     g_autofree char *directory = process_owner_cgroup(&owner);
     char text[TEXT_SIZE];
     uint64_t cache;
@@ -328,4 +332,23 @@ GArray *sampler_read_children(struct sampler *sampler, const GArray *targets)
         g_array_append_val(samples, sample);
     }
     return samples;
+}
+
+GPtrArray *sampler_list_processes(const GArray *targets)
+{
+    GPtrArray *lists = g_ptr_array_new_with_free_func((GDestroyNotify)g_array_unref);
+    g_autoptr(GHashTable) members = find_members(targets);
+    EACH_ELEMENT (const struct sampler_target, target, targets) {
+        const GArray *found = g_hash_table_lookup(members, GINT_TO_POINTER(target->subject.pid));
+        if (found == NULL) {
+            struct process_owner owner = owner_of(target);
+            g_ptr_array_add(lists, process_owner_pids(&owner));
+            continue;
+        }
+        GArray *pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
+        EACH_ELEMENT (const struct process_stat, stat, found)
+            g_array_append_val(pids, stat->pid);
+        g_ptr_array_add(lists, pids);
+    }
+    return lists;
 }

@@ -24,5 +24,8 @@ struct usage_sample sampler_read_node(void);
 /* Returns a struct usage_sample for each struct sampler_target, for g_array_unref. What cannot be
  * read is USAGE_UNKNOWN. Children that are not among the targets are forgotten. */
 GArray *sampler_read_children(struct sampler *sampler, const GArray *targets);
+/* Returns a GArray of pid_t for each struct sampler_target, for g_ptr_array_unref. It has no state,
+ * and may run beside the other functions. */
+GPtrArray *sampler_list_processes(const GArray *targets);
 
 #endif

@@ -1,5 +1,6 @@
 #include "agent/warden/link.h"
 #include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/kernel/limits.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/warden_log.h"
 #include <errno.h>
@@ -13,7 +14,7 @@
 #define RETRY_MS 10 /* after ETOOMANYREFS, whose end no event signals */
 
 /* What a new agent receives, in this order. */
-enum phase { PHASE_HELLO, PHASE_CHILDREN, PHASE_READY, PHASE_EVENTS };
+enum phase { PHASE_HELLO, PHASE_CONTROLLERS, PHASE_CHILDREN, PHASE_READY, PHASE_EVENTS };
 
 static struct {
     int socket; /* -1: no agent is there */
@@ -207,11 +208,24 @@ static bool send_watchdog(void)
     return true;
 }
 
+static bool send_controllers(void)
+{
+    struct warden_controllers message = {.header =
+                                             warden_header(WARDEN_CONTROLLERS, sizeof message)};
+    for (int i = 0; i < WARDEN_RESOURCES; i++)
+        message.limits[i] = (uint8_t)limits_mechanism((enum warden_resource)i);
+    return send_message(&message, sizeof message, NULL);
+}
+
 /* Sends HELLO, the list of processes, and READY. False: the socket is full. */
 static bool introduce(void)
 {
     if (agent.phase == PHASE_HELLO) {
         if (!send_message(&agent.hello, sizeof agent.hello, NULL)) return false;
+        agent.phase = PHASE_CONTROLLERS;
+    }
+    if (agent.phase == PHASE_CONTROLLERS) {
+        if (!send_controllers()) return false;
         agent.phase = PHASE_CHILDREN;
     }
     if (!send_watchdog()) return false;

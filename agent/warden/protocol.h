@@ -125,6 +125,8 @@ enum warden_message_kind {
                          the child's end of its original channel. Ordered like WARDEN_NOTIFY */
     /* agent → warden */
     WARDEN_START_JOB, /* as WARDEN_START, but subprocesses get time to finish: see warden_rest_ms */
+    /* warden → agent */
+    WARDEN_CONTROLLERS, /* struct warden_controllers: directly after HELLO */
 };
 
 /* A runner (agent/runner/) stands between the warden and a program. Instead of the program's
@@ -141,12 +143,19 @@ enum runner_request {
 
 /* The resources that can be limited. */
 enum warden_resource { WARDEN_MEMORY, WARDEN_CPU, WARDEN_PIDS, WARDEN_RESOURCES };
+/* The name of a resource, which is also that of its cgroup controller. */
+static inline const char *warden_resource_name(enum warden_resource resource)
+{
+    static const char *const names[WARDEN_RESOURCES] = {
+        [WARDEN_MEMORY] = "memory", [WARDEN_CPU] = "cpu", [WARDEN_PIDS] = "pids"};
+    return names[resource];
+}
+
 /* The mechanism that enforces a limit. */
 enum warden_force {
     WARDEN_UNLIMITED, /* none was requested */
     WARDEN_CGROUP2,   /* by a controller of its cgroup */
     WARDEN_CGROUP1,   /* by a cgroup in that controller's own hierarchy */
-    WARDEN_RLIMIT,    /* RLIMIT_AS for each process; RLIMIT_NPROC for the user */
     WARDEN_NO_FORCE,  /* not enforced on this machine */
 };
 /* Whether the kernel killed a process of the child because there was no memory. */
@@ -291,6 +300,11 @@ struct warden_hello {
     uint32_t child_count;            /* how many WARDEN_CHILD follow */
     uint32_t agent_starts;           /* how often an agent was started before this one */
     char cgroup[WARDEN_CGROUP_SIZE]; /* where the children's cgroups are made; "" when weak */
+};
+
+struct warden_controllers {
+    struct warden_header header;
+    uint8_t limits[WARDEN_RESOURCES + 1]; /* the enum warden_force that a limit would get */
 };
 
 struct warden_child {

@@ -231,6 +231,9 @@ static bool check_options(void)
                 EXIT_USAGE,
                 "--label: invalid key '%s': must be 1 to 63 letters, digits, '.', '_', '-' or '/'",
                 key);
+        if (label_is_platform(key))
+            return command_reject(EXIT_USAGE,
+                                  "--label: '%s' is reserved; the agent reports it by itself", key);
         if (strcmp(key, LABEL_NODE) == 0 && strcmp(equals + 1, options.name) != 0)
             return command_reject(EXIT_USAGE,
                                   "--label: '" LABEL_NODE "' is reserved for the node's name");

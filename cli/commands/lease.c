@@ -71,7 +71,8 @@ static int fail_pending(const Brood__Cluster *cluster)
 static int change(struct api *api, const Brood__ClusterPatch *patch,
                   void (*print)(const Brood__Cluster *cluster))
 {
-    g_autofree char *body = json_encode_text(&patch->base, NULL);
+    g_autoptr(cJSON) fields = json_encode_set_fields(&patch->base);
+    g_autofree char *body = cJSON_PrintUnformatted(fields);
     struct api_request request = {.method = "PATCH", .path = "/v1/cluster", .body = body};
     g_auto(api_response) response = {0};
     if (!api_send(api, &request, &response)) return api_fail(&response);

@@ -11,7 +11,7 @@
 #define NO_WEIGHT G_MININT
 
 static struct {
-    bool wait, no_wait, dry_run, force;
+    bool wait, no_wait, dry_run, force, no_labels;
     int64_t timeout_ms; /* -1: not given */
     char **labels, *policy, *reason;
     int weight;
@@ -69,7 +69,7 @@ const struct command nodes_show_command = {
     .data = &(const struct listing){.path = "/v1/nodes/{}", .columns = node_columns},
 };
 
-/* ------------------------------------------------------------------ drain, undrain, rm */
+/* ------------------------------------------------------------------ drain, rm */
 
 static const struct cli_option drain_options[] = {
     {"deadline", 0, OPTION_DURATION(&options.deadline_ms),
@@ -143,7 +143,7 @@ static int await_drain(struct api *api, const char *name, struct api_response *r
             stderr,
             "The drain remains active and continues once this is resolved. Run 'brood node drain "
             "%s "
-            "--force' to drain without waiting, or 'brood node undrain %s' to cancel the drain\n",
+            "--force' to drain without waiting, or 'brood node uncordon %s' to cancel the drain\n",
             name, name);
     return exit_code;
 }
@@ -168,11 +168,11 @@ const struct command drain_command = {
     .summary = "Move all children off a node",
     .usage = "NODE [OPTION...]",
     .description =
-        "Moves all children off a node and places none there until 'brood node undrain'.\n"
+        "Moves all children off a node and places none there until 'brood node uncordon'.\n"
         "The replicas of a service move only as fast as its availability budget\n"
         "allows. A child that is bound to its data is stopped, and starts again after\n"
-        "'brood node undrain'. A running job is left to finish, unless --deadline expires\n"
-        "first. A child that fits on no other node keeps running.\n\n"
+        "'brood node uncordon'. A running job is left to finish, unless --deadline\n"
+        "expires first. A child that fits on no other node keeps running.\n\n"
         "The node is empty after exit code 0, 5 (a child now runs nowhere) and 11 (a\n"
         "child was killed). Code 13 means that the drain is blocked and children still\n"
         "run on the node. The code is 1 if the drain stopped a job. In each case the\n"
@@ -180,27 +180,6 @@ const struct command drain_command = {
     .arguments = {1, 1},
     .options = {drain_options},
     .run = run_drain,
-};
-
-static int run_undrain(const struct invocation *call)
-{
-    g_auto(api_response) response = {0};
-    if (!api_call(call->api, "POST", "/v1/nodes/{}/undrain", call->arguments[0], NULL, &response))
-        return api_fail(&response);
-    print_node(call->arguments[0], &response);
-    if (global_options.output == OUTPUT_TABLE)
-        puts("Children that were moved do not move back; run 'brood cluster rebalance' to spread "
-             "them.");
-    return EXIT_DONE;
-}
-
-const struct command undrain_command = {
-    .name = "node undrain",
-    .summary = "Allow children on a drained node again",
-    .usage = "NODE",
-    .description = "Allows children to be placed on a drained node again.",
-    .arguments = {1, 1},
-    .run = run_undrain,
 };
 
 static int run_nodes_remove(const struct invocation *call)
@@ -264,7 +243,8 @@ static int patch_cluster(struct api *api, const Brood__ClusterPatch *patch, cons
                          const char *outcome)
 {
     g_auto(api_response) response = {0};
-    g_autofree char *body = json_encode_text(&patch->base, NULL);
+    g_autoptr(cJSON) fields = json_encode_set_fields(&patch->base);
+    g_autofree char *body = cJSON_PrintUnformatted(fields);
     const struct api_request request = {.method = "PATCH", .path = "/v1/cluster", .body = body};
     if (!api_send(api, &request, &response)) return api_fail(&response);
     return show_outcome(subject, response.body, outcome);
@@ -310,7 +290,8 @@ const struct command nodes_stop_process_command = {
 
 static const struct cli_option set_options[] = {
     {"label", 0, OPTION_TEXTS(&options.labels, "KEY=VALUE"),
-     "Node label (repeatable); replaces all existing labels"},
+     "Node label (repeatable); replaces all labels except arch and os"},
+    {"no-labels", 0, OPTION_FLAG(&options.no_labels), "Remove all labels except arch and os"},
     {"weight", 0, OPTION_NUMBER(&options.weight, "N"),
      "The node's share of children, relative to other nodes"},
     {0},
@@ -318,10 +299,13 @@ static const struct cli_option set_options[] = {
 
 static int run_nodes_set(const struct invocation *call)
 {
-    if (options.labels == NULL && options.weight == NO_WEIGHT)
-        return command_fail(EXIT_USAGE, "--label or --weight is required");
+    bool sets_labels = options.labels != NULL || options.no_labels;
+    if (!sets_labels && options.weight == NO_WEIGHT)
+        return command_fail(EXIT_USAGE, "--label, --no-labels or --weight is required");
+    if (options.labels != NULL && options.no_labels)
+        return command_fail(EXIT_USAGE, "--label cannot be used with --no-labels");
     g_autoptr(cJSON) patch = cJSON_CreateObject();
-    cJSON *labels = cJSON_AddObjectToObject(patch, "labels");
+    cJSON *labels = sets_labels ? cJSON_AddObjectToObject(patch, "labels") : NULL;
     for (char **label = options.labels; label != NULL && *label != NULL; label++) {
         g_auto(GStrv) pair = g_strsplit(*label, "=", 2);
         if (g_strv_length(pair) != 2)
@@ -341,7 +325,7 @@ static int run_nodes_set(const struct invocation *call)
 const struct command nodes_set_command = {
     .name = "node set",
     .summary = "Change the labels or the weight of a node",
-    .usage = "NODE [--label KEY=VALUE]... [--weight N]",
+    .usage = "NODE [--label KEY=VALUE]... [--no-labels] [--weight N]",
     .description = "Changes the labels or the weight of a node. In a secured cluster, the --label\n"
                    "and --weight options of 'brood agent' apply only when the node first\n"
                    "registers.",
@@ -352,14 +336,12 @@ const struct command nodes_set_command = {
 
 /* ------------------------------------------------------------------ cordon, uncordon */
 
-static int run_eligibility(const struct invocation *call)
+static int run_cordon(const struct invocation *call)
 {
-    bool eligible = call->command == &uncordon_command;
-    const char *path = eligible ? "/v1/nodes/{}/uncordon" : "/v1/nodes/{}/cordon";
     g_auto(api_response) response = {0};
-    if (!api_call(call->api, "POST", path, call->arguments[0], NULL, &response))
+    if (!api_call(call->api, "POST", "/v1/nodes/{}/cordon", call->arguments[0], NULL, &response))
         return api_fail(&response);
-    return show_outcome(call->arguments[0], response.body, eligible ? "uncordoned" : "cordoned");
+    return show_outcome(call->arguments[0], response.body, "cordoned");
 }
 
 const struct command cordon_command = {
@@ -370,17 +352,36 @@ const struct command cordon_command = {
         "Stops placing new children on a node until 'brood node uncordon'. Children that\n"
         "are already on the node keep running.",
     .arguments = {1, 1},
-    .run = run_eligibility,
+    .run = run_cordon,
 };
+
+static int run_uncordon(const struct invocation *call)
+{
+    g_auto(api_response) response = {0};
+    if (!api_call(call->api, "POST", "/v1/nodes/{}/uncordon", call->arguments[0], NULL, &response))
+        return api_fail(&response);
+    int exit_code = show_outcome(call->arguments[0], response.body, "uncordoned");
+    const char *state = json_string_or_empty(response.json, "state");
+    if (!g_str_equal(state, "ready"))
+        fprintf(stderr, "The node receives no children while its state is '%s'.\n", state);
+    else if (!json_true(response.json, "eligible"))
+        fprintf(stderr, "The node still receives no children: %s\n",
+                json_string_or_empty(response.json, "reason"));
+    else if (global_options.output == OUTPUT_TABLE)
+        puts("Children that were moved do not move back; run 'brood cluster rebalance' to spread "
+             "them.");
+    return exit_code;
+}
 
 const struct command uncordon_command = {
     .name = "node uncordon",
     .summary = "Place children on a node again",
     .usage = "NODE",
-    .description = "Allows children to be placed on a node again, even if it was made ineligible\n"
-                   "after repeated failures. A drain remains in effect until 'brood node undrain'.",
+    .description =
+        "Allows children to be placed on a node again. This ends a cordon, a drain, and\n"
+        "the avoidance of a node after repeated failures.",
     .arguments = {1, 1},
-    .run = run_eligibility,
+    .run = run_uncordon,
 };
 
 /* ---------------------------------------------------------------- rebalance */

@@ -75,6 +75,7 @@ void server_problems_find(struct problem_list *list, const struct server_facts *
         {PROBLEM_FOREIGN_AGENTS, "", facts->foreign_agent},
         {PROBLEM_FOREIGN_AGENTS_UNVERIFIED, "", facts->unverified_foreign_agent},
         {PROBLEM_LEASE_OPTION_IGNORED, "", facts->ignored_lease},
+        {PROBLEM_SERVER_OUTDATED_CODE, "still runs the replaced file ", facts->replaced_file},
     };
     for (size_t i = 0; i < G_N_ELEMENTS(faults); i++)
         if (faults[i].text != NULL && faults[i].text[0] != '\0')
@@ -161,6 +162,17 @@ void node_credential_problems_find(struct problem_list *list, const struct node_
                       "the agent still uses its previous certificates, and would fail to restart, "
                       "because the new files are invalid: %s",
                       error);
+}
+
+void node_process_problems_find(struct problem_list *list, const struct node_record *node,
+                                const struct process_facts *facts)
+{
+    if (facts->agent_replaced_file[0] != '\0')
+        problem_raise(list, PROBLEM_AGENT_OUTDATED_CODE, node->name,
+                      "its agent still runs the replaced file %s", facts->agent_replaced_file);
+    if (facts->warden_replaced_file[0] != '\0')
+        problem_raise(list, PROBLEM_WARDEN_OUTDATED_CODE, node->name,
+                      "its warden still runs the replaced file %s", facts->warden_replaced_file);
 }
 
 static void judge_lease(struct problem_list *list, const struct state *state,
@@ -251,6 +263,12 @@ static void judge_nodes(struct problem_list *list, const struct state *state,
             problem_raise(list, PROBLEM_LOOPBACK_NODES, node->name,
                           "advertises a loopback address, so other machines cannot reach its "
                           "children or read their output");
+        /* A cluster for development usually has no cgroups, and does not need them. */
+        if (!is_local && node->registration->containment == BROOD__CONTAINMENT__WEAK &&
+            state_node_child_count(state, node->name) > 0)
+            problem_raise(list, PROBLEM_WEAK_CONTAINMENT, node->name,
+                          "containment is weak: without cgroups, a process that leaves its session "
+                          "can survive a stop or a failover");
     }
 }
 

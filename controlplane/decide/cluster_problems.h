@@ -5,6 +5,7 @@
 
 #include "controlplane/decide/leases.h"
 #include "controlplane/decide/problem_list.h"
+#include "lib/base/replaced_code.h"
 #include "lib/model/auth/renewal.h"
 
 /* The certificate of a server or a node; all zero if there is none. */
@@ -25,6 +26,7 @@ struct server_facts {
     const char *failure, *disk, *condition, *credentials, *ignored_lease;
     const char *backup, *pruning, *newest_foreign_backup;
     const char *overloads; /* the clients that it has recently refused */
+    const char *replaced_file;
     const char *foreign_agent, *unverified_foreign_agent;
 };
 void server_problems_find(struct problem_list *list, const struct server_facts *facts);
@@ -45,6 +47,14 @@ void follower_problems_find(struct problem_list *list, const struct follower_fac
 void node_credential_problems_find(struct problem_list *list, const struct node_record *node,
                                    const struct certificate_facts *certificate, const char *error,
                                    uint64_t wall_ms);
+
+/* A bounded copy of an agent's Brood__ProcessFindings, with "" for an absent field. */
+struct process_facts {
+    char agent_replaced_file[REPLACED_PATH_SIZE], warden_replaced_file[REPLACED_PATH_SIZE];
+    char unkillable_child[64];
+};
+void node_process_problems_find(struct problem_list *list, const struct node_record *node,
+                                const struct process_facts *facts);
 
 /* What the leader knows about the cluster, apart from the state. */
 struct cluster_facts {

@@ -68,6 +68,10 @@ ROW(STORAGE_UNDECLARED, WARNING, CHILD, "A state directory seems to be on shared
     "set 'shared: true' for the directory")
 ROW(WORKERS_FAILED, WARNING, SERVICE, "Workers were recently put to sleep after failing",
     "fix the cause; the next request for a key tries again")
+ROW(LIMIT_NOT_ENFORCED, WARNING, CHILD, "A child's limit is not enforced",
+    "delegate the cgroup controller to the node's agent, place the child elsewhere, or remove the "
+    "limit")
+ROW(OUTDATED_CODE, WARNING, CHILD, "A child runs a replaced program or library", "brood restart {}")
 ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",
     "to spread it, move a replica with 'brood child move'")
 ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood job dismiss {}")
@@ -106,6 +110,8 @@ ROW(FOREIGN_BACKUPS, WARNING, SERVER, "Some backups are never deleted automatica
     "if this cluster has lost its data, restore one; otherwise move or delete them when they are "
     "no longer needed")
 ROW(LEASE_OPTION_IGNORED, WARNING, SERVER, "A server's --lease-ms is ignored", "remove the option")
+ROW(SERVER_OUTDATED_CODE, WARNING, SERVER, "A server runs a replaced program or library",
+    "restart the servers, one at a time")
 ROW(SERVER_UNREPORTED, INFO, SERVER, "A server's condition is unknown",
     "if this persists, check that the leader can reach the server's --http address")
 
@@ -179,9 +185,15 @@ ROW(SLOW_RENEWALS, WARNING, NODE, "A node renews its lease slowly",
 /* Only a warning, because everything works if the node is on the same machine as the servers. */
 ROW(LOOPBACK_NODES, WARNING, NODE, "A node advertises a loopback address",
     "set the agent's --http (and --advertise, if used) to a network address of its machine")
+ROW(WEAK_CONTAINMENT, WARNING, NODE, "A node runs children without cgroups",
+    "give the agent a writable cgroup v2, on Linux 5.14 or later; its log names the obstacle")
+ROW(AGENT_OUTDATED_CODE, WARNING, NODE, "An agent runs a replaced program or library",
+    "run 'brood agent reload' on the node; its children keep running")
+ROW(WARDEN_OUTDATED_CODE, WARNING, NODE, "A warden runs a replaced program or library",
+    "run 'brood node drain {}', restart the agent's service, and run 'brood node uncordon {}'")
 ROW(NODE_DEPARTED, WARNING, NODE, "A node is lost, but nothing depends on it",
     "restart the node's agent; if the node is permanently gone, run: brood node rm {}")
 ROW(NODE_DRAINED, INFO, NODE, "A node is draining or drained",
-    "run 'brood node undrain {}' to allow children on it again")
+    "run 'brood node uncordon {}' to allow children on it again")
 ROW(NODE_LEAVING, INFO, NODE, "A node is shutting down", "wait until its children have moved")
 ROW(NODE_LEFT, INFO, NODE, "A node has left", "start its agent, or run 'brood node rm {}'")

@@ -23,7 +23,7 @@
 
 #define CHILDREN_IN_DETAIL 5 /* children listed in a node's problem */
 
-enum phase { CHILDREN, NODES, SUPERVISORS, SERVICES, OTHERS, DONE };
+enum phase { CHILDREN, IMPAIRED_CHILDREN, NODES, SUPERVISORS, SERVICES, OTHERS, DONE };
 
 struct problem_search {
     const Brood__Token *token;
@@ -299,6 +299,23 @@ static bool judge_child(const struct child_record *child, struct problem_search 
     return may_continue(search, child->name, 1);
 }
 
+static bool judge_impaired_child(const struct child_record *child, struct problem_search *search)
+{
+    g_autofree char *limits = child_unenforced_limits(child);
+    if (limits != NULL)
+        problem_raise_child(search->list, PROBLEM_LIMIT_NOT_ENFORCED, child,
+                            "limits are not enforced, because '%s' has no cgroup controller for %s",
+                            child->node, limits);
+    if (child->assigned->replaced_file != NULL) {
+        Brood__ClusterProblem *problem =
+            problem_raise_child(search->list, PROBLEM_OUTDATED_CODE, child,
+                                "still runs the replaced file %s", child->assigned->replaced_file);
+        if (child->spec->service != NULL)
+            problem_advise(problem, "brood restart %s", child->spec->service);
+    }
+    return may_continue(search, child->name, 1);
+}
+
 /* ------------------------------------------------------------------ the search */
 
 struct problem_search *problem_search_new(struct problem_list *list, const Brood__Token *token,
@@ -324,6 +341,10 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
         case CHILDREN:
             EACH_CHILD (child, walk_unconverged(state, after))
                 if (!judge_child(child, search)) break;
+            break;
+        case IMPAIRED_CHILDREN:
+            EACH_CHILD (child, walk_impaired(state, after))
+                if (!judge_impaired_child(child, search)) break;
             break;
         case NODES:
             EACH_NODE (node, state, after)

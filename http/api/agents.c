@@ -25,6 +25,7 @@
 
 #include <string.h>
 
+#define UNENFORCED_LIMITS_MAX 16 /* a later release may know more limits */
 #define KEY_DIGEST_SIZE 44
 #define SWEEP_SKEW_MAX_MS 3600000
 #define HELD_MAX_MS 1000
@@ -73,6 +74,21 @@ static bool heard_since_boot(struct request *request, int64_t uptime_ms)
     return heard;
 }
 
+static bool check_platform(const Brood__AgentRegistration *registration, struct fault *fault)
+{
+    if (registration->arch != NULL && !label_is_valid(registration->arch))
+        return fault_set(fault, FAULT_INVALID, "/arch", "'arch' must be a name such as amd64");
+    if (registration->os != NULL && !label_is_valid(registration->os))
+        return fault_set(fault, FAULT_INVALID, "/os", "'os' must be a name such as linux");
+    bool is_valid = registration->n_unenforced_limits <= UNENFORCED_LIMITS_MAX;
+    EACH_REPEATED (const char, limit, registration, unenforced_limits)
+        is_valid = is_valid && label_is_valid(limit);
+    if (is_valid) return true;
+    return fault_set(fault, FAULT_INVALID, "/unenforced_limits",
+                     "'unenforced_limits' must list at most %d names such as memory",
+                     UNENFORCED_LIMITS_MAX);
+}
+
 static bool check_registration(const char *node, const Brood__AgentRegistration *registration,
                                struct fault *fault)
 {
@@ -100,6 +116,7 @@ static bool check_registration(const char *node, const Brood__AgentRegistration 
                          "'token_key' must be a base64-encoded Ed25519 public key");
     if (registration->witness != NULL && !witness_check(registration->witness, "/witness", fault))
         return false;
+    if (!check_platform(registration, fault)) return false;
     return weight_check(registration->weight, fault) &&
            labels_check(node, registration->labels, registration->n_labels, fault);
 }

@@ -106,13 +106,29 @@ static void patch_done(struct request *request, struct apply_result *result)
     cluster_get(request);
 }
 
+/* Returns false after responding with a problem. */
+static bool check_confirmation(struct request *request, bool is_given, bool value,
+                               const char *field)
+{
+    if (!is_given || value) return true;
+    return response_problem(request, FAULT_INVALID, field,
+                            "'%s' must be true, because a confirmation cannot be withdrawn",
+                            field + 1);
+}
+
 void cluster_patch(struct request *request)
 {
     Brood__PutCluster put = BROOD__PUT_CLUSTER__INIT;
     message_autofree Brood__ClusterPatch *patch =
-        request_decode(request, &brood__cluster_patch__descriptor);
+        request_decode_patch(request, &brood__cluster_patch__descriptor, NULL);
 
     if (patch == NULL) return;
+    if (!check_confirmation(request, patch->has_confirm_tokens, patch->confirm_tokens,
+                            "/confirm_tokens"))
+        return;
+    if (!check_confirmation(request, patch->has_confirm_nodes, patch->confirm_nodes,
+                            "/confirm_nodes"))
+        return;
     if (patch->format > STATE_FORMAT) { /* regardless of the reported releases */
         response_problem(request, FAULT_CONFLICT, "/format",
                          "the leader supports only state formats up to %d", STATE_FORMAT);

@@ -44,8 +44,8 @@ route_handler revisions_get;
 route_handler deployments_list, deployments_get, deployments_rollback, deployments_rollback_release,
     deployments_act;
 /* nodes.c */
-route_handler nodes_list, nodes_get, nodes_patch, nodes_cordon, nodes_uncordon, nodes_drain,
-    nodes_confirm_dead, nodes_rebalance, nodes_act;
+route_handler nodes_list, nodes_get, nodes_patch, nodes_cordon, nodes_drain, nodes_confirm_dead,
+    nodes_rebalance, nodes_act;
 /* authority.c */
 route_handler authority_get, authority_rotate;
 /* cluster.c */

@@ -8,6 +8,7 @@
 #include "http/waiting.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "raft_fsm/child/moves.h"
@@ -19,11 +20,16 @@
 #define NODES_PER_STEP 8
 
 /* With the read lock held. */
-static char *render(struct controlplane *plane, const struct state *state,
+static char *render(struct http_thread *thread, const struct state *state,
                     const struct node_record *node)
 {
+    struct controlplane *plane = thread->plane;
     const struct agent_stall *stall = leader_loop_agent_stall(plane->leader, node);
-    g_autofree char *why = stall != NULL ? agent_stall_describe(stall) : NULL;
+    struct process_facts processes = agent_facts_processes(thread->server->agent_facts, node);
+    g_autofree char *why = NULL;
+    if (processes.unkillable_child[0] != '\0')
+        why = g_strdup_printf("a process of '%s' cannot be killed", processes.unkillable_child);
+    else if (stall != NULL) why = agent_stall_describe(stall);
     return render_node(state, node, why,
                        leases_resources(leader_loop_leases(plane->leader), node->name),
                        leader_loop_lease_remaining_ms(plane->leader, node->name, node->session));
@@ -36,7 +42,7 @@ static bool list_next(struct request *request)
     const struct state *state = request_read_lock_again(request);
     EACH_NODE (node, state, list->after) {
         if (!list_has_room(list)) break;
-        list_add(list, node->name, render(request->thread->plane, state, node));
+        list_add(list, node->name, render(request->thread, state, node));
         added++;
         if (added == NODES_PER_STEP) break;
     }
@@ -58,7 +64,7 @@ void nodes_get(struct request *request)
     char *text = NULL;
 
     if (node != NULL) {
-        text = render(request->thread->plane, state, node);
+        text = render(request->thread, state, node);
         request->etag = node->modify_index;
     }
     request_read_unlock(request);
@@ -99,8 +105,11 @@ void nodes_patch(struct request *request)
     struct fault fault = {.code = FAULT_NONE};
 
     command.kind = BROOD__NODE_CHANGE__KIND__PATCH;
-    command.patch = request_decode(request, &brood__node_patch__descriptor);
+    g_autoptr(cJSON) fields = NULL;
+    command.patch = request_decode_patch(request, &brood__node_patch__descriptor, &fields);
     if (command.patch == NULL) return;
+    if (command.patch->n_labels == 0 && json_member(fields, "labels") != NULL)
+        MESSAGE_SET(&command, clears_labels, true);
     if (labels_check(request->arguments[0], command.patch->labels, command.patch->n_labels,
                      &fault) &&
         (!command.patch->has_weight || weight_check(command.patch->weight, &fault)))
@@ -116,24 +125,14 @@ void nodes_act(struct request *request)
     if (request_check_empty(request)) change(request, &command, change_done);
 }
 
-static void set_eligible(struct request *request, bool eligible)
+void nodes_cordon(struct request *request)
 {
     Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
     Brood__NodePatch patch = BROOD__NODE_PATCH__INIT;
-    MESSAGE_SET(&patch, eligible, eligible);
+    MESSAGE_SET(&patch, eligible, false);
     command.kind = BROOD__NODE_CHANGE__KIND__PATCH;
     command.patch = &patch;
     if (request_check_empty(request)) change(request, &command, change_done);
-}
-
-void nodes_cordon(struct request *request)
-{
-    set_eligible(request, false);
-}
-
-void nodes_uncordon(struct request *request)
-{
-    set_eligible(request, true);
 }
 
 static void respond_drain_plan(struct request *request, struct apply_result *result)

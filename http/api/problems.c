@@ -52,6 +52,7 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
         .pruning = status->backups.prune_error,
         .newest_foreign_backup = status->backups.found.newest_foreign,
         .overloads = overloads,
+        .replaced_file = status->disk.replaced_file,
         .foreign_agent = foreign,
         .unverified_foreign_agent = unverified};
     server_problems_find(list, &facts);
@@ -115,6 +116,8 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
                                                       .attempts = agent.attempts.count,
                                                       .renewal_error = agent.renewal_error};
         node_credential_problems_find(list, node, &certificate, agent.error, facts.wall_ms);
+        struct process_facts processes = agent_facts_processes(thread->server->agent_facts, node);
+        node_process_problems_find(list, node, &processes);
         if (agent.failed_probes >= AGENT_UNREACHABLE_PROBES && node_has_agent(node))
             problem_raise(list, PROBLEM_AGENT_UNREACHABLE, node->name,
                           "no response from %s, so logs and calls fail", node->registration->http);

@@ -211,7 +211,7 @@ void services_patch(struct request *request)
 {
     if (!check_patchable(request)) return;
     message_autofree Brood__ServicePatch *body =
-        request_decode(request, &brood__service_patch__descriptor);
+        request_decode_patch(request, &brood__service_patch__descriptor, NULL);
     if (body == NULL) return;
     struct fault fault = {.code = FAULT_NONE};
     message_autofree Brood__ChildSpec *spec = message_new(&brood__child_spec__descriptor);

@@ -17,6 +17,7 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/hex.h \
 	lib/base/little_endian.h \
 	lib/base/lock_scope.h lib/base/threshold.h \
+	lib/base/replaced_code.c lib/base/replaced_code.h \
 	lib/base/resources.c lib/base/resources.h \
 	lib/base/message.c lib/base/message.h \
 	lib/base/origin.c lib/base/origin.h \

@@ -440,6 +440,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     bool hands_over = handoff_has_changes(child, status);
     bool unchanged = is_unchanged(child, status);
     if (unchanged && !hands_over && !prefetch_has_changes(child, status) &&
+        g_strcmp0(child->assigned->replaced_file, status->replaced_file) == 0 &&
         !data_has_changes(child, status))
         return false;
     bool was_killed = note_outcomes(state, child, status);

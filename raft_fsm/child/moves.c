@@ -421,7 +421,7 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
     drain_children(state, command->name, command->force);
 }
 
-void node_undrain(struct state *state, struct node_record *next)
+void node_end_drain(struct state *state, struct node_record *next)
 {
     next->draining = false;
     next->drain_until_ms = next->drain_deadline_at = 0;

@@ -9,7 +9,7 @@
 
 /* Both take ownership of the node's record, and store it. */
 void node_drain(struct state *state, const Brood__NodeChange *command, struct node_record *next);
-void node_undrain(struct state *state, struct node_record *next);
+void node_end_drain(struct state *state, struct node_record *next);
 /* Moves the children off a draining node that need not wait, or for which the deadline is near.
  * With `force`, moves all of them. The others wait. */
 void drain_children(struct state *state, const char *node, bool force);

@@ -1,6 +1,7 @@
 /* nodes.c — a node registers, falls silent, is lost, drained, edited or removed. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/constraint.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
@@ -140,16 +141,14 @@ static Brood__AgentRegistered *registration_response(const struct state *state,
 
 /* Records processes that survived the lease because the kernel cannot kill them. Promise 1 does not
  * hold for them. */
-static void note_unkillable(struct state *state, const Brood__RegisterNode *command,
-                            struct node_record *next)
+static void note_unkillable(struct state *state, const Brood__RegisterNode *command)
 {
     EACH_REPEATED (const Brood__LiveChild, live, command->registration, children) {
         if (!live->unkillable || live->name == NULL) continue;
         g_autofree char *reason =
             g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
                             live->name, live->epoch);
-        node_set_reason(next, reason);
-        state_add_event(state, BROOD__EVENT__TOPIC__NODE, "unkillable", next->name,
+        state_add_event(state, BROOD__EVENT__TOPIC__NODE, "unkillable", command->name,
                         BROOD__NODE_STATE__NODE_READY, -1, reason);
     }
 }
@@ -177,14 +176,12 @@ static bool has_new_credentials(const struct state *state, const struct node_rec
 static void reject_claims(struct state *state, const struct node_record *old,
                           struct node_record *next)
 {
-    const Brood__AgentRegistration *granted = old->registration, *claimed = next->registration;
+    const Brood__AgentRegistration *granted = old->registration;
+    message_autofree Brood__AgentRegistration *claimed = message_copy(&next->registration->base);
     next->eligible = old->eligible;
-    bool same = claimed->weight == granted->weight && claimed->n_labels == granted->n_labels;
-    for (size_t i = 0; same && i < granted->n_labels; i++)
-        same = message_equal(&claimed->labels[i]->base, &granted->labels[i]->base);
-    if (same) return;
     node_set_labels(next, granted->labels, granted->n_labels);
     next->registration->weight = granted->weight;
+    if (message_equal(&claimed->base, &next->registration->base)) return;
     node_set_reason(next, REASON_CLAIMS);
     next->claims_ignored = true;
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "claims_ignored", next->name,
@@ -267,7 +264,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     next->leaving = command->registration->shutting_down;
     node_set_reason(next, "");
     if (distrusted && !(is_new && has_new_credentials(state, old))) reject_claims(state, old, next);
-    note_unkillable(state, command, next);
+    note_unkillable(state, command);
     next->session = state->revision;
     if (state->caller != NULL) next->certified_at = state->caller->certified_at;
     next->registered_ms = state->steady_ms;
@@ -309,6 +306,24 @@ static bool check_no_strays(const struct state *state, const char *node, struct 
     return true;
 }
 
+/* A patch may repeat these labels, so that a client can send back what it has read. */
+static bool check_platform_labels(const struct node_record *node, const Brood__NodePatch *patch,
+                                  struct fault *fault)
+{
+    if (patch == NULL) return true;
+    EACH_REPEATED (const Brood__StringEntry, label, patch, labels) {
+        if (!label_is_platform(label->key)) continue;
+        const Brood__AgentRegistration *agent = node->registration;
+        const char *reported = g_str_equal(label->key, LABEL_ARCH) ? agent->arch : agent->os;
+        if (g_strcmp0(reported, label->value) == 0) continue;
+        g_autofree char *field = g_strconcat("/labels/", label->key, NULL);
+        return fault_set(fault, FAULT_INVALID, field,
+                         "the label '%s' is reported by the agent and cannot be changed",
+                         label->key);
+    }
+    return true;
+}
+
 bool check_node_change(const struct state *state, const Brood__NodeChange *command,
                        struct apply_result *result)
 {
@@ -328,6 +343,8 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
     if (!check_condition(command->condition, node->modify_index, &result->fault)) return false;
     bool gone = node_is_gone(node);
     switch (command->kind) {
+    case BROOD__NODE_CHANGE__KIND__PATCH:
+        return check_platform_labels(node, command->patch, &result->fault);
     case BROOD__NODE_CHANGE__KIND__DRAIN: return check_no_strays(state, node->name, &result->fault);
     case BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD:
         if (!gone && node->state != BROOD__NODE_STATE__NODE_SILENT) {
@@ -409,21 +426,30 @@ static void set_condition(struct state *state, struct node_record *next,
                     (int)next->state, node_is_avoided(next) ? machine_describe(condition) : "none");
 }
 
-static void node_patch(struct state *state, const Brood__NodePatch *patch, struct node_record *next)
+/* Cordons or uncordons the node, and stores it. */
+static void node_set_eligible(struct state *state, struct node_record *next, bool eligible)
 {
-    if (patch != NULL && patch->n_labels > 0) node_set_labels(next, patch->labels, patch->n_labels);
+    next->eligible = eligible;
+    /* The operator overrides what was inferred, but not what the agent has measured. */
+    if (next->condition >= MACHINE(UNRELIABLE)) set_condition(state, next, MACHINE(NONE));
+    next->losses = 0;
+    next->lost_at_ms = 0;
+    g_ptr_array_set_size(state_node_slot(state, next->name)->penalties, 0);
+    if (eligible && next->draining) node_end_drain(state, next);
+    else state_store_node(state, next, "updated");
+}
+
+static void node_patch(struct state *state, const Brood__NodeChange *command,
+                       struct node_record *next)
+{
+    const Brood__NodePatch *patch = command->patch;
+    if (patch != NULL && (patch->n_labels > 0 || command->clears_labels))
+        node_set_labels(next, patch->labels, patch->n_labels);
     if (patch != NULL && patch->has_weight)
         MESSAGE_SET(next->registration, weight, CLAMP(patch->weight, 1, LIMIT_NODE_WEIGHT));
     if (next->claims_ignored) node_set_reason(next, "");
-    if (patch != NULL && patch->has_eligible) {
-        next->eligible = patch->eligible;
-        /* The operator overrides what was inferred, but not what the agent has measured. */
-        if (next->condition >= MACHINE(UNRELIABLE)) set_condition(state, next, MACHINE(NONE));
-        next->losses = 0;
-        next->lost_at_ms = 0;
-        g_ptr_array_set_size(state_node_slot(state, next->name)->penalties, 0);
-    }
-    state_store_node(state, next, "updated");
+    if (patch != NULL && patch->has_eligible) node_set_eligible(state, next, patch->eligible);
+    else state_store_node(state, next, "updated");
 }
 
 static bool has_no_effect(const struct node_record *node, Brood__NodeChange__Kind kind)
@@ -433,7 +459,6 @@ static bool has_no_effect(const struct node_record *node, Brood__NodeChange__Kin
     case BROOD__NODE_CHANGE__KIND__SILENT: return node->state != BROOD__NODE_STATE__NODE_READY;
     case BROOD__NODE_CHANGE__KIND__HEARD: return node->state != BROOD__NODE_STATE__NODE_SILENT;
     case BROOD__NODE_CHANGE__KIND__LOST: return node_is_gone(node);
-    case BROOD__NODE_CHANGE__KIND__UNCORDON: return !node->draining;
     case BROOD__NODE_CHANGE__KIND__DRAIN_DUE: return node->drain_until_ms == 0;
     default: return false;
     }
@@ -479,12 +504,12 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
         node_confirm_dead(state, command->confirmed, next);
         break;
     case BROOD__NODE_CHANGE__KIND__DRAIN: node_drain(state, command, next); break;
-    case BROOD__NODE_CHANGE__KIND__UNCORDON: node_undrain(state, next); break;
+    case BROOD__NODE_CHANGE__KIND__UNCORDON: node_set_eligible(state, next, true); break;
     case BROOD__NODE_CHANGE__KIND__SET_CONDITION:
         set_condition(state, next, command->node_condition);
         state_store_node(state, next, NULL);
         break;
-    default: node_patch(state, command->patch, next); break;
+    default: node_patch(state, command, next); break;
     }
     node_unref(result->node);
     result->node = node_ref(state_node(state, command->name));

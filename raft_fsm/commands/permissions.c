@@ -617,7 +617,8 @@ static bool may_confirm_tokens(struct trial *trial)
 static bool drains_or_cordons(const Brood__NodeChange *change)
 {
     if (change->kind == BROOD__NODE_CHANGE__KIND__PATCH)
-        return change->patch != NULL && change->patch->n_labels == 0 && !change->patch->has_weight;
+        return change->patch != NULL && change->patch->n_labels == 0 && !change->clears_labels &&
+               !change->patch->has_weight;
     return change->kind == BROOD__NODE_CHANGE__KIND__DRAIN ||
            change->kind == BROOD__NODE_CHANGE__KIND__UNCORDON;
 }

@@ -92,7 +92,7 @@ char *binding_wait_reason(const struct child_record *child, const struct node_re
     g_autofree char *remedy =
         node == NULL ? g_strdup("")
         : node->draining && !node_is_gone(node)
-            ? g_strdup_printf(" run 'brood node undrain %s' to start it there, or", node->name)
+            ? g_strdup_printf(" run 'brood node uncordon %s' to start it there, or", node->name)
             : g_strdup(" wait until that node is available, or");
     if (child->rare->pinned_node != NULL)
         return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s run 'brood node "

@@ -111,6 +111,30 @@ struct record_walk walk_unconverged(const struct state *state, const char *after
     return child_map_walk(state->unconverged, after);
 }
 
+char *child_unenforced_limits(const struct child_record *child)
+{
+    GString *names = NULL;
+    EACH_REPEATED (const char, limit, child->assigned, limits_in_force) {
+        if (!g_str_has_suffix(limit, ":none")) continue;
+        if (names == NULL) names = g_string_new(NULL);
+        else g_string_append(names, ", ");
+        g_string_append_len(names, limit, (gssize)strcspn(limit, ":"));
+    }
+    return names != NULL ? g_string_free(names, FALSE) : NULL;
+}
+
+bool child_is_impaired(const struct child_record *child)
+{
+    if (child->node == NULL) return false;
+    g_autofree char *limits = child_unenforced_limits(child);
+    return limits != NULL || child->assigned->replaced_file != NULL;
+}
+
+struct record_walk walk_impaired(const struct state *state, const char *after)
+{
+    return child_map_walk(state->impaired, after);
+}
+
 uint64_t node_progress_ms(const struct state *state, const struct node_record *node)
 {
     return state_node_slot(state, node->name)->progress_ms;
@@ -121,6 +145,8 @@ void difference_index(struct state *state, const struct child_record *child)
     if (child_is_unconverged(child, state->steady_ms))
         child_map_put(state->unconverged, child_ref(child));
     else name_set_remove(state->unconverged, child->name);
+    if (child_is_impaired(child)) child_map_put(state->impaired, child_ref(child));
+    else name_set_remove(state->impaired, child->name);
 }
 
 void difference_prune(struct state *state)

@@ -10,9 +10,13 @@
 #include "raft_fsm/store/workload.h"
 #include <string.h>
 
+/* Bounds the work for each spec. A running child is reported as a problem in any case. */
+#define LACKING_NODES_MAX 16
+
 void node_survey_clear(struct node_survey *survey)
 {
     g_clear_pointer(&survey->labels, g_hash_table_unref);
+    g_clear_pointer(&survey->lacking_limits, g_ptr_array_unref);
 }
 
 /* False if there are no nodes. */
@@ -21,10 +25,14 @@ static bool survey_nodes(struct node_survey *survey)
     if (state_node_count(survey->state) == 0) return false;
     if (survey->labels != NULL) return true;
     survey->labels = g_hash_table_new(g_str_hash, g_str_equal);
+    survey->lacking_limits = g_ptr_array_new();
     for (struct node_cursor at = {0}; state_next_node(survey->state, &at);) {
         const Brood__AgentRegistration *node = at.node->registration;
         for (size_t i = 0; i < node->n_labels; i++)
             g_hash_table_add(survey->labels, node->labels[i]->key);
+        if (node->n_unenforced_limits > 0 && !node_is_gone(at.node) &&
+            survey->lacking_limits->len < LACKING_NODES_MAX)
+            g_ptr_array_add(survey->lacking_limits, (void *)at.node);
         survey->most_memory_bytes = MAX(survey->most_memory_bytes,
                                         node->memory_bytes != 0 ? node->memory_bytes : UINT64_MAX);
     }
@@ -127,6 +135,33 @@ static void check_dropped_paths(const struct spec *current, const Brood__ChildSp
     }
 }
 
+static bool has_limit(const Brood__Limits *limits, const char *name)
+{
+    if (g_str_equal(name, "memory")) return limits->memory_bytes > 0;
+    if (g_str_equal(name, "cpu")) return limits->cpu_millis > 0;
+    return g_str_equal(name, "pids") && limits->pids > 0;
+}
+
+/* Names the first node on which the spec could run without some of its limits. */
+static void check_enforcement(struct node_survey *survey, const Brood__ChildSpec *spec,
+                              GPtrArray *warnings)
+{
+    if (spec->limits == NULL) return;
+    if (!survey_nodes(survey)) return;
+    EACH_POINTER (const struct node_record, node, survey->lacking_limits) {
+        g_autoptr(GString) names = g_string_new(NULL);
+        EACH_REPEATED (const char, name, node->registration, unenforced_limits)
+            if (has_limit(spec->limits, name))
+                g_string_append_printf(names, "%s%s", names->len > 0 ? ", " : "", name);
+        if (names->len == 0 || node_unmet_constraint(node, spec) != NULL) continue;
+        g_ptr_array_add(
+            warnings, g_strdup_printf(
+                          "limits are not enforced on '%s', which has no cgroup controller for %s",
+                          node->name, names->str));
+        return;
+    }
+}
+
 void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, char ***warnings,
                         size_t *count)
 {
@@ -138,6 +173,7 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
                         g_strdup_printf("it needs %s of memory, and no node has more than %s",
                                         size_text(needed).text,
                                         size_text(survey->most_memory_bytes).text));
+    check_enforcement(survey, spec, found);
     if (target != NULL && state_child(survey->state, target) == NULL && !is_planned(survey, target))
         g_ptr_array_add(found, state_target_absence(survey->state, target));
     struct workload current;

@@ -12,6 +12,7 @@ struct node_survey {
     /* Names that the same request creates: a set of char *, borrowed; or NULL. */
     GHashTable *planned;
     GHashTable *labels;
+    GPtrArray *lacking_limits; /* some of the nodes that cannot enforce every limit */
     uint64_t most_memory_bytes;
 };
 void node_survey_clear(struct node_survey *survey);
@@ -19,9 +20,9 @@ void node_survey_clear(struct node_survey *survey);
 /* Sentences about labels and node names in `require` and `prefer` that no node has, each once. For
  * g_strfreev. */
 char **placement_unknown_labels(struct node_survey *survey, const Brood__ChildSpec *spec);
-/* The same, and about a limit above every node's memory, a target that does not exist, a shared
- * or dropped state directory, and a container that no node can end. Sets the repeated field of a
- * message, which must be empty. */
+/* The same, and about a limit above every node's memory or not enforced, a target that does not
+ * exist, a shared or dropped state directory, and a container that no node can end. Sets the
+ * repeated field of a message, which must be empty. */
 void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, char ***warnings,
                         size_t *count);
 

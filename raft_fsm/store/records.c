@@ -4,6 +4,7 @@
 #include "lib/model/arena.h"
 #include "lib/model/lease_terms.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/history.h"
@@ -282,6 +283,7 @@ void child_copy_status(struct child_record *child, const Brood__ChildStatus *sta
     child->unkillable = status->unkillable;
     child->assigned->awaits_dependents = status->awaits_dependents;
     child->failure = status->failure;
+    string_set(&child->assigned->replaced_file, status->replaced_file);
     STRINGS_SET(child->assigned, limits_in_force, status->limits_in_force,
                 status->n_limits_in_force);
     if (status->state == BROOD__CHILD_STATE__RUNNING) STRINGS_CLEAR(child->rare, tried_nodes);
@@ -562,20 +564,27 @@ static int compare_labels(const void *a, const void *b)
     return strcmp((*(Brood__StringEntry *const *)a)->key, (*(Brood__StringEntry *const *)b)->key);
 }
 
+static void add_label(Brood__AgentRegistration *registration, const char *key, const char *value)
+{
+    Brood__StringEntry *label = message_new(&brood__string_entry__descriptor);
+    label->key = g_strdup(key);
+    label->value = g_strdup(value);
+    MESSAGE_APPEND(registration, labels, label);
+}
+
 void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count)
 {
     Brood__AgentRegistration *own = node->registration;
     g_assert(count == 0 || labels != own->labels);
     for (size_t i = 0; i < own->n_labels; i++)
         message_free(own->labels[i]);
-    own->labels = g_renew(Brood__StringEntry *, own->labels, count);
-    own->n_labels = count;
-    for (size_t i = 0; i < count; i++) {
-        own->labels[i] = message_new(&brood__string_entry__descriptor);
-        own->labels[i]->key = g_strdup(labels[i]->key);
-        own->labels[i]->value = g_strdup(labels[i]->value);
-    }
-    if (count > 1) qsort(own->labels, count, sizeof *own->labels, compare_labels);
+    g_clear_pointer(&own->labels, g_free);
+    own->n_labels = 0;
+    for (size_t i = 0; i < count; i++)
+        if (!label_is_platform(labels[i]->key)) add_label(own, labels[i]->key, labels[i]->value);
+    if (own->arch != NULL) add_label(own, LABEL_ARCH, own->arch);
+    if (own->os != NULL) add_label(own, LABEL_OS, own->os);
+    if (own->n_labels > 1) qsort(own->labels, own->n_labels, sizeof *own->labels, compare_labels);
 }
 
 /* An agent sends its labels at every registration. Unless they changed, keep the current ones,
@@ -612,9 +621,9 @@ void node_copy_registration(struct node_record *node, const Brood__AgentRegistra
     kept.has_uptime_ms = kept.has_shutting_down = false;
     kept.has_containment = kept.has_weight = true;
     kept.weight = CLAMP(kept.weight, 1, LIMIT_NODE_WEIGHT);
-    kept.labels = old->labels;
-    kept.n_labels = old->n_labels;
+    kept.n_labels = 0;
     node->registration = message_copy(&kept.base);
+    node_set_labels(node, old->labels, old->n_labels);
     update_agent_labels(node, registration->labels, registration->n_labels);
 }
 

@@ -52,6 +52,7 @@ struct node_record *node_new(const char *name);
 struct node_record *node_copy(const struct node_record *node);
 void node_copy_registration(struct node_record *node, const Brood__AgentRegistration *registration);
 void node_set_reason(struct node_record *node, const char *reason); /* clears claims_ignored */
+/* Replaces the labels with copies. The platform labels always come from the registration. */
 void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count);
 
 struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spec);

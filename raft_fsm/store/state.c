@@ -112,6 +112,7 @@ struct state *state_new(void)
     state->followers = followers_new();
     state->schedules = schedules_new();
     state->unconverged = child_map_new();
+    state->impaired = child_map_new();
     state->touched_followers = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->memory = memory_sums_new();
     state->tokens = tokens_new();
@@ -149,6 +150,7 @@ void state_free(struct state *state)
     g_tree_unref(state->followers);
     g_tree_unref(state->schedules);
     name_set_free(state->unconverged);
+    name_set_free(state->impaired);
     g_tree_unref(state->touched_followers);
     g_hash_table_unref(state->memory);
     tokens_free(state->tokens);

@@ -143,6 +143,7 @@ struct state {
     GTree *claims;                       /* see claims_new */
     GTree *schedules;                    /* see schedules_new */
     struct name_set *unconverged;        /* a child_map: see walk_unconverged */
+    struct name_set *impaired;           /* a child_map: see walk_impaired */
     uint64_t pruned_ms;                  /* see difference_prune; not replicated */
     struct waiting_moves *waiting_moves;
     struct events *events;

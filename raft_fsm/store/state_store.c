@@ -301,6 +301,7 @@ void state_unload_child(struct state *state, const char *name)
     g_hash_table_remove(state->names, old->name);
     g_tree_remove(state->child_events, old->name);
     name_set_remove(state->unconverged, old->name);
+    name_set_remove(state->impaired, old->name);
     name_set_remove(state->children, old->name);
     step_index_update_child(state, old->name);
     penalties_forget(state, name);

@@ -56,20 +56,20 @@ static void start_limited(struct rig *rig, const char *script, uint64_t memory, 
 START_TEST(exceeding_the_memory_limit_is_reported_as_an_oom_kill)
 {
     struct rig *rig = rig_open();
+    if (rig->controllers.limits[WARDEN_MEMORY] == WARDEN_NO_FORCE) { /* nothing would stop it */
+        rig_free(rig);
+        return;
+    }
     start_limited(rig, EATER, 64 * MEBIBYTE, 0, 0);
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     uint8_t force = started.started.limits[WARDEN_MEMORY];
     struct received exited = rig_expect(rig, WARDEN_EXITED, "web");
     struct received empty = rig_expect(rig, WARDEN_EMPTY, "web");
-    ck_assert(force == WARDEN_CGROUP1 || force == WARDEN_CGROUP2 || force == WARDEN_RLIMIT);
+    ck_assert(force == WARDEN_CGROUP1 || force == WARDEN_CGROUP2);
     ck_assert_uint_eq(started.started.limits[WARDEN_CPU], WARDEN_UNLIMITED);
-    if (force == WARDEN_RLIMIT) {
-        ck_assert(exited.exited.code != 0); /* the shell itself says that it gets no more */
-    } else {
-        ck_assert_int_eq(exited.exited.signal, SIGKILL);
-        ck_assert_uint_eq(exited.exited.oom, WARDEN_OOM_LIMIT);
-        ck_assert_uint_eq(empty.exited.oom, WARDEN_OOM_LIMIT);
-    }
+    ck_assert_int_eq(exited.exited.signal, SIGKILL);
+    ck_assert_uint_eq(exited.exited.oom, WARDEN_OOM_LIMIT);
+    ck_assert_uint_eq(empty.exited.oom, WARDEN_OOM_LIMIT);
     rig_free(rig);
 }
 END_TEST
@@ -201,14 +201,16 @@ START_TEST(a_new_warden_removes_stale_cgroups_at_a_former_path)
 }
 END_TEST
 
-START_TEST(without_cgroups_the_memory_limit_is_an_rlimit)
+START_TEST(without_cgroups_the_address_space_is_not_limited)
 {
     struct rig *rig = rig_new_weak();
     rig_await_ready(rig);
-    start_limited(rig, "ulimit -v; sleep 1000", 512 * MEBIBYTE, 0, 0);
+    start_limited(rig, "ulimit -v | sed s/unlimited/1/; sleep 1000", 512 * MEBIBYTE, 0, 0);
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     long limit = rig_read_number(started.output[0]);
-    if (started.started.limits[WARDEN_MEMORY] == WARDEN_RLIMIT) ck_assert_int_eq(limit, 512 * 1024);
+    ck_assert_int_ne(limit, 512 * 1024);
+    ck_assert_uint_eq(started.started.limits[WARDEN_MEMORY],
+                      rig->controllers.limits[WARDEN_MEMORY]);
     rig_stop(rig, "web", 0, 0);
     rig_expect(rig, WARDEN_EXITED, "web");
     rig_expect(rig, WARDEN_EMPTY, "web");
@@ -246,7 +248,7 @@ TCase *test_warden_limits(void)
     tcase_add_test(limits, a_limit_keeps_no_stop_from_killing_all_of_a_child);
     tcase_add_test(limits, a_new_warden_removes_stale_limit_cgroups);
     tcase_add_test(limits, a_new_warden_removes_stale_cgroups_at_a_former_path);
-    tcase_add_test(limits, without_cgroups_the_memory_limit_is_an_rlimit);
+    tcase_add_test(limits, without_cgroups_the_address_space_is_not_limited);
     tcase_add_test(limits, children_of_all_partition_policies_have_sibling_cgroups);
     return limits;
 }

@@ -251,6 +251,7 @@ void rig_await_agent(struct rig *rig)
     struct received received = rig_expect(rig, WARDEN_HELLO, NULL);
     rig->hello = received.hello;
     ck_assert_uint_eq(rig->hello.protocol, WARDEN_PROTOCOL);
+    rig->controllers = rig_expect(rig, WARDEN_CONTROLLERS, NULL).controllers;
     rig->watchdog_state = rig_expect(rig, WARDEN_WATCHDOG, NULL).watchdog;
 }
 

@@ -23,6 +23,7 @@ struct rig {
     int socket;       /* the agent's end; -1 while there is no agent */
     int lease_socket; /* likewise */
     struct warden_hello hello;
+    struct warden_controllers controllers;
     struct warden_watchdog watchdog_state; /* the one that came with HELLO */
     unsigned listed;                       /* how many WARDEN_CHILD came before READY */
 };
@@ -35,6 +36,7 @@ struct received {
             struct warden_identity identity;
         } about;
         struct warden_hello hello;
+        struct warden_controllers controllers;
         struct warden_child child;
         struct warden_started started;
         struct warden_not_started not_started;

@@ -245,7 +245,7 @@ static Brood__Command *draw_deployment_request(const GPtrArray *all)
 
 /* ---- drains and moves */
 
-static void undrain(void *node)
+static void uncordon(void *node)
 {
     workload_submit(workload_node(node, BROOD__NODE_CHANGE__KIND__UNCORDON), NULL, NULL);
     g_free(node);
@@ -263,7 +263,7 @@ static Brood__Command *draw_move(void)
     if (dice == 0) MESSAGE_SET(command->node_change, force, true);
     if (dice == 1) MESSAGE_SET(command->node_change, deadline_ms, 2000 + draw(6000));
     moment end = world_now() + SECOND + random_below(RANDOM_WORKLOAD, 3 * GAP);
-    world_at(MIN(end, rollouts.until), NULL, undrain, g_free, node);
+    world_at(MIN(end, rollouts.until), NULL, uncordon, g_free, node);
     return command;
 }
 

@@ -104,7 +104,7 @@ void run_until(moment until)
     while (world_failure() == NULL && world_step(until)) {}
 }
 
-static void undrain_node(const struct node_record *node)
+static void uncordon_node(const struct node_record *node)
 {
     if (node->draining || !node->eligible)
         workload_submit(workload_node(node->name, BROOD__NODE_CHANGE__KIND__UNCORDON), NULL, NULL);
@@ -119,12 +119,12 @@ static void stop_faults(void)
 }
 
 /* Only a leader knows which nodes are draining, and there may be none yet. */
-static bool undrain_all(void)
+static bool uncordon_all(void)
 {
     const struct server *leader = servers_leader();
     if (leader == NULL) return false;
     EACH_NODE (node, server_state(leader), NULL)
-        undrain_node(node);
+        uncordon_node(node);
     return true;
 }
 
@@ -136,7 +136,7 @@ static void assist_node(const struct node_record *node)
     if (node->state == BROOD__NODE_STATE__NODE_SILENT &&
         strcmp(node->registration->boot_id, node_named(node->name)->boot_id) != 0)
         workload_confirm_dead(node->name);
-    undrain_node(node); /* a drain may have been under way when the faults ended */
+    uncordon_node(node); /* a drain may have been under way when the faults ended */
     if (node->condition >= MACHINE(UNRELIABLE)) { /* it would take many minutes to end */
         Brood__Command *command = workload_node(node->name, BROOD__NODE_CHANGE__KIND__PATCH);
         command->node_change->patch = message_new(&brood__node_patch__descriptor);
@@ -164,9 +164,9 @@ static void settle(const struct setting *setting)
     moment bound = begun + (3 * 3 + 6) * setting->faults.lease + 75 * SECOND;
     moment last = bound + 320 * SECOND;
     g_autofree char *why = NULL;
-    bool waits, undrained = false;
+    bool waits, uncordoned = false;
     for (;;) {
-        undrained = undrained || undrain_all();
+        uncordoned = uncordoned || uncordon_all();
         if (world_now() >= begun + ASSIST_AFTER) assist_all();
         run_until(world_now() + POLL_INTERVAL);
         if (world_failure() != NULL) return;

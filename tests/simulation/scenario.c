@@ -212,7 +212,7 @@ static bool do_event(char **words)
         workload_submit(workload_supervisor(name, json), NULL, NULL);
     } else if (strcmp(verb, "drain") == 0) {
         workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__DRAIN), NULL, NULL);
-    } else if (strcmp(verb, "undrain") == 0) {
+    } else if (strcmp(verb, "uncordon") == 0) {
         workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__UNCORDON), NULL, NULL);
     } else if (strcmp(verb, "remove-node") == 0) {
         workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__REMOVE_NODE), NULL, NULL);

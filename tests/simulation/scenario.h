@@ -10,7 +10,7 @@
  * Events:
  *   supervisor NAME [JSON members], put NAME [JSON members]
  *   start | stop | restart | delete NAME, crash NAME, move | rebind NAME [NODE]
- *   drain | undrain | confirm-dead | remove-node NODE
+ *   drain | uncordon | confirm-dead | remove-node NODE
  *   set lease | max-outage | maintenance | node-retention TIME
  *   fault KIND TARGET [other N] for TIME, clock MACHINE PPM
  *

@@ -250,21 +250,26 @@ const char *cgroup_path(void)
 
 /* ---- controllers */
 
-/* Only if no other process shares our cgroup. */
+/* Only if no other process shares our cgroup, except the init process of a container, which is
+ * moved too. Container runtimes then start further processes in the cgroup of that one. */
 static bool enter_leaf(int own)
 {
     struct lines lines;
     char line[32];
-    bool alone = true;
+    bool alone = true, has_init = false;
     if (!lines_open(&lines, own, "cgroup.procs")) return false;
-    while (alone && lines_next(&lines, line, sizeof line))
-        alone = atoi(line) == getpid();
+    while (alone && lines_next(&lines, line, sizeof line)) {
+        pid_t pid = atoi(line);
+        if (pid == 1) has_init = true;
+        else alone = pid == getpid();
+    }
     lines_close(&lines);
     if (!alone) {
         errno = EBUSY;
         return false;
     }
     if (mkdirat(own, OWN_LEAF, 0755) != 0 && errno != EEXIST) return false;
+    if (has_init && !kernel_file_write(own, OWN_LEAF "/cgroup.procs", "1")) return false;
     return kernel_file_write(own, OWN_LEAF "/cgroup.procs", "0");
 }
 

@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,8 +17,6 @@
 #define PLACE_SIZE (BASE_SIZE + WARDEN_NAME_SIZE + 64)
 #define CPU_PERIOD_US 100000u
 
-static const char *const controllers[WARDEN_RESOURCES] = {
-    [WARDEN_MEMORY] = "memory", [WARDEN_CPU] = "cpu", [WARDEN_PIDS] = "pids"};
 /* A v1 controller is usable if we may write this file. */
 static const char *const proofs[WARDEN_RESOURCES] = {[WARDEN_MEMORY] = "memory.limit_in_bytes",
                                                      [WARDEN_CPU] = "cpu.cfs_quota_us",
@@ -41,18 +38,18 @@ static void open_cgroup1(enum warden_resource resource, const char *id)
 {
     char proof[PLACE_SIZE];
     char *base = bases[resource];
-    if (!cgroup_find_base(controllers[resource], id, base, BASE_SIZE)) return;
+    if (!cgroup_find_base(warden_resource_name(resource), id, base, BASE_SIZE)) return;
     if (!kernel_tree_remove(AT_FDCWD, base))
         log_warning("cannot remove %s: %s", base, log_why(errno));
     if (mkdir(base, 0755) != 0 && errno != EEXIST) {
-        log_info("cgroup %s limits are not available: cannot create %s: %s", controllers[resource],
-                 base, log_why(errno));
+        log_info("cgroup %s limits are not available: cannot create %s: %s",
+                 warden_resource_name(resource), base, log_why(errno));
         goto none;
     }
     snprintf(proof, sizeof proof, "%s/%s", base, proofs[resource]);
     if (access(proof, W_OK) == 0) return;
-    log_info("cgroup %s limits are not available: cannot write %s: %s", controllers[resource],
-             proof, log_why(errno));
+    log_info("cgroup %s limits are not available: cannot write %s: %s",
+             warden_resource_name(resource), proof, log_why(errno));
     rmdir(base);
 none:
     base[0] = '\0';
@@ -88,11 +85,11 @@ static void reserve_memory(void)
 void limits_open(const char *id)
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
-        clear_former(controllers[i]);
-        has_cgroup2[i] = cgroup_enable(controllers[i]);
+        clear_former(warden_resource_name(i));
+        has_cgroup2[i] = cgroup_enable(warden_resource_name(i));
         if (!has_cgroup2[i]) open_cgroup1((enum warden_resource)i, id);
-        if (!files_store_path(controllers[i], bases[i]))
-            log_warning("cannot save the path of the %s cgroup: %s", controllers[i],
+        if (!files_store_path(warden_resource_name(i), bases[i]))
+            log_warning("cannot save the path of the %s cgroup: %s", warden_resource_name(i),
                         log_why(errno));
     }
     reserve_memory();
@@ -104,7 +101,7 @@ void limits_close(void)
         if (bases[i][0] != '\0' && !kernel_tree_remove(AT_FDCWD, bases[i]))
             log_warning("cannot remove %s: %s", bases[i], log_why(errno));
         bases[i][0] = '\0';
-        files_store_path(controllers[i], "");
+        files_store_path(warden_resource_name(i), "");
     }
 }
 
@@ -118,15 +115,10 @@ static void place_of(char place[static PLACE_SIZE], enum warden_resource resourc
              (unsigned long long)identity->epoch, identity->incarnation, file);
 }
 
-static enum warden_force choose(enum warden_resource resource, const struct warden_start *start)
+enum warden_force limits_mechanism(enum warden_resource resource)
 {
-    if (start->limits[resource] == 0) return WARDEN_UNLIMITED;
     if (has_cgroup2[resource]) return WARDEN_CGROUP2;
-    if (bases[resource][0] != '\0') return WARDEN_CGROUP1;
-    if (resource == WARDEN_MEMORY) return WARDEN_RLIMIT;
-    /* RLIMIT_NPROC counts all processes of the user, and does not apply to root. */
-    bool counts = start->set_user && start->uid != 0;
-    return resource == WARDEN_PIDS && counts ? WARDEN_RLIMIT : WARDEN_NO_FORCE;
+    return bases[resource][0] != '\0' ? WARDEN_CGROUP1 : WARDEN_NO_FORCE;
 }
 
 static bool set_cgroup2(enum warden_resource resource, uint64_t limit, int cgroup)
@@ -180,7 +172,8 @@ bool limits_prepare(struct process *process, const struct warden_start *start, i
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
         enum warden_resource resource = (enum warden_resource)i;
-        enum warden_force force = choose(resource, start);
+        enum warden_force force =
+            start->limits[i] != 0 ? limits_mechanism(resource) : WARDEN_UNLIMITED;
         process->limits[i] = (uint8_t)force;
         bool done = true;
         if (force == WARDEN_CGROUP2) done = set_cgroup2(resource, start->limits[i], cgroup);
@@ -195,27 +188,13 @@ bool limits_prepare(struct process *process, const struct warden_start *start, i
     return true;
 }
 
-static bool set_rlimit(int number, uint64_t value)
-{
-    struct rlimit limit;
-    if (getrlimit((__rlimit_resource_t)number, &limit) != 0) return false;
-    if (value < limit.rlim_max) limit.rlim_max = value;
-    limit.rlim_cur = limit.rlim_max;
-    return setrlimit((__rlimit_resource_t)number, &limit) == 0;
-}
-
 bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_RESOURCES])
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
-        bool done = true;
-        if (limits[i] == WARDEN_CGROUP1) {
-            char place[PLACE_SIZE];
-            place_of(place, (enum warden_resource)i, &start->identity, "/cgroup.procs");
-            done = kernel_file_write(AT_FDCWD, place, "0");
-        } else if (limits[i] == WARDEN_RLIMIT) {
-            done = set_rlimit(i == WARDEN_MEMORY ? RLIMIT_AS : RLIMIT_NPROC, start->limits[i]);
-        }
-        if (!done) return false;
+        if (limits[i] != WARDEN_CGROUP1) continue;
+        char place[PLACE_SIZE];
+        place_of(place, (enum warden_resource)i, &start->identity, "/cgroup.procs");
+        if (!kernel_file_write(AT_FDCWD, place, "0")) return false;
     }
     return true;
 }

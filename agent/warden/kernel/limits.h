@@ -1,5 +1,5 @@
 /* limits.h — limits on a child's memory, CPU time and processes. Each uses the best mechanism
- * available: cgroup v2, cgroup v1, or an rlimit. Killing is always done through cgroup.h. */
+ * available: cgroup v2 or cgroup v1. Killing is always done through cgroup.h. */
 #ifndef BROOD_WARDEN_KERNEL_LIMITS_H
 #define BROOD_WARDEN_KERNEL_LIMITS_H
 
@@ -12,6 +12,8 @@
 void limits_open(const char *id);
 /* Removes what limits_open made. */
 void limits_close(void);
+/* What enforces a limit on this machine; WARDEN_NO_FORCE if nothing does. After limits_open. */
+enum warden_force limits_mechanism(enum warden_resource resource);
 
 /* Before the clone: chooses and sets up a mechanism for each limit. `cgroup`: the descriptor of its
  * v2 cgroup, or -1. False with errno, leaving nothing behind. */

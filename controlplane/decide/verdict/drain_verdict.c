@@ -19,7 +19,7 @@ static bool is_on_its_way(const struct child_record *child)
            child->state == CHILD_STATE(STOPPING);
 }
 
-/* Returns whether the child stays down until its node is undrained, and notes that. */
+/* Returns whether the child stays down until its node is uncordoned, and notes that. */
 static bool note_if_bound(struct judgement *judgement, const struct child_record *child)
 {
     const Brood__DataLocation *binding = child_binding(child);

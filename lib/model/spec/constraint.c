@@ -226,11 +226,32 @@ bool label_is_valid(const char *key)
     return key[size] == '\0' && size > 0 && size < sizeof((struct constraint *)NULL)->label;
 }
 
+bool label_is_platform(const char *key)
+{
+    return strcmp(key, LABEL_ARCH) == 0 || strcmp(key, LABEL_OS) == 0;
+}
+
+const char *label_arch_of(const char *machine)
+{
+    static const struct {
+        const char *pattern, *arch;
+    } names[] = {
+        {"x86_64", "amd64"}, {"aarch64", "arm64"},       {"i?86", "386"},
+        {"armv*", "arm"},    {"loongarch64", "loong64"},
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(names); i++)
+        if (g_pattern_match_simple(names[i].pattern, machine)) return names[i].arch;
+    return machine;
+}
+
 bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t count,
                   struct fault *fault)
 {
     struct json_path start = json_path_start("/labels");
-    if (count > LIMIT_LABELS)
+    size_t chosen = 0;
+    for (size_t i = 0; i < count; i++)
+        if (!label_is_platform(labels[i]->key)) chosen++;
+    if (chosen > LIMIT_LABELS)
         return json_path_refuse(&start, fault, "a node must not have more than %d labels",
                                 LIMIT_LABELS);
     for (size_t i = 0; i < count; i++) {

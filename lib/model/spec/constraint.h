@@ -24,6 +24,9 @@ enum constraint_kind {
     "'label == value' (also with !=, <, <=, > or >=), 'label in (a, b)', 'label' and '!label'"
 /* In a constraint, this label stands for the name of the node, whatever labels the node has. */
 #define LABEL_NODE "node"
+/* The platform labels. An agent reports them at each registration, and nobody else sets them. */
+#define LABEL_ARCH "arch"
+#define LABEL_OS "os"
 struct constraint {
     enum constraint_kind kind;
     char label[64];
@@ -32,6 +35,11 @@ struct constraint {
 bool constraint_parse(const char *text, struct constraint *constraint);
 /* Whether `key` is a valid label key, which a constraint can refer to. */
 bool label_is_valid(const char *key);
+/* Whether `key` is LABEL_ARCH or LABEL_OS. */
+bool label_is_platform(const char *key);
+/* The value of LABEL_ARCH for the output of `uname -m`: the name that container images use, such as
+ * "amd64". Returns a static string, or `machine` itself. */
+const char *label_arch_of(const char *machine);
 /* Validates the labels of the node `node`: their number, keys and lengths, and that LABEL_NODE
  * names no other node. The fault's field is "/labels/KEY". */
 bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t count,

@@ -94,7 +94,7 @@ def operator_actions(cluster, counters, rng):
         yield Fault(
             f"drain {node}",
             lambda: send("POST", f"/v1/nodes/{node}/drain"),
-            lambda: send("POST", f"/v1/nodes/{node}/undrain"),
+            lambda: send("POST", f"/v1/nodes/{node}/uncordon"),
         )
         yield Fault("a good release", lambda: release(next(versions)), lambda: None)
         broken = rng.choice(BROKEN_VERSIONS)

@@ -120,9 +120,9 @@ def crash_loop(nodes, home):
 def drain(nodes, home):
     said = nodes.brood_does("drain", home, exits=5)
     expect(f"{NAME} is bound to its data on {home}" in said, said)
-    nodes.waits("drained", f"'brood node undrain {home}'", f"'brood child move {NAME} --rebind'")
-    nodes.brood_does("undrain", home)
-    nodes.has_its_rows("undrained", home)
+    nodes.waits("drained", f"'brood node uncordon {home}'", f"'brood child move {NAME} --rebind'")
+    nodes.brood_does("uncordon", home)
+    nodes.has_its_rows("uncordoned", home)
 
 
 def reboot(nodes, home):

@@ -80,7 +80,7 @@ def drain_each_node(cluster, client):
     for node in cluster.agents:
         brood(cluster, "drain", node, exits=5)
         client.await_writes()
-        brood(cluster, "undrain", node)
+        brood(cluster, "uncordon", node)
 
 
 def release_with_a_member_down(cluster, client):

@@ -98,7 +98,7 @@ class Trial:
     def drain(self):
         node = self.busy_node()
         self.brood("node", "drain", node)
-        self.brood("node", "undrain", node)
+        self.brood("node", "uncordon", node)
 
     def stop_node(self):
         assert self.cluster.programs[f"agent-{self.busy_node()}"].stop() == 0

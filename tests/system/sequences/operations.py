@@ -322,7 +322,7 @@ def release_while_a_member_is_missing(model, rng):
     model.drained.remove(node)
     model.waiting.remove("kv")
     model.workloads = workloads
-    yield Step(call("control_node", "undrain", node), "accepted", waits=False)
+    yield Step(call("control_node", "uncordon", node), "accepted", waits=False)
     yield Step(call("await_release", "kv"), None)
     yield deploy(model, earlier)
 
@@ -368,7 +368,7 @@ def drain(model, rng, node=None):
     # A drain waits until the node is empty, but not until the children are ready elsewhere.
     yield repeatable(call("control_node", "drain", node), waits=False)
     model.drained.remove(node)
-    yield repeatable(call("control_node", "undrain", node), "accepted", waits=False)
+    yield repeatable(call("control_node", "uncordon", node), "accepted", waits=False)
 
 
 @interlude

@@ -90,12 +90,12 @@ START_TEST(a_reinstalled_node_counts_only_once_an_operator_accepts_it)
 }
 END_TEST
 
-START_TEST(a_drain_stops_a_bound_child_until_the_undrain)
+START_TEST(a_drain_stops_a_bound_child_until_the_uncordon)
 {
     start_on_n1(STATE_DIRECTORY);
     must(node_change("n1", NODE(DRAIN)));
     ends();
-    ck_waits("run 'brood node undrain n1' to start it");
+    ck_waits("run 'brood node uncordon n1' to start it");
     must(node_change("n1", NODE(UNCORDON)));
     ck_assert_str_eq(place(), "n1");
 }
@@ -567,7 +567,7 @@ TCase *data_tests(void)
     tcase_add_loop_test(tests, a_bound_child_waits_for_its_lost_node, 0, 2);
     tcase_add_loop_test(tests, a_reinstalled_node_counts_only_once_an_operator_accepts_it, 0, 2);
     tcase_add_test(tests, a_bound_child_is_held_on_a_lost_node_until_its_death_is_confirmed);
-    tcase_add_test(tests, a_drain_stops_a_bound_child_until_the_undrain);
+    tcase_add_test(tests, a_drain_stops_a_bound_child_until_the_uncordon);
     tcase_add_test(tests, a_bound_child_ignores_a_condition_and_a_rebalance);
     tcase_add_test(tests, moving_a_bound_child_needs_rebind_and_uses_only_the_target);
     tcase_add_loop_test(tests, a_rebind_without_a_target_takes_another_node_and_can_be_cancelled, 0,

@@ -366,7 +366,7 @@ START_TEST(a_replica_is_asked_for_its_state_only_at_its_turn)
 }
 END_TEST
 
-START_TEST(undrain_cancels_the_waits_of_the_drain_but_not_a_requested_move)
+START_TEST(uncordon_cancels_the_waits_of_the_drain_but_not_a_requested_move)
 {
     add_three_nodes();
     run_web("n1 n1 n1", "");
@@ -527,7 +527,7 @@ TCase *replica_tests(void)
     tcase_add_test(tests, a_short_silence_of_the_node_does_not_release_the_waiting_replicas);
     tcase_add_test(tests, a_waiting_replica_stops_at_its_turn_in_a_restart_of_its_siblings);
     tcase_add_test(tests, a_replica_is_asked_for_its_state_only_at_its_turn);
-    tcase_add_test(tests, undrain_cancels_the_waits_of_the_drain_but_not_a_requested_move);
+    tcase_add_test(tests, uncordon_cancels_the_waits_of_the_drain_but_not_a_requested_move);
     tcase_add_loop_test(
         tests, a_waiting_move_is_ended_by_a_stop_a_restart_or_a_move_to_its_own_node, 0, 3);
     tcase_add_loop_test(tests, a_forced_drain_overrides_the_budget_and_reports_it, 0, 2);

@@ -97,8 +97,25 @@ START_TEST(a_node_joins_and_keeps_its_lease)
     expect_problem("invalid", "/label", "PATCH", "/v1/nodes/n1", "{\"label\":1}");
     response = expect(200, "POST", "/v1/nodes/n1/drain", "{\"deadline_ms\":1000}");
     ck_assert_str_eq(text_of(response->json, "state"), "drained"); /* it has no children */
-    response = expect(200, "POST", "/v1/nodes/n1/undrain", NULL);
+    response = expect(200, "POST", "/v1/nodes/n1/uncordon", NULL);
     ck_assert_str_eq(text_of(response->json, "state"), "ready");
+}
+END_TEST
+
+static const char *reason_after_renewal(const char *findings)
+{
+    g_autofree char *lease =
+        g_strdup_printf("{\"session\":%" G_GUINT64_FORMAT ",\"findings\":%s}", session, findings);
+    expect(200, "POST", "/v1/agents/n1/lease", lease);
+    return text_of(expect(200, "GET", "/v1/nodes/n1", NULL)->json, "reason");
+}
+
+START_TEST(an_unkillable_process_is_the_reason_of_its_node_until_it_exits)
+{
+    join_node();
+    ck_assert_str_eq(reason_after_renewal("{\"unkillable_child\":\"db\"}"),
+                     "a process of 'db' cannot be killed");
+    ck_assert_str_eq(reason_after_renewal("null"), "");
 }
 END_TEST
 
@@ -291,6 +308,7 @@ TCase *agents_tests(void)
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, api_open, api_close);
     tcase_add_test(tests, a_node_joins_and_keeps_its_lease);
+    tcase_add_test(tests, an_unkillable_process_is_the_reason_of_its_node_until_it_exits);
     tcase_add_test(tests, an_agent_fetches_assignments_and_reports_statuses);
     tcase_add_test(tests, a_wait_that_cannot_succeed_fails_with_the_reason);
     tcase_add_test(tests, a_wait_that_times_out_before_stability_names_stable_ms);

@@ -17,7 +17,7 @@ SOURCES = ["raft_fsm/store/*.[ch]", "lib/model/stored_state.[ch]"]
 NOT_STORED = {
     "a cache": """
         child_record.rendered_child child_record.rendered_name service_record.converged
-        state.strings state.unconverged state.pruned_ms state.penalised""",
+        state.strings state.unconverged state.impaired state.pruned_ms state.penalised""",
     "used only while a command is applied": """
         state.caller state.made state.touched_followers state.touched_places state.restarting
         services.touched_nodes waiting_moves.touched deployments.touched deployments.acting

@@ -315,8 +315,6 @@ START_TEST(an_unkillable_process_is_reported_on_its_node)
     registration->children[0]->unkillable = true;
     registration->children[0]->has_epoch = registration->children[0]->has_unkillable = true;
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    ck_assert_str_eq(state_node(state, "n1")->reason,
-                     "a process of 'db' (epoch 2) cannot be killed");
     ck_assert(has_event("unkillable", "n1"));
 }
 END_TEST

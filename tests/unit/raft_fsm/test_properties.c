@@ -234,6 +234,7 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
             status->user = g_strdup("former-default");
             status->limits_in_force = g_new0(char *, 1);
             status->limits_in_force[status->n_limits_in_force++] = g_strdup("memory:cgroup1");
+            status->replaced_file = g_strdup("/usr/lib/libz.so.1");
         }
         return command;
     }

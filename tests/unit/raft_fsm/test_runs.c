@@ -295,7 +295,7 @@ START_TEST(a_drain_waits_for_a_job)
 }
 END_TEST
 
-START_TEST(a_job_that_a_drain_has_stopped_has_failed_even_after_an_undrain)
+START_TEST(a_job_that_a_drain_has_stopped_has_failed_even_after_an_uncordon)
 {
     DO(run_job("a", 0));
     begin_attempt();
@@ -378,7 +378,7 @@ Suite *suite_runs(void)
     tcase_add_loop_test(tests, a_rollback_restores_a_schedule, 0, 3);
     tcase_add_loop_test(tests, a_stopped_job_never_counts_as_done, 0, 2);
     tcase_add_test(tests, a_drain_waits_for_a_job);
-    tcase_add_test(tests, a_job_that_a_drain_has_stopped_has_failed_even_after_an_undrain);
+    tcase_add_test(tests, a_job_that_a_drain_has_stopped_has_failed_even_after_an_uncordon);
     tcase_add_loop_test(tests, a_waiting_migration_does_not_run_after_its_rollout_has_ended, 0, 2);
     tcase_add_loop_test(tests, a_new_spec_waits_and_gets_a_run_of_its_own, 0, 2);
     tcase_add_loop_test(tests, a_job_that_completes_as_a_drain_stops_it_has_not_failed, 0, 2);

@@ -50,7 +50,7 @@ def test_a_drained_node_loses_none_of_200_children(cluster):
     for child in mine:
         words = [line[0] for line in witness_logs[child["spec"]["name"]] if line[0] != "beat"]
         expect_equal(words, ["start", "end", "start"], f"what {child['spec']['name']} saw")
-    cluster.api("POST", "/v1/nodes/n2/undrain", status=(200, 202))
+    cluster.api("POST", "/v1/nodes/n2/uncordon", status=(200, 202))
     wait_until("the node is ready", lambda: cluster.node("n2")["state"] == "ready")
     cluster.put(cluster.witness_spec("new", "beat=250"))
     expect_equal(cluster.child("new")["node"], "n2", "the node with the fewest children")
@@ -81,7 +81,7 @@ def test_a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
     expect(all(word in said for word in ("no node fits", "--force")), said)
     expect_equal(nodes(), ["n1"] * 3, "the nodes of the replicas that still run")
     expect_equal(cluster.child("web-0")["waiting_for"], "node", "what a replica waits for")
-    cluster.run("undrain", "n2")
+    cluster.run("uncordon", "n2")
     wait_until("the drain has gone on", lambda: nodes() == ["n2"] * 3)
 
     drain(0, "n2", "--deadline", "7s", "--no-wait")
@@ -89,9 +89,9 @@ def test_a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
     events = [e for e in cluster.events(query="topic=node") if e["type"] == "budget_overridden"]
     expect_equal([("deadline" in e["reason"], e["name"]) for e in events], [(True, "n2")], "events")
 
-    cluster.run("undrain", "n1")
+    cluster.run("uncordon", "n1")
     cluster.wait_all_running(3)
-    cluster.run("undrain", "n2")
+    cluster.run("uncordon", "n2")
     said = drain(0, "n1", "--force")
     expect("forced" in said and "regardless of the availability budget" in said, said)
 

@@ -65,7 +65,7 @@ def test_an_agent_notifies_systemd_and_reloads_without_restarting_children(clust
     try:
         agent.hears("READY=1")
         wait_until("the node is there", lambda: cluster.nodes())
-        expect_equal(cluster.node("s1")["labels"], {"a": "1", "b": "2"}, "the labels of the file")
+        assert cluster.node("s1")["labels"].items() >= {"a": "1", "b": "2"}.items()
         cluster.apply([cluster.witness_spec("w", "beat=50", "fork", count=3)])
         before = {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(3)}
         session = cluster.node("s1")["session"]

@@ -425,9 +425,8 @@ def nodes(api):
         ("updateNode", 200),
         ("rebalance", 202),
         ("cordonNode", 200),
-        ("uncordonNode", 200),
         ("drainNode", 200),
-        ("undrainNode", 200),
+        ("uncordonNode", 200),
     ):
         exercise(api, name, status)
     for name in ("registerAgent", "deleteNode", "confirmNodeDead"):

@@ -25,7 +25,7 @@ def stop_in_every_planned_way(cluster, counters, version):
     for _ in range(2):
         node = busiest_node(counters)
         run(cluster, "drain", node)
-        run(cluster, "undrain", node)
+        run(cluster, "uncordon", node)
 
     counters.call_each()
     counters.release(version)

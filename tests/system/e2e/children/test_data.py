@@ -84,7 +84,7 @@ def test_a_bound_child_starts_only_with_its_own_state_directory(cluster):
         lose_and_restore(cluster, state, state.with_name("away"))
         said = brood(cluster, "drain", home, "--no-wait")
         expect("db is bound to its data" in said, said)
-        waits_for_data(cluster, f"'brood node undrain {home}'")
+        waits_for_data(cluster, f"'brood node uncordon {home}'")
         brood(cluster, "move", "db", "--rebind")
         db = cluster.child("db")
         expect(db["binding"]["node"] == db["node"] != home, db)

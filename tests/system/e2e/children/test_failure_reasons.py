@@ -181,6 +181,9 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     limited = cluster.put(
         {"name": "limited", "command": sleeper, "limits": {"memory_bytes": 64 << 20}}
     )
+    if not memory_is_limited_by_cgroups(limited):
+        remark("no memory controller: out of memory cannot be seen here")
+        del cases["out-of-memory"]
     for name, (fields, *_) in cases.items():
         cluster.put(dict(fields, name=name), wait=None)
     rows = []
@@ -202,9 +205,6 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
         return child
 
     for name, (_, states, word, sayings) in cases.items():
-        if name == "out-of-memory" and not memory_is_limited_by_cgroups(limited):
-            remark("no memory controller: out of memory cannot be seen here")
-            continue
         child = seen(name, states, word, sayings)
         if name == "bad-command":
             expect_equal(
@@ -318,7 +318,7 @@ def test_resource_limits_are_enforced_and_their_mechanism_is_reported(cluster):
         "the limits that are told",
     )
     expect(
-        all(word.partition(":")[2] in ("cgroup1", "cgroup2", "rlimit", "none") for word in words),
+        all(word.partition(":")[2] in ("cgroup1", "cgroup2", "none") for word in words),
         f"what puts them in force: {words}",
     )
     if "cpu:cgroup1" in words or "cpu:cgroup2" in words:

@@ -83,7 +83,7 @@ def test_a_drain_waits_for_a_job_until_its_deadline(cluster):
     go.touch()
     expect_equal(cluster.run("drain", "n1").returncode, 0, "exit code after the job's end")
     go.unlink()
-    cluster.run("undrain", "n1")
+    cluster.run("uncordon", "n1")
     cluster.api("POST", "/v1/children/job/start?wait=running&stable_ms=0")
     done = cluster.run("drain", "n1", "--deadline", "1500ms")
     expect(done.returncode == 1 and "'job' was stopped" in done.stderr, f"at the deadline: {done}")

@@ -109,7 +109,7 @@ def test_the_basic_commands_manage_children_and_nodes(cluster):
     expect(check(cluster, DONE, "nodes").count("ready") == 3, "nodes")
     check(cluster, DONE, "drain", "n1")
     wait_until("n1 is empty", lambda: not cluster.children("node=n1"))
-    check(cluster, DONE, "undrain", "n1")
+    check(cluster, DONE, "uncordon", "n1")
     expect("n1" in check(cluster, DONE, "events"), "events")
     expect("leader" in check(cluster, DONE, "cluster").lower(), "cluster")
     expect_equal(

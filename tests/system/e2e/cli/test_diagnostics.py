@@ -159,7 +159,7 @@ def test_cli_errors_suggest_the_correct_command_or_field(cluster):
     cluster.run("drain", "n1", "--no-wait", "--force")
     cluster.wait_state("front-0", "pending")
     cluster.wait_state("front-1", "pending")
-    says(DONE, "brood cluster rebalance", "undrain", "n1")
+    says(DONE, "brood cluster rebalance", "uncordon", "n1")
     nowhere = {name: value for name, value in os.environ.items() if name != "BROOD_ADDR"}
     if (
         subprocess.run(

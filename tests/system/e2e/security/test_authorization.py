@@ -61,7 +61,7 @@ ALLOWED = {
         POST services/{name}/restart, POST services/{name}/signal, POST services/{name}/reload,
         POST children/{name}/dismiss""",
     "operate admin": "POST nodes/{name}/cordon, POST nodes/{name}/uncordon, "
-    "POST nodes/{name}/drain, POST nodes/{name}/undrain, POST rebalance",
+    "POST nodes/{name}/drain, POST rebalance",
     "here admin": """
         PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
         PUT supervisors/{name}, DELETE supervisors/{name}, POST supervisors/{name}/children,

@@ -46,6 +46,16 @@ def check_claims(cluster, node, register):
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0, lease_ms=60000)
+def test_a_registration_updates_only_the_platform_labels(cluster):
+    agent = as_node(cluster, "n1")
+    agent("PUT", "/v1/agents/n1", dict(BARE, arch="arm", os="linux", labels={"zone": "a"}))
+    cluster.api("PATCH", "/v1/nodes/n1", {"labels": {}})
+    agent("PUT", "/v1/agents/n1", dict(BARE, arch="arm64", os="linux", labels={"zone": "a"}))
+    node = cluster.node("n1")
+    assert (node["labels"], node["reason"]) == ({"arch": "arm64", "os": "linux"}, "")
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0, lease_ms=60000)
 def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster):
     stolen = as_node(cluster, "n1")
     cluster.put(

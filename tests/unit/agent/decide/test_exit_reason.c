@@ -107,9 +107,9 @@ START_TEST(the_status_names_the_mechanism_that_enforces_each_limit)
     ck_assert_uint_eq(status.n_limits_in_force, 2);
     ck_assert_str_eq(status.limits_in_force[0], "memory:cgroup1");
     ck_assert_str_eq(status.limits_in_force[1], "cpu:none");
-    limits_in_force_set(&status, (const uint8_t[]){0, WARDEN_CGROUP2, WARDEN_RLIMIT});
+    limits_in_force_set(&status, (const uint8_t[]){0, WARDEN_CGROUP2, WARDEN_NO_FORCE});
     ck_assert_str_eq(status.limits_in_force[0], "cpu:cgroup2");
-    ck_assert_str_eq(status.limits_in_force[1], "pids:rlimit");
+    ck_assert_str_eq(status.limits_in_force[1], "pids:none");
     limits_in_force_clear(&status);
     ck_assert_uint_eq(status.n_limits_in_force, 0);
 }

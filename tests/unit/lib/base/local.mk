@@ -16,6 +16,7 @@ tests_unit_lib_base_test_base_SOURCES = \
 	tests/unit/lib/base/test_message.c \
 	tests/unit/lib/base/test_new_file.c \
 	tests/unit/lib/base/test_ownership.c \
+	tests/unit/lib/base/test_replaced_code.c \
 	tests/unit/lib/base/test_shared_string.c
 tests_unit_lib_base_test_base_LDADD = $(MODEL_LIBS) $(UV_LIBS) $(CHECK_LIBS)
 

@@ -16,6 +16,7 @@ TCase *little_endian_tests(void);
 TCase *message_tests(void);
 TCase *new_file_tests(void);
 TCase *ownership_tests(void);
+TCase *replaced_code_tests(void);
 TCase *shared_string_tests(void);
 
 #endif

@@ -16,6 +16,7 @@ int main(void)
     suite_add_tcase(suite, message_tests());
     suite_add_tcase(suite, new_file_tests());
     suite_add_tcase(suite, ownership_tests());
+    suite_add_tcase(suite, replaced_code_tests());
     suite_add_tcase(suite, shared_string_tests());
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);
