@@ -23,6 +23,11 @@ apt install systemd systemd-sysv dbus udev kmod procps iproute2 curl jq openssh-
 printf 'MODULES=list\\nCOMPRESS=zstd\\nCOMPRESSLEVEL=1\\n' >/etc/initramfs-tools/conf.d/small
 printf '%s\\n' virtio_pci virtio_blk ext4 crc32c_generic >/etc/initramfs-tools/modules
 apt install linux-image-amd64
+# The tests create their own database.
+mkdir -p /etc/postgresql-common/createcluster.d
+echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.d/tests.conf
+apt install nfs-kernel-server postgresql
+systemctl disable nfs-server nfs-blkmap nfs-client.target rpcbind rpcbind.socket postgresql
 apt satisfy "$1"
 apt clean
 rm /usr/sbin/policy-rc.d
