@@ -564,6 +564,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     notify_path_remove_stale();
     agent->launch = launch_new(options->name, options->data_dir, options->ports);
     launch_set_default_user(agent->launch, options->default_user);
+    launch_set_runtime_dir(agent->launch, options->runtime_dir);
     if (options->tls != NULL) launch_set_secured(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);
@@ -591,8 +592,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->http =
         agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);
     if (agent->http == NULL || !open_session(agent, error)) return false;
-    agent->api_files = api_files_open(&agent->loop, options->data_dir, options->tls, agent->session,
-                                      agent->supervisor);
+    agent->api_files = api_files_open(&agent->loop, options->runtime_dir, options->tls,
+                                      agent->session, agent->supervisor);
     agent->outbound =
         outbound_open(&agent->loop, options, agent->session, agent->channels, agent->states, error);
     if (agent->outbound == NULL) return false;

@@ -12,6 +12,7 @@ struct agent_options {
     const char *name;    /* of the node */
     const char *servers; /* "host:port,host:port" */
     const char *data_dir;
+    const char *runtime_dir;   /* for the children's API tokens */
     const char *tls_dir;       /* holds the files of `tls`; NULL: the agent does not renew them */
     const char *http;          /* host:port to listen on; NULL: 127.0.0.1:0 */
     const char *advertise;     /* host of the children's ports; NULL: the host of `http` */

@@ -6,7 +6,6 @@
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
 #include "lib/model/auth/child_token.h"
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -89,7 +88,7 @@ static struct shared *begin_update(struct api_files *files)
 static void write_shared(void *data)
 {
     struct shared *shared = data;
-    if (mkdir(shared->directory, 0711) != 0 && errno != EEXIST) {
+    if (g_mkdir_with_parents(shared->directory, 0711) != 0) {
         fail_errno(&shared->error, "create directory", shared->directory);
         return;
     }
@@ -241,10 +240,11 @@ char *api_files_public_key(const struct api_files *files)
     return g_base64_encode(files->keys.public, sizeof files->keys.public);
 }
 
-char **api_files_variables(const char *data_dir, const Brood__Assignment *assignment, bool secured)
+char **api_files_variables(const char *runtime_dir, const Brood__Assignment *assignment,
+                           bool secured)
 {
     if (assignment->spec->api == NULL) return NULL;
-    g_autofree char *directory = g_build_filename(data_dir, DIRECTORY, NULL);
+    g_autofree char *directory = g_build_filename(runtime_dir, DIRECTORY, NULL);
     g_autofree char *token = token_path(directory, assignment);
     char **variables = g_new0(char *, 4);
     variables[0] = g_strdup_printf("BROOD_ADDR_FILE=%s/" SERVERS_FILE, directory);
@@ -264,11 +264,11 @@ static struct child_token_keys derive_keys(struct tls_watch *tls)
     return child_token_derive_keys(credentials->key.pem.data, credentials->key.pem.size);
 }
 
-struct api_files *api_files_open(uv_loop_t *loop, const char *data_dir, struct tls_watch *tls,
+struct api_files *api_files_open(uv_loop_t *loop, const char *runtime_dir, struct tls_watch *tls,
                                  const struct session *session, const struct supervisor *supervisor)
 {
     struct api_files *files = g_new0(struct api_files, 1);
-    files->directory = g_build_filename(data_dir, DIRECTORY, NULL);
+    files->directory = g_build_filename(runtime_dir, DIRECTORY, NULL);
     files->tls = tls;
     files->session = session;
     files->keys = derive_keys(tls);

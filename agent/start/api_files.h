@@ -11,7 +11,7 @@
 struct api_files;
 /* Takes over the tokens of the children that `supervisor` has recalled, and removes all others.
  * Borrows `tls`, which is NULL in an open cluster, and `session`. Errors are logged. */
-struct api_files *api_files_open(uv_loop_t *loop, const char *data_dir, struct tls_watch *tls,
+struct api_files *api_files_open(uv_loop_t *loop, const char *runtime_dir, struct tls_watch *tls,
                                  const struct session *session,
                                  const struct supervisor *supervisor);
 /* Leaves the files for the next agent. The loop's next turn frees the object. Accepts NULL. */
@@ -26,7 +26,8 @@ bool api_files_grant(struct api_files *files, const Brood__Assignment *assignmen
 void api_files_forget(struct api_files *files, const char *name);
 
 /* Returns the "NAME=path" variables that name an assignment's files, for g_strfreev, or NULL if its
- * spec has no `api`. `data_dir` is the agent's. Any thread. */
-char **api_files_variables(const char *data_dir, const Brood__Assignment *assignment, bool secured);
+ * spec has no `api`. `runtime_dir` is the agent's. Any thread. */
+char **api_files_variables(const char *runtime_dir, const Brood__Assignment *assignment,
+                           bool secured);
 
 #endif

@@ -28,7 +28,7 @@
 #define BAD_DIRECTORY BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY
 
 struct launch {
-    char *node, *address, *data_dir;
+    char *node, *address, *data_dir, *runtime_dir;
     bool secured;
     struct port_pool *ports; /* the owners are "CHILD/LABEL" */
     struct port_owners *owners;
@@ -50,6 +50,11 @@ struct launch *launch_new(const char *node, const char *data_dir, struct port_ra
     launch->own_name = geteuid() == 0 ? g_strdup("root") : g_strdup_printf("%u", geteuid());
     g_mutex_init(&launch->mutex);
     return launch;
+}
+
+void launch_set_runtime_dir(struct launch *launch, const char *runtime_dir)
+{
+    launch->runtime_dir = g_strdup(runtime_dir);
 }
 
 void launch_set_address(struct launch *launch, const char *address)
@@ -77,6 +82,7 @@ void launch_free(struct launch *launch)
     if (launch == NULL) return;
     port_pool_free(launch->ports);
     port_owners_free(launch->owners);
+    g_free(launch->runtime_dir);
     g_free(launch->node);
     g_free(launch->address);
     g_free(launch->data_dir);
@@ -483,7 +489,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         folder != NULL ? g_build_filename(launch->data_dir, ARTIFACTS_DIRECTORY, folder, NULL)
                        : NULL;
     g_autofree char *channel_socket = spec->channel ? channel_socket_path(launch) : NULL;
-    g_auto(GStrv) api = api_files_variables(launch->data_dir, assignment, launch->secured);
+    g_auto(GStrv) api = api_files_variables(launch->runtime_dir, assignment, launch->secured);
     struct environment_facts facts = {
         .node = launch->node,
         .address = launch->address,

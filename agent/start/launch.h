@@ -17,6 +17,8 @@ struct launch;
  * dynamic ports. */
 struct launch *launch_new(const char *node, const char *data_dir, struct port_range ports);
 void launch_free(struct launch *launch);
+/* Copies the directory that api_files_open uses. Call it once, before launch_prepare. */
+void launch_set_runtime_dir(struct launch *launch, const char *runtime_dir);
 /* Sets BROOD_ADDRESS to a copy of `address`. Call it once, before launch_prepare. */
 void launch_set_address(struct launch *launch, const char *address);
 /* For a node with TLS: prevents a user from inheriting another user's data directory, and sets

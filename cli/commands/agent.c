@@ -33,6 +33,7 @@ static struct {
     bool insecure, log_journal;
     int weight;
     char **labels;
+    char *runtime_dir;
     int64_t stop_within_ms, log_retention_ms;
     uint64_t cache_bytes;
 } options = {.weight = 1,
@@ -49,6 +50,8 @@ static const struct cli_option agent_options[] = {
     {"servers", 0, OPTION_TEXT(&options.servers, "URL[,URL]"), "HTTP addresses of the servers"},
     {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"),
      "Directory for the agent's state and the children's logs"},
+    {"runtime-dir", 0, OPTION_TEXT(&options.runtime_dir, "DIR"),
+     "Directory for the children's API tokens, preferably in /run (default: --data-dir)"},
     {"http", 0, OPTION_TEXT(&options.http, "HOST:PORT"),
      "HTTP listen address (default: 127.0.0.1, any free port)"},
     {"advertise", 0, OPTION_TEXT(&options.advertise, "HOST"),
@@ -103,6 +106,8 @@ static bool listens_on_loopback(void)
 /* Validates --servers and the TLS options. Returns an error message, or NULL if they are valid. */
 static const char *find_connection_fault(void)
 {
+    if (options.servers == NULL)
+        return "--servers is required; to set up this machine, run 'brood init' or 'brood join'";
     bool tls = options.tls_ca != NULL;
     struct endpoints *endpoints = endpoints_new(options.servers);
     if (endpoints == NULL)
@@ -257,6 +262,7 @@ static bool prepare_options(void)
     if (!secret_read_keys(options.secrets_key_file, &secret_keys)) return false;
     make_absolute(&options.secrets_key_file);
     make_absolute(&options.data_dir);
+    make_absolute(&options.runtime_dir);
     make_absolute(&options.tls_dir);
     make_absolute(&options.tls_ca);
     make_absolute(&options.tls_cert);
@@ -319,6 +325,7 @@ static char **warden_arguments(const char *program, GError **error)
     add(arguments, "--name", options.name);
     add(arguments, "--servers", options.servers);
     add(arguments, "--data-dir", options.data_dir);
+    add(arguments, "--runtime-dir", options.runtime_dir);
     add(arguments, "--http", options.http);
     add(arguments, "--advertise", options.advertise);
     add(arguments, "--ports", options.ports);
@@ -544,9 +551,11 @@ static int run_agent_worker(const struct invocation *call)
     const struct logs_options logs = {.journal = options.log_journal ? g_log_writer_journald : NULL,
                                       .has_group = options.log_group != NULL,
                                       .group = log_gid};
+    const char *runtime_dir = options.runtime_dir != NULL ? options.runtime_dir : options.data_dir;
     struct agent_options settings = {.name = options.name,
                                      .servers = options.servers,
                                      .data_dir = options.data_dir,
+                                     .runtime_dir = runtime_dir,
                                      .tls_dir = options.tls_dir,
                                      .http = options.http,
                                      .advertise = options.advertise,

@@ -303,6 +303,9 @@ static void dev_start(struct dev *dev, const char *program)
     if (dev->phase == PHASE_UP)
         printf("dashboard  http://127.0.0.1:%u/   (press Ctrl-C to stop the cluster)\n",
                settings->http_port);
+    if (dev->phase == PHASE_UP && geteuid() == 0)
+        puts("Any user of this machine can run programs as root through this cluster. "
+             "For a secured one, use 'brood init'.");
     g_auto(cli_context) context = {0};
     if (context_load(command_setting(NULL, "BROOD_CONTEXT"), &context, NULL) &&
         context.name != NULL)

@@ -5,6 +5,7 @@
 #include "cli/secret_input.h"
 #include "cli/setup/host_start.h"
 #include "controlplane/authority.h"
+#include "controlplane/server/token_files.h"
 #include "lib/base/error.h"
 #include "lib/base/files/small_file.h"
 #include "lib/base/message.h"
@@ -30,7 +31,8 @@ struct init {
     char *name, *url;            /* of the cluster */
     char *former_url;            /* NULL unless the server's address changes */
     Brood__Authority *authority; /* NULL until it is read or created */
-    char *admin_token;           /* NULL: it was deleted, or the cluster began elsewhere */
+    char *admin_token;           /* NULL: only its hash is left, or the cluster began elsewhere */
+    bool has_token_file;         /* with that token or its hash */
     struct secret_keys *keys;
     struct context context; /* the user's context of that name; zeroed if there is none */
 };
@@ -42,6 +44,9 @@ static bool read_cluster(struct init *init, GError **error)
     g_autoptr(GError) problem = NULL;
     g_autofree char *path = g_build_filename(server->tls_dir, ADMIN_TOKEN_FILE, NULL);
     init->admin_token = small_file_read(path, NULL);
+    init->has_token_file = init->admin_token != NULL;
+    if (init->has_token_file && g_str_has_prefix(init->admin_token, ADMIN_TOKEN_HASH_PREFIX))
+        g_clear_pointer(&init->admin_token, g_free);
     init->authority = authority_read(server->tls_dir, &problem);
     return init->authority != NULL || error_is(problem, ERROR_NOT_FOUND) ||
            error_set(error, ERROR_FAILED, "%s", problem->message);
@@ -108,7 +113,7 @@ static bool configure(struct init *init, GError **error)
             g_strdup_printf("%" G_GUINT64_FORMAT, host->self != NULL ? host->self->id : 1);
         daemon_set(&host->server, "id", id);
     }
-    if (init->authority != NULL && init->admin_token == NULL) return true;
+    if (init->authority != NULL && !init->has_token_file) return true;
     g_autofree char *path = g_build_filename(host->server.tls_dir, ADMIN_TOKEN_FILE, NULL);
     daemon_set(&host->server, "admin-token-file", path);
     daemon_set(&host->server, "cluster-name", init->name);
@@ -180,14 +185,35 @@ static bool provide_context(const struct init *init, GError **error)
     return context.token == NULL || context_store(&context, error);
 }
 
+/* The file holds the token itself only until the context does, so that an interrupted command can
+ * be resumed. */
+static bool replace_token_by_hash(const struct init *init, GError **error)
+{
+    if (init->admin_token == NULL) return true;
+    char hash[TOKEN_HASH_SIZE];
+    struct fault fault;
+    if (!token_hash(init->admin_token, hash, &fault))
+        return error_set(error, ERROR_FAILED, "'%s/" ADMIN_TOKEN_FILE "': %s",
+                         init->host.server.tls_dir, fault.detail);
+    g_autofree char *text = g_strconcat(ADMIN_TOKEN_HASH_PREFIX, hash, NULL);
+    return daemon_store(&init->host.server, ADMIN_TOKEN_FILE, text, error);
+}
+
 static void print_next_steps(const struct init *init)
 {
     if (init->former_url != NULL && init->host.self != NULL)
         puts("The server's address has changed: run 'brood join' again on any other nodes.");
+    g_autofree char *former_key = config_file_get(init->host.server.found, "secrets-key-file");
+    if (init->host.self != NULL && init->admin_token != NULL && former_key == NULL)
+        puts("Secrets that were set before now are stored unencrypted: change their values.");
     printf("\nThe dashboard is at %s/\n", init->url);
-    if (init->admin_token != NULL)
+    if (init->admin_token != NULL || init->context.token != NULL)
         printf("The admin token is in your context '%s': brood context show --print token\n",
                init->name);
+    else
+        printf("You are not logged in. For a new admin token, run:\n"
+               "    brood server recover-token --data-dir %s\n",
+               init->host.server.data_dir);
     printf("\nTo add a node, create a join token here, and enter it on the new machine:\n"
            "    brood token join\n"
            "    brood join\n"
@@ -212,8 +238,10 @@ static int initialize(struct init *init)
     bool unchanged = init->authority != NULL && host->agent.is_certified &&
                      !daemon_is_changed(&host->server) && !daemon_is_changed(&host->agent);
     if (!provide_authority(init, &error) || !certify_node(init, &error) ||
-        !provide_context(init, &error) || !host_commit(host, &error))
+        !provide_context(init, &error))
         return host_fail(error);
+    if (!replace_token_by_hash(init, &error)) return host_fail(error);
+    if (!host_commit(host, &error)) return host_fail(error);
     printf("This machine is %s set up as a server and as the node '%s'.\n",
            unchanged ? "already" : "now", host->name);
     int exit_code = host_start(host, true, init->authority->bundle);

@@ -95,6 +95,7 @@ static bool has_joined(const struct host *host, struct context cluster)
     if (!host->agent.is_certified || daemon_is_changed(&host->agent) ||
         (options.server && (!host->server.is_certified || daemon_is_changed(&host->server))))
         return false;
+    if (!g_file_test(host->agent_key_file, G_FILE_TEST_EXISTS)) return false;
     int exit_code;
     g_autofree char *chain = g_build_filename(host->agent.tls_dir, TLS_DIRECTORY_CERTIFICATE, NULL);
     g_autofree char *key = g_build_filename(host->agent.tls_dir, TLS_DIRECTORY_KEY, NULL);

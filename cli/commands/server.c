@@ -88,13 +88,15 @@ static int run_server(const struct invocation *call)
     signal(SIGHUP, SIG_IGN);  /* until the server installs its reload handler */
     signal(SIGXFSZ, SIG_IGN); /* exceeding the file size limit must only fail the write */
 
+    /* This comes first, because it is the state of the installed server.conf. */
+    if (config.tls_dir != NULL && secrets_key_file == NULL)
+        return command_fail(EXIT_USAGE, "--secrets-key-file is required with --tls-dir; to set up "
+                                        "this machine, run 'brood init' or 'brood join'");
     if (!config_check(&config, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     if (config.pid_file == NULL)
         config.pid_file = g_build_filename(config.data_dir, "server.pid", NULL);
     if (config.snapshot_every_ms < 1000)
         return command_fail(EXIT_USAGE, "--snapshot-every must be at least 1s");
-    if (config.tls_dir != NULL && secrets_key_file == NULL)
-        return command_fail(EXIT_USAGE, "--secrets-key-file is required with --tls-dir");
     if (!secret_read_keys(secrets_key_file, &config.secret_keys)) return EXIT_USAGE;
     int exit_code = server_main(&config, &error);
     secret_keys_free(config.secret_keys);

@@ -1,6 +1,7 @@
 #include "cli/setup/host.h"
 #include "cli/command.h"
 #include "cli/options/config_file.h"
+#include "cli/secret_input.h"
 #include "cli/setup/local_address.h"
 #include "controlplane/server/identity_file.h"
 #include "lib/base/address.h"
@@ -18,6 +19,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
+#define SYSTEM_RUNTIME_DIR "/run/brood-agent"
 #define PORT_DEFAULT 4700
 enum { PORT_API, PORT_RAFT, PORT_AGENT }; /* added to --port */
 
@@ -219,6 +221,8 @@ static bool lock_directory(struct host *host, GError **error)
 static bool read_node(struct host *host, GError **error)
 {
     AS_OWNER(&host->agent);
+    host->agent_key_file =
+        find_path(&host->agent, "secrets-key-file", host->directory, "agent-secrets.key");
     g_autofree char *path = g_build_filename(host->agent.data_dir, "cluster-id", NULL);
     g_autofree char *former = config_file_get(host->agent.found, "name");
     if (former == NULL) former = g_ascii_strdown(g_get_host_name(), -1);
@@ -277,6 +281,7 @@ void host_close(struct host *host)
     g_free(host->name);
     g_free(host->cluster_id);
     g_free(host->secrets_key_file);
+    g_free(host->agent_key_file);
 }
 
 /* ---------------------------------------------------------------- changing the settings */
@@ -309,6 +314,17 @@ static bool set_address(struct daemon *daemon, const char *setting, unsigned off
     daemon_set(daemon, setting, address);
     /* An unchanged address is checked too: the machine may be a clone, or have been renumbered. */
     return local_address_check(address, peer, g_strcmp0(address, former) == 0, error);
+}
+
+/* Keeps the children's secrets and tokens from being stored in clear in the data directory. */
+static void set_secret_storage(struct host *host)
+{
+    daemon_set(&host->agent, "secrets-key-file", host->agent_key_file);
+    if (daemon_has(&host->agent, "runtime-dir")) return;
+    if (host->agent.uid != geteuid()) return; /* the agent could not create the directory */
+    g_autofree char *local = g_build_filename(host->directory, "run", NULL);
+    bool may_use_run = host->is_system && host->agent.uid == 0;
+    daemon_set(&host->agent, "runtime-dir", may_use_run ? SYSTEM_RUNTIME_DIR : local);
 }
 
 static void set_credentials(struct daemon *daemon)
@@ -349,6 +365,7 @@ bool host_configure(struct host *host, bool with_server, const char *peer, GErro
 {
     g_autofree char *usual = g_strdup(options.address);
     if (!set_address(&host->agent, "http", PORT_AGENT, peer, &usual, error)) return false;
+    set_secret_storage(host);
     daemon_set(&host->agent, "name", host->name);
     set_credentials(&host->agent);
     if (!set_default_user(host, error)) return false;
@@ -386,8 +403,29 @@ static bool stage_settings(const struct daemon *daemon, struct new_file **file, 
            (*file = stage(daemon->config, daemon->wanted, &access, error)) != NULL;
 }
 
+static bool store_key(const struct daemon *owner, const char *path, const char *text,
+                      GError **error)
+{
+    const struct stat access = {.st_uid = owner->uid, .st_gid = (gid_t)-1, .st_mode = 0600};
+    struct new_file *file = stage(path, text, &access, error);
+    if (file == NULL) return false;
+    return new_file_keep(file, error);
+}
+
+/* A lost key can be replaced, because it seals only copies of secrets that the servers have. */
+static bool provide_agent_key(const struct host *host, GError **error)
+{
+    g_autofree char *text = NULL;
+    if (!read_optional(host->agent_key_file, &text, error)) return false;
+    if (text != NULL) return true;
+    text = secret_generate_key(error);
+    if (text == NULL) return false;
+    return store_key(&host->agent, host->agent_key_file, text, error);
+}
+
 bool host_commit(const struct host *host, GError **error)
 {
+    if (!provide_agent_key(host, error)) return false;
     struct new_file *server = NULL, *agent = NULL;
     bool done = stage_settings(&host->server, &server, error) &&
                 stage_settings(&host->agent, &agent, error) &&
@@ -408,7 +446,5 @@ bool host_store_secrets_key(const struct host *host, const char *text, GError **
         if (link(path, kept) != 0) return fail_errno(error, "create", kept);
         printf("The previous secrets key is kept as %s.\n", kept);
     }
-    const struct stat access = {.st_uid = host->server.uid, .st_gid = (gid_t)-1, .st_mode = 0600};
-    struct new_file *file = stage(path, text, &access, error);
-    return file != NULL && new_file_keep(file, error);
+    return store_key(&host->server, path, text, error);
 }

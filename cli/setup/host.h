@@ -35,7 +35,8 @@ typedef struct host {
     char *name;              /* of the node */
     char *cluster_id;        /* of the cluster whose data is here; NULL: there is none */
     Brood__ServerSelf *self; /* NULL: no server has run here */
-    char *secrets_key_file;  /* may not exist yet */
+    char *secrets_key_file;  /* the servers' secrets key; may not exist yet */
+    char *agent_key_file;    /* the agent's own secrets key; may not exist yet */
 } setup_host;
 
 /* Waits until no other command has the host open, and reads it into the zeroed `host`. Creates
@@ -51,8 +52,8 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(setup_host, host_close)
  * machine reaches `peer` (host:port; NULL: the default route). Fails if it cannot listen on an
  * address. */
 bool host_configure(struct host *host, bool with_server, const char *peer, GError **error);
-/* Durably replaces the configuration files that have changed. Both are written in full before the
- * first is replaced. */
+/* Creates the agent's secrets key if it is missing, and then durably replaces the configuration
+ * files that have changed. Both are written in full before the first is replaced. */
 bool host_commit(const struct host *host, GError **error);
 /* Stores the servers' secrets key so that the server can read it. A file with other contents is
  * kept under another name, which is printed, because backups may depend on it. */

@@ -8,6 +8,16 @@
 
 #define LOCAL_TOKEN_FILE "local-token"
 
+static bool parse_admin_token(const char *text, char hash[TOKEN_HASH_SIZE], struct fault *fault)
+{
+    if (!g_str_has_prefix(text, ADMIN_TOKEN_HASH_PREFIX)) return token_hash(text, hash, fault);
+    const char *digits = text + strlen(ADMIN_TOKEN_HASH_PREFIX);
+    if (!token_hash_is_valid(digits))
+        return fault_set(fault, FAULT_INVALID, "", "the hash must have 64 hexadecimal digits");
+    g_strlcpy(hash, digits, TOKEN_HASH_SIZE);
+    return true;
+}
+
 static bool read_admin_token(const char *path, char hash[TOKEN_HASH_SIZE], GError **error)
 {
     g_autofree char *text = NULL;
@@ -18,7 +28,7 @@ static bool read_admin_token(const char *path, char hash[TOKEN_HASH_SIZE], GErro
     } else if ((text = small_file_read(path, error)) == NULL) {
         g_prefix_error(error, "--admin-token-file: ");
         return false;
-    } else if (token_hash(text, hash, &fault)) {
+    } else if (parse_admin_token(text, hash, &fault)) {
         return true;
     }
     return error_set(error, ERROR_INVALID, "--admin-token-file '%s': %s", path, fault.detail);

@@ -5,6 +5,9 @@
 #include "controlplane/server/config.h"
 #include "lib/model/auth/token_rules.h"
 
+/* Instead of the token, --admin-token-file may contain this prefix and the token's hash. */
+#define ADMIN_TOKEN_HASH_PREFIX "sha256:"
+
 struct server_tokens {
     char admin_hash[TOKEN_HASH_SIZE]; /* of --admin-token-file; "": none */
     /* The local token: made at each start, and kept in the data directory. On this machine it

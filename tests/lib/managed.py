@@ -65,7 +65,7 @@ class ManagedCluster(Cluster):
 
     def init(self):
         self.set_up(1, "init", "--cluster", "test")
-        self.token = (self.home(1) / "server/tls/admin-token").read_text()
+        self.token = self.on(1, "context", "show", "--print", "token").stdout.strip()
         pathlib.Path(self.ca).write_text((self.home(1) / "agent/tls/ca.pem").read_text())
         self.context = ssl.create_default_context(cafile=self.ca)
         self.context.verify_flags |= ssl.VERIFY_X509_STRICT

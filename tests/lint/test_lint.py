@@ -15,6 +15,7 @@ SHELL_SCRIPTS = """
     .ci/run autogen.sh build-aux/format build-aux/libraft build-aux/needs build-aux/packages.sh
     examples/ci/install-brood.sh packaging/archive quickstart runtests tests/bench/run
     tests/coverage tests/lint/check_rebuild tests/system/archive/check tests/system/fresh/boot
+    packaging/debian/brood.postrm
 """.split()
 
 

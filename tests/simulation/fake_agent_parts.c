@@ -100,10 +100,10 @@ void data_watch_forget(struct data_watch *watch, const char *name)
     (void)watch, (void)name;
 }
 
-struct api_files *api_files_open(uv_loop_t *loop, const char *data_dir, struct tls_watch *tls,
+struct api_files *api_files_open(uv_loop_t *loop, const char *runtime_dir, struct tls_watch *tls,
                                  const struct session *session, const struct supervisor *supervisor)
 {
-    (void)loop, (void)data_dir, (void)tls, (void)session, (void)supervisor;
+    (void)loop, (void)runtime_dir, (void)tls, (void)session, (void)supervisor;
     return (struct api_files *)&nothing;
 }
 
@@ -130,9 +130,10 @@ void api_files_forget(struct api_files *files, const char *name)
     (void)files, (void)name;
 }
 
-char **api_files_variables(const char *data_dir, const Brood__Assignment *assignment, bool secured)
+char **api_files_variables(const char *runtime_dir, const Brood__Assignment *assignment,
+                           bool secured)
 {
-    (void)data_dir, (void)assignment, (void)secured;
+    (void)runtime_dir, (void)assignment, (void)secured;
     return NULL;
 }
 

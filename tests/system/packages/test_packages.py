@@ -386,19 +386,21 @@ def leave(machine, before):
         path for path in files_of(machine.root) - before if "brood" in path and not LEFT.match(path)
     ]
     remark(f"left after a purge: {', '.join(sorted(left)) or 'nothing'}")
-    assert sorted(left) == ["/etc/brood", "/etc/brood/secrets.key"], left
+    kept = r"/etc/brood(/secrets\.key)?|/var/lib/brood-agent(/data.*)?|/var/lib/brood\.purged\..*"
+    assert not [path for path in left if not re.fullmatch(kept, path)], left
+    assert "/etc/brood/secrets.key" in left
 
 
 def begin_again(machine):
-    """After a purge: the open single machine of packages.md, which `brood init` then secures."""
+    """After a purge, the machine is new: its services need `brood init`."""
     machine.do("rm -r /root/.config/brood && dpkg -i /root/brood.deb")
-    machine.do(f"systemctl enable --now {' '.join(SERVICES)}")
-    machine.do("brood run hello -- sleep infinity")
-    before = children(machine)
+    for service in SERVICES:
+        machine.do(f"! systemctl enable --now {service}")
     # The other machines still call this one at its former ports.
     machine.do("brood init --port 4710")
-    assert list(before) == ["hello"] and children(machine) == before
-    remark("brood init secures an open server, and restarts no child")
+    machine.do("brood run hello -- sleep infinity")
+    assert list(children(machine)) == ["hello"]
+    remark("the services start only after brood init")
 
 
 @pytest.mark.manual

@@ -2,6 +2,7 @@
 
 import base64
 import concurrent.futures
+import contextlib
 import os
 import pathlib
 import subprocess
@@ -32,7 +33,7 @@ def blank(options, directory, network):
 def files(home):
     """The settings and credentials of a machine, except those that its server rewrites."""
     of_server = "key.pem" if (home / "server/lock").exists() else "*"
-    patterns = ("*.conf*", "secrets.key*", "agent/tls/*", f"server/tls/{of_server}")
+    patterns = ("*.conf*", "*secrets.key*", "agent/tls/*", f"server/tls/{of_server}")
     return {path: path.read_bytes() for pattern in patterns for path in home.glob(pattern)}
 
 
@@ -71,8 +72,52 @@ def test_concurrent_and_repeated_inits_make_one_cluster_and_keep_the_users_setti
     other = ["--dir", blank.home(2), "--cluster", "test"]
     assert "context 'test'" in blank.set_up(1, "init", *other, status=CONFLICT)
     assert not files(blank.home(2))
+    assert blank.on(1, "context", "rm", "test").returncode == 0
+    assert "recover-token" in blank.set_up(1, "init")
     (home / "secrets.key").unlink()
     assert "secrets.key" in refused(blank, 1, "init", status=FAILED)
+
+
+@pytest.mark.parametrize("kind", ["server", "agent"])
+def test_the_installed_settings_start_nothing_before_init(blank, kind):
+    home = blank.home(1)
+    template = (harness.ROOT / f"packaging/{kind}.conf.in").read_text()
+    (home / "installed.conf").write_text(template.replace("@statedir@", str(home)))
+    done = blank.on(1, kind, "--config", home / "installed.conf")
+    assert done.returncode == USAGE
+    assert "brood init" in done.stderr
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=2, agents=3)
+def test_no_data_directory_holds_a_secret_or_a_token_in_clear(cluster):
+    secret = "only-an-example"
+    hidden = [secret.encode(), cluster.token.encode()]
+    for number in (1, 2, 3):  # set up by init, join --server and join
+        spec = {
+            "name": f"app{number}",
+            "command": ["sh", "-c", 'echo "it is $PASSWORD"; exec sleep 1000'],
+            "secrets": {"PASSWORD": secret},
+            "api": {"read": "all"},
+            "hooks": {"after_stop": [{"command": ["true"]}]},
+            "placement": {"require": [f"node == n{number}"]},
+        }
+        cluster.put(spec)
+        (token,) = cluster.home(number).glob("*/api/app*")
+        hidden.append(token.read_bytes())
+        log = cluster.home(number) / f"agent/logs/app{number}/output.log"
+        wait_until("it has printed the secret", lambda log=log: "it is" in log.read_text())
+    snapshot = cluster.home(1) / "snapshot"
+    assert cluster.run("snapshot", "save", str(snapshot)).returncode == 0
+
+    data = pathlib.Path(cluster.data)
+    paths = [snapshot, *data.glob("*/agent/**/*"), *data.glob("*/server/**/*")]
+    assert {".secrets", ".owed", ".records"} <= {path.suffix for path in paths}
+    for path in filter(pathlib.Path.is_file, paths):
+        with contextlib.suppress(FileNotFoundError):  # a temporary file
+            content = path.read_bytes()
+            assert not any(text in content for text in hidden), path
+    # One key for the servers, and one for each agent.
+    assert len({path.read_text() for path in data.glob("*/*secrets.key")}) == 4
 
 
 def test_init_refuses_bad_input_and_resumes_after_a_failure(blank):
