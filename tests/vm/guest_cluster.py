@@ -1,16 +1,21 @@
 """Clusters in which the guest runs brood from its package, under the shipped systemd units."""
 
 import contextlib
+import json
+import os
 import pathlib
 import shlex
+import ssl
 
+from tests.lib import programs
 from tests.lib.cluster import Cluster
 from tests.lib.harness import Failure, call, expect, wait_until
 from tests.vm.image import GUEST_ADDRESS, GUEST_NAME, HOST_ADDRESS
 
-PORT, AGENT_PORT = 4700, 4702
+PORT = 4700
 HOST_NAME = "host"
 WAIT_SECONDS = 120
+AS_ROOT = ["--user", "root"]
 SLEEP = ["--", "sleep", "infinity"]
 
 
@@ -21,6 +26,19 @@ class GuestCluster(Cluster):
         super().__init__(tools, directory, PORT, servers=1, agents=agents)
         self.guest, self.package = guest, tools.package
         self.lease_ms = int(7500 * self.slow)
+        self.token = self.context = None
+
+    def url(self, server=1):
+        return f"https://{self.address()}"
+
+    def log_in(self, token, authority):
+        """From now on the host's requests and commands use this token, and trust this CA."""
+        path = pathlib.Path(self.directory, "ca.pem")
+        path.write_text(authority + "\n", "ascii")
+        self.token = token.strip()
+        self.context = ssl.create_default_context(cafile=path)
+        self.environment = {"BROOD_CACERT": str(path), "BROOD_TOKEN": self.token}
+        programs.CLOSED[self.address()] = self
 
     def configure(self, role, settings):
         """Overrides settings in the guest's server.conf or agent.conf."""
@@ -41,11 +59,15 @@ class GuestCluster(Cluster):
     def wait(self, what, condition):
         return wait_until(what, condition, WAIT_SECONDS * self.slow, 0.5)
 
-    def cli(self, *arguments):
+    def cli(self, *arguments, stdin=None):
         """Runs the command line on the host, and returns its output. It must succeed."""
-        done = self.run(*arguments, timeout=WAIT_SECONDS)
+        done = self.run(*arguments, timeout=WAIT_SECONDS, stdin=stdin)
         expect(done.returncode == 0, f"brood {' '.join(arguments)}: {done.stdout}{done.stderr}")
         return done.stdout
+
+    def deploy(self, **spec):
+        """`brood apply`, which waits for the rollout."""
+        self.cli("apply", "-f", "-", stdin=json.dumps(spec))
 
     def start_child(self, name, *arguments):
         """`brood run`. Returns the child once it is running."""
@@ -88,8 +110,8 @@ class NewMachine(GuestCluster):
 
 
 class SingleMachine(GuestCluster):
-    """The server and the only node are in the guest. The API listens on the network, so that the
-    host can use it. With `started=False` the scenario calls `start_units` itself."""
+    """The server and the only node are in the guest. They are set up by `brood init`. With
+    `started=False` the scenario calls `start_units` itself."""
 
     def __init__(self, tools, directory, guest, started=True):
         super().__init__(tools, directory, guest, agents=1)
@@ -99,20 +121,14 @@ class SingleMachine(GuestCluster):
         return f"{GUEST_ADDRESS}:{PORT}"
 
     def start(self):
-        self.configure(
-            "server",
-            {
-                "http": f"0.0.0.0:{PORT}",
-                "advertise-http": self.address(),
-                "insecure": "true",
-                "lease-ms": self.lease_ms,
-            },
-        )
+        self.configure("server", {"lease-ms": self.lease_ms})
         if self.started:
             self.start_units()
 
     def start_units(self):
-        self.guest.run("systemctl enable --no-reload --now brood-server brood-agent; sync")
+        self.guest.run("brood init")
+        show = "brood context show --print"
+        self.log_in(self.guest.run(f"{show} token"), self.guest.run(f"{show} ca"))
         self.wait_ready(WAIT_SECONDS)
 
 
@@ -125,29 +141,29 @@ class TwoMachines(GuestCluster):
     def __init__(self, tools, directory, guest, agent=None):
         super().__init__(tools, directory, guest, agents=2)
         self.agent_settings = agent or {}
-        self.server_flags = ["--insecure", "--lease-ms", str(self.lease_ms)]
 
     def address(self, server=1):
         return f"{HOST_ADDRESS}:{PORT}"
 
-    def new_programs(self):
-        agent = self.new_agent(HOST_NAME)
-        agent.flags = ["--http", f"{HOST_ADDRESS}:{AGENT_PORT}", "--insecure"]
-        return [self.new_server(1), agent]
+    def start_host(self):
+        home = "/var/lib/brood-host"
+        user = dict(os.environ, XDG_CONFIG_HOME=f"{home}/user")
+        where = ["--dir", home, "--name", HOST_NAME, "--address", HOST_ADDRESS]
+        call(self.brood, "init", *where, env=user)
+        show = [self.brood, "context", "show", "--print"]
+        self.log_in(call(*show, "token", env=user), call(*show, "ca", env=user))
+        server, agent = self.new_server(1), self.new_agent(HOST_NAME)
+        server.arguments[2:] = [f"--config={home}/server.conf", f"--lease-ms={self.lease_ms}"]
+        agent.arguments[2:] = [f"--config={home}/agent.conf"]
+        self.programs = {program.name: program.start() for program in (server, agent)}
+        self.wait("the host's node has registered", self.nodes)
 
     def start(self):
         # The host's children write below these, which must not touch the real ones.
         for path in ("/var/lib", "/mnt"):
-            call("mount", "-t", "tmpfs", "tmpfs", path)
-        self.configure(
-            "agent",
-            {
-                "servers": self.url(),
-                "http": f"{GUEST_ADDRESS}:{AGENT_PORT}",
-                "insecure": "true",
-                "label": "machine=guest",
-                **self.agent_settings,
-            },
-        )
-        self.guest.run("systemctl enable --no-reload --now --no-block brood-agent; sync")
-        super().start(WAIT_SECONDS)
+            call("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", path)
+        self.start_host()
+        self.configure("agent", {"label": "machine=guest", **self.agent_settings})
+        self.guest.run(f"echo {self.cli('token', 'join').strip()} | brood join")
+        self.wait_ready(WAIT_SECONDS)
+        self.wait_settled(WAIT_SECONDS)

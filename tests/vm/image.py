@@ -18,7 +18,7 @@ printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d
 chmod +x /usr/sbin/policy-rc.d
 apt update -o Acquire::Check-Valid-Until=false
 apt install systemd systemd-sysv dbus udev kmod procps iproute2 curl jq openssh-server \\
-    initramfs-tools zstd e2fsprogs python3-minimal podman crun
+    initramfs-tools zstd e2fsprogs python3 podman crun
 # A small initial RAM disk saves most of a minute, both here and at each boot.
 printf 'MODULES=list\\nCOMPRESS=zstd\\nCOMPRESSLEVEL=1\\n' >/etc/initramfs-tools/conf.d/small
 printf '%s\\n' virtio_pci virtio_blk ext4 crc32c_generic >/etc/initramfs-tools/modules

@@ -5,13 +5,13 @@ import pytest
 from tests.lib.distribution import newer_package
 from tests.lib.harness import assert_stays, expect, expect_equal, remark
 from tests.lib.writer import Writer
-from tests.vm.guest_cluster import HOST_NAME, SLEEP, NewMachine, TwoMachines
+from tests.vm.guest_cluster import AS_ROOT, HOST_NAME, SLEEP, NewMachine, TwoMachines
 
 pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 UNITS = ("brood-server", "brood-agent")
 # Appends a line to a file in its state directory at each start.
-DATABASE = ["--directory", "state=database", "--", "sh", "-c"] + [
+DATABASE = [*AS_ROOT, "--directory", "state=database", "--", "sh", "-c"] + [
     "echo start >>/var/lib/database/rows; sync /var/lib/database/rows /var/lib/database /var/lib; "
     "touch /run/database-synced; exec sleep infinity"
 ]
@@ -119,7 +119,7 @@ def test_children_have_a_network_mount_from_their_start_to_their_end(cluster):
     # It keeps no file open, so nothing but the order of the units protects its slow stop.
     script = """trap 'sleep 15; echo stop >>/srv/share/log; exit' TERM
         echo start >>/srv/share/log; sleep infinity & wait"""
-    child = cluster.start_child("writer", "--shutdown", "2m", "--", "sh", "-c", script)
+    child = cluster.start_child("writer", *AS_ROOT, "--shutdown", "2m", "--", "sh", "-c", script)
 
     def log():
         return cluster.guest.run("cat /srv/share/log").split()

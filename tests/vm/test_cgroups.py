@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lib.harness import expect, expect_equal, remark
-from tests.vm.guest_cluster import SLEEP
+from tests.vm.guest_cluster import AS_ROOT, SLEEP
 
 pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
 
@@ -58,7 +58,7 @@ def test_a_leak_without_a_limit_ends_only_the_child_that_leaks(cluster):
 def test_a_victim_of_the_global_oom_killer_is_reported_as_out_of_memory(cluster):
     neighbour = cluster.start_child("neighbour", *SLEEP)
     large = "import time; kept = b'x' * (200 << 20); open('/run/large', 'w'); time.sleep(1e6)"
-    cluster.start_child("large", *ONCE, *python(large))
+    cluster.start_child("large", *AS_ROOT, *ONCE, *python(large))
     cluster.wait("it has its memory", lambda: cluster.guest.run("ls /run/large"))
 
     cluster.guest.run("echo f >/proc/sysrq-trigger")  # runs the kernel's OOM killer once
@@ -69,14 +69,14 @@ def test_a_victim_of_the_global_oom_killer_is_reported_as_out_of_memory(cluster)
 @pytest.mark.timeout(300)
 def test_cleanup_runs_after_a_child_has_exceeded_its_memory_limit(cluster):
     guest = cluster.guest
-    cleanup = ["--directory", "runtime=large", "--after-stop", "mktemp /run/after-stop.XXXXXX"]
+    cleanup = ["--directory", "runtime=large", "--after-stop", "mktemp /tmp/after-stop.XXXXXX"]
     large = "open('/run/large/file', 'w'); kept = b'x' * (200 << 20)"
     cluster.cli("run", "large", "--no-wait", "--memory", "48MiB", *ONCE, *cleanup, *python(large))
 
     expect_out_of_memory(cluster, "large")
-    cluster.wait("after_stop has run", lambda: guest.run("ls /run/after-stop.*"))
+    cluster.wait("after_stop has run", lambda: guest.run("ls /tmp/after-stop.*"))
     cluster.wait("the runtime directory is gone", lambda: guest.run("test ! -e /run/large") == "")
-    expect_equal(guest.run("ls /run/after-stop.* | wc -l"), "1", "the runs of after_stop")
+    expect_equal(guest.run("ls /tmp/after-stop.* | wc -l"), "1", "the runs of after_stop")
 
 
 @pytest.mark.timeout(300)

@@ -7,7 +7,7 @@ import pytest
 
 from tests.lib import podman
 from tests.lib.harness import expect, expect_equal
-from tests.vm.guest_cluster import HOST_NAME, PORT, TwoMachines
+from tests.vm.guest_cluster import AS_ROOT, HOST_NAME, PORT, TwoMachines
 
 pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
 
@@ -25,7 +25,7 @@ def test_a_container_that_ignores_sigterm_is_dead_before_its_child_moves(cluster
         f"[ $BROOD_NODE = {HOST_NAME} ] || exec {container}; "
         f"{judge} >/mnt/verdict; exec sleep infinity"
     )
-    cluster.start_child("box", *cluster.PREFER_GUEST, "--", "sh", "-c", script)
+    cluster.start_child("box", *AS_ROOT, *cluster.PREFER_GUEST, "--", "sh", "-c", script)
     cgroup = cluster.wait(
         "the container runs",
         lambda: guest.run("pid=$(pgrep -fx 'sleep infinity'); cat /proc/$pid/cgroup"),

@@ -6,12 +6,12 @@ import time
 import pytest
 
 from tests.lib.harness import assert_stays, expect, expect_equal, remark, wait_until
-from tests.vm.guest_cluster import HOST_NAME, SLEEP, TwoMachines
+from tests.vm.guest_cluster import AS_ROOT, HOST_NAME, SLEEP, TwoMachines
 
 pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 # The modification time of /mnt/started tells when it was started on that machine.
-WRITER = ["--shutdown", "1s", "--", "sh", "-c"] + [
+WRITER = [*AS_ROOT, "--shutdown", "1s", "--", "sh", "-c"] + [
     ": >/mnt/started; while :; do echo x >/mnt/file; sleep 1; done"
 ]
 
