@@ -86,6 +86,7 @@ brood_SOURCES = cli/main.c \
 	cli/commands/token.c \
 	cli/setup/host.c cli/setup/host.h \
 	cli/setup/local_address.c cli/setup/local_address.h \
+	cli/setup/default_account.c cli/setup/default_account.h \
 	cli/setup/host_start.c cli/setup/host_start.h
 brood_LDFLAGS = $(AM_LDFLAGS) $(SANITIZER_LDFLAGS)
 brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(PROXY_LIBS) $(HTTP_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) lib/libbrood/libbrood.a

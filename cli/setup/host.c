@@ -2,6 +2,7 @@
 #include "cli/command.h"
 #include "cli/options/config_file.h"
 #include "cli/secret_input.h"
+#include "cli/setup/default_account.h"
 #include "cli/setup/local_address.h"
 #include "controlplane/server/identity_file.h"
 #include "lib/base/address.h"
@@ -423,8 +424,17 @@ static bool provide_agent_key(const struct host *host, GError **error)
     return store_key(&host->agent, host->agent_key_file, text, error);
 }
 
+static bool provide_account(const struct host *host, GError **error)
+{
+    if (!host->is_system || geteuid() != 0) return true;
+    g_autofree char *user = config_file_get(host->agent.wanted, "default-user");
+    if (g_strcmp0(user, DEFAULT_USER_NAME) != 0) return true;
+    return default_account_provide(error);
+}
+
 bool host_commit(const struct host *host, GError **error)
 {
+    if (!provide_account(host, error)) return false;
     if (!provide_agent_key(host, error)) return false;
     struct new_file *server = NULL, *agent = NULL;
     bool done = stage_settings(&host->server, &server, error) &&

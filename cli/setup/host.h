@@ -52,8 +52,9 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(setup_host, host_close)
  * machine reaches `peer` (host:port; NULL: the default route). Fails if it cannot listen on an
  * address. */
 bool host_configure(struct host *host, bool with_server, const char *peer, GError **error);
-/* Creates the agent's secrets key if it is missing, and then durably replaces the configuration
- * files that have changed. Both are written in full before the first is replaced. */
+/* Creates the agent's secrets key and, without --dir, the default user, if they are missing. Then
+ * durably replaces the configuration files that have changed. Both are written in full before the
+ * first is replaced. */
 bool host_commit(const struct host *host, GError **error);
 /* Stores the servers' secrets key so that the server can read it. A file with other contents is
  * kept under another name, which is printed, because backups may depend on it. */
