@@ -187,6 +187,9 @@ static void convert_program(struct service *service)
     draft_set(child, "command", words, "entrypoint and command");
     draft_set_text(child, "cwd", take_text(service, "working_dir"), "working_dir");
     draft_set_text(child, "user", take_text(service, "user"), "user");
+    if (json_member(child->spec, "user") == NULL)
+        draft_lose(child, LOSS_NOTE, "user",
+                   "the image's user is unknown, so the program runs as the node's default user");
     draft_set(child, "process.supplementary_groups", take(service, "group_add"), "group_add");
     if (text_among(json_string(service->keys, "network_mode"), "host"))
         take(service, "network_mode");

@@ -209,8 +209,18 @@ void draft_note_taken_for_job(struct draft *child, const char *key)
 void draft_note_inherited(struct draft *child)
 {
     draft_lose(child, LOSS_NOTE, "environment",
-               "the program no longer inherits the environment or the user of its former "
-               "supervisor; pass variables with --env NAME, and check 'user'");
+               "the program no longer inherits the environment of its former "
+               "supervisor; pass variables with --env NAME");
+    if (json_member(child->spec, "user") != NULL) return;
+    draft_lose(child, LOSS_NOTE, "user",
+               "the program ran as whoever started its supervisor, and now runs as the node's "
+               "default user; set 'user' to keep access to its files");
+}
+
+void draft_default_to_root(struct draft *child, const char *why)
+{
+    if (json_member(child->spec, "user") != NULL || json_true(child->spec, "dynamic_user")) return;
+    draft_set_text(child, "user", "root", why);
 }
 
 bool draft_keeps_default(struct draft *child, const char *key, const char *difference)

@@ -205,6 +205,7 @@ void service_directory_read(struct import *import, const char *text G_GNUC_UNUSE
     if (*type != '\0' && !text_among(type, "oneshot longrun"))
         draft_lose(child, LOSS_REFUSED, "type", "must be oneshot or longrun");
     draft_set_text(child, "cwd", child->path, "the service directory");
+    draft_default_to_root(child, "the user of a system-wide supervisor");
     draft_note_inherited(child);
     draft_lose(child, LOSS_NOTE, "run",
                "%s leaves subprocesses running after the service exits, while brood stops them",

@@ -285,6 +285,7 @@ static void convert_process(struct draft *child, const struct section *program,
                    "which is / by default");
     }
     draft_set_text(child, "user", get(program, "user") ?: get(global, "user"), "user=");
+    draft_default_to_root(child, "without user=, the user of a system-wide supervisord");
     if (raw(program, "user") != NULL) {
         draft_lose(child, LOSS_NOTE, "user",
                    "brood sets HOME and USER to match this user, while supervisord leaves them "

@@ -605,6 +605,7 @@ void unit_convert(struct unit *unit)
     draft_set(child, "env", env, "Environment=");
     convert_environment_files(unit);
     convert_user(unit);
+    draft_default_to_root(unit->child, "systemd's default for User=");
     convert_attributes(unit);
     convert_directories(unit);
     convert_sandbox(unit);

@@ -335,6 +335,20 @@ static void set_credentials(struct daemon *daemon)
     if (daemon_has(daemon, "insecure")) daemon_set(daemon, "insecure", "false");
 }
 
+/* Children must reach their data and artifacts below `path`. An ACL may allow what the modes deny,
+ * so this only warns. */
+static void warn_of_private_parents(const char *path)
+{
+    struct stat status;
+    if (stat(path, &status) == 0 && (status.st_mode & S_IXOTH) == 0)
+        fprintf(stderr,
+                "warning: unprivileged children cannot reach their files below %s; run 'chmod o+x' "
+                "on that directory\n",
+                path);
+    g_autofree char *parent = g_path_get_dirname(path);
+    if (strcmp(parent, path) != 0) warn_of_private_parents(parent);
+}
+
 /* Keeps an administrator's choice. If the package's account is missing, --dir uses its number: a
  * process needs no entry in /etc/passwd, and "nobody" is shared with brood-unpack and with root on
  * NFS. */
@@ -345,6 +359,7 @@ static bool set_default_user(struct host *host, GError **error)
         fputs("warning: unless root starts the agent, children run as the agent's user, and can "
               "read its credentials\n",
               stderr);
+    else warn_of_private_parents(agent->data_dir);
     g_autofree char *former = config_file_get(agent->found, "default-user");
     if (former != NULL && strcmp(former, DEFAULT_USER_NAME) != 0) return true;
     if (host->is_system || getpwnam(DEFAULT_USER_NAME) != NULL) {

@@ -176,6 +176,9 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
     check_enforcement(survey, spec, found);
     if (target != NULL && state_child(survey->state, target) == NULL && !is_planned(survey, target))
         g_ptr_array_add(found, state_target_absence(survey->state, target));
+    if (spec_uses_default_user(spec) && spec_process(spec)->n_supplementary_groups > 0)
+        add_once(found, g_strdup("other children of the default user can take over this one, and "
+                                 "so gain its supplementary groups; set 'user' or 'dynamic_user'"));
     struct workload current;
     EACH_REPEATED (const char, name, spec, stop_before)
         if (state_child(survey->state, name) == NULL &&

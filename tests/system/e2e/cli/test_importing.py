@@ -11,7 +11,8 @@ from tests.lib.harness import expect, expect_equal, wait_until
 
 def write_unit(cluster, name, lines):
     path = pathlib.Path(cluster.directory, name + ".service")
-    path.write_text(f"[Service]\nWorkingDirectory={cluster.directory}\n{lines}\n", encoding="utf-8")
+    head = f"[Service]\nUser={os.geteuid()}\nWorkingDirectory={cluster.directory}"
+    path.write_text(f"{head}\n{lines}\n", encoding="utf-8")
     return str(path)
 
 
@@ -99,7 +100,9 @@ def test_an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
     (folder / "once.conf").write_text(
         f"[program:once]\ncommand=sh -c 'echo once >>{marks}'\nautorestart=false\n"
     )
-    cluster.run("apply", "--no-wait", "-f", "-", stdin=cluster.run("import", str(folder)).stdout)
+    manifest = cluster.run("import", str(folder)).stdout
+    manifest = manifest.replace("user: root", f"user: '{os.geteuid()}'")
+    cluster.run("apply", "--no-wait", "-f", "-", stdin=manifest)
     cluster.wait_state("sv", "running")
     cluster.wait_state("once", "completed")
     expect_equal(marks.read_text().count("once"), 1, "runs of the job")
