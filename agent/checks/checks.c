@@ -466,12 +466,14 @@ static void begin_probe(struct subject *subject)
         return;
     }
     const char *path = readiness ? ready->path : health->path;
+    /* A container daemon listens on behalf of its client. */
+    bool checks_owner = !subject->owns_port && !watched.assignment->spec->may_run_twice;
     struct probe_options options = {
         .address = checks->address,
         .port = port_of(&watched, readiness ? ready->port : health->port),
         .path = subject->policy.means == CHECK_HTTP ? path : NULL,
         .host = readiness ? ready->host : health->host,
-        .child = subject->owns_port ? NULL : &subject->process_owner,
+        .child = checks_owner ? &subject->process_owner : NULL,
         .owners = checks->owners,
         .limit_ms = subject->policy.probe_limit_ms,
     };

@@ -147,6 +147,12 @@ static GArray *find_inodes(const struct sockaddr_storage *address)
     return exact->len > 0 ? g_steal_pointer(&exact) : g_steal_pointer(&any);
 }
 
+bool listener_exists(const struct sockaddr_storage *address)
+{
+    g_autoptr(GArray) inodes = find_inodes(address);
+    return inodes->len > 0;
+}
+
 static bool has_inode(const GArray *inodes, unsigned long inode)
 {
     for (guint i = 0; i < inodes->len; i++)

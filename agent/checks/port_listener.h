@@ -29,4 +29,7 @@ enum listener listener_of(const struct sockaddr_storage *address,
  * machine). */
 GHashTable *listeners_silence_ms(GHashTable *ignored);
 
+/* Whether any socket listens on this address and port, or on a wildcard address with that port. */
+bool listener_exists(const struct sockaddr_storage *address);
+
 #endif

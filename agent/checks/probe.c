@@ -195,11 +195,21 @@ static bool is_foreign(struct probe *probe)
     return true;
 }
 
+/* ::1 is tried for a child that listens only there. If the child listens on all addresses and IPv4
+ * has failed, clients cannot reach it, for example because the port is forwarded elsewhere. */
+static bool hides_ip4_failure(const struct probe *probe)
+{
+    if (probe->attempt != 1 || probe->refusal == 0) return false;
+    struct sockaddr_storage address;
+    uv_ip4_addr("127.0.0.1", (int)probe->port, (struct sockaddr_in *)&address);
+    return listener_exists(&address);
+}
+
 static void on_connected(uv_connect_t *connect, int failed)
 {
     struct probe *probe = connect->data;
     if (probe->over || failed == UV_ECANCELED) return;
-    if (failed != 0 || is_foreign(probe)) {
+    if (failed != 0 || hides_ip4_failure(probe) || is_foreign(probe)) {
         fail_attempt(probe, failed);
         return;
     }

@@ -1,4 +1,5 @@
 #include "agent/decide/exit_reason.h"
+#include "lib/model/spec/daemon_client.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
@@ -99,7 +100,7 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
     return g_string_free(text, FALSE);
 }
 
-char *stop_reason_of_kill(const struct child_exit *exit)
+char *stop_reason_of_kill(const Brood__ChildSpec *spec, const struct child_exit *exit)
 {
     if (!exit->late) return NULL;
     const char *name = signal_to_name(exit->sent_signal);
@@ -108,8 +109,9 @@ char *stop_reason_of_kill(const struct child_exit *exit)
                                ? g_strdup_printf("its subprocesses (%s)", exit->left_names)
                                : g_strdup("the process");
     return g_strdup_printf("%s did not exit within %" G_GINT64_FORMAT
-                           " ms after %s and had to be killed",
-                           who, exit->limit_ms, name != NULL ? name : number);
+                           " ms after %s and had to be killed%s",
+                           who, exit->limit_ms, name != NULL ? name : number,
+                           spec->may_run_twice ? "; " DAEMON_CLIENT_DOUBT : "");
 }
 
 /* Only after exit code 0: a crash leaves processes behind by accident. */

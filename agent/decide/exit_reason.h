@@ -10,7 +10,7 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
                   Brood__ChildStatus__Failure *failure);
 
 /* Describes a child that was killed after its stop timeout. For g_free; NULL if it was not. */
-char *stop_reason_of_kill(const struct child_exit *exit);
+char *stop_reason_of_kill(const Brood__ChildSpec *spec, const struct child_exit *exit);
 /* Describes a program that daemonised, which counts as an exit. For g_free; NULL if it did not. */
 char *stop_reason_of_background(const struct child_exit *exit);
 

@@ -50,7 +50,6 @@ static const struct cli_option import_options[] = {
      "Procfile: number of processes of each type, such as all=1,web=2"},
     {"evaluate", 0, OPTION_FLAG(&options.evaluate),
      "pm2: evaluate a JavaScript ecosystem file with Node.js"},
-    {"docker", 0, OPTION_FLAG(&chosen.docker), "compose: wrap each service in docker run"},
     {"healthchecks", 0, OPTION_FLAG(&chosen.healthchecks),
      "compose: restart a child whose healthcheck fails"},
     {0},

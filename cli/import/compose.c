@@ -1,53 +1,23 @@
-/* compose.c — converts a compose service to a program on the node, or with --docker to a `docker
- * run`. Each key is removed from the service when it is read; the remaining keys are reported as
- * losses. */
+/* compose.c — converts a compose service to a program on the node. Each key is removed from the
+ * service when it is read; the remaining keys are reported as losses. */
 #include "cli/import/compose.h"
 
 static const struct loss_rule rules[] = {
     {"x-* extends container_name expose init pull_policy deploy.mode", LOSS_NONE, NULL},
-    {"ports", LOSS_LOST,
-     "ports are not mapped, so the program listens directly on the node; see --docker"},
+    {"ports", LOSS_LOST, "ports are not mapped, so the program listens directly on the node"},
     {"volumes tmpfs devices", LOSS_LOST,
-     "nothing is mounted, so the program uses the node's file system; see --docker"},
+     "nothing is mounted, so the program uses the node's file system"},
     {"networks links", LOSS_LOST,
      "compose's networks and links are not created, so services cannot reach each other by their "
      "compose names; see 'brood name dns'"},
     {"secrets configs", LOSS_LOST,
      "these files are not created; use the spec's secrets or artifacts"},
     {"read_only cap_drop security_opt", LOSS_UNCONFINED,
-     "the program runs without this restriction; set sandbox, or use --docker"},
+     "the program runs without this restriction; set sandbox"},
     {"logging", LOSS_NOTE, "brood stores the output in its own log; run 'brood logs' to read it"},
     {"privileged tty stdin_open oom_kill_disable attach", LOSS_LOST,
      "brood has no such setting; check whether the program needs it"},
     LOSS_RULE_UNKNOWN,
-};
-
-/* Keys whose values are passed unchanged to `docker run`. */
-static const char *const docker_options[][2] = {
-    {"user", "user"},
-    {"working_dir", "workdir"},
-    {"ports", "publish"},
-    {"volumes", "volume"},
-    {"tmpfs", "tmpfs"},
-    {"devices", "device"},
-    {"network_mode", "network"},
-    {"hostname", "hostname"},
-    {"dns", "dns"},
-    {"extra_hosts", "add-host"},
-    {"privileged", "privileged"},
-    {"read_only", "read-only"},
-    {"cap_add", "cap-add"},
-    {"cap_drop", "cap-drop"},
-    {"security_opt", "security-opt"},
-    {"group_add", "group-add"},
-    {"init", "init"},
-    {"shm_size", "shm-size"},
-    {"cpus", "cpus"},
-    {"mem_limit", "memory"},
-    {"pids_limit", "pids-limit"},
-    {"labels", "label"},
-    {"sysctls", "sysctl"},
-    {"ulimits", "ulimit"},
 };
 
 /* Keys under `deploy`, and their equivalents at the service level. */
@@ -177,11 +147,11 @@ static void convert_program(struct service *service)
     const cJSON *build = take(service, "build"), *image = take(service, "image") ?: build;
     if (*(list_text(words, 0) ?: "-") == '-') {
         draft_lose(child, LOSS_REFUSED, "image",
-                   "the command is defined only in the image; use --docker to run the service with "
-                   "'docker run'");
+                   "the command is defined only in the image; see the recipe podman.yaml");
     } else if (image != NULL) {
         draft_lose(child, LOSS_LOST, image->string,
-                   "brood does not run images; install the program on the nodes%s, or use --docker",
+                   "brood does not run images; install the program on the nodes%s, or see the "
+                   "recipe podman.yaml",
                    entrypoint == NULL ? " and check the image's ENTRYPOINT" : "");
     }
     draft_set(child, "command", words, "entrypoint and command");
@@ -205,94 +175,6 @@ static void convert_program(struct service *service)
                          number_of(service, json_member(item, "soft") ?: item, ones, 0),
                          number_of(service, json_member(item, "hard") ?: item, ones, 0), "ulimits");
     }
-}
-
-/* ------------------------------------------------------------- a container */
-
-static const char container[] = "brood-${BROOD_NAME}";
-
-/* A relative path is resolved against the directory of the compose file. */
-static const char *resolve_volume(struct service *service, const char *volume)
-{
-    const char **parts = text_match(service->import, volume, "^([^/:][^:]*)(:.*)");
-    if (parts == NULL) return volume;
-    if (*volume == '.') {
-        return text_format(service->import, "%s%s",
-                           path_from(service->import, service->compose->directory, parts[1]),
-                           parts[2]);
-    }
-    draft_lose(service->child, LOSS_LOST, "volumes",
-               "compose expands '%s' to a different volume name or path, but the import does not; "
-               "find the real name or path with 'docker inspect'",
-               parts[1]);
-    return volume;
-}
-
-static void add_option(struct service *service, cJSON *words, const char *key, const char *option)
-{
-    struct import *import = service->import;
-    const cJSON *value = take(service, key);
-    if (cJSON_IsString(value))
-        list_append(words, text_format(import, "--%s=%s", option, value->valuestring));
-    JSON_EACH (item, value) {
-        const char *text = item->valuestring;
-        if (text == NULL) {
-            draft_lose(service->child, LOSS_LOST, key,
-                       "the long syntax is not imported; add --%s to the command", option);
-            continue;
-        }
-        if (cJSON_IsObject(value)) text = text_format(import, "%s=%s", item->string, text);
-        if (strcmp(key, "volumes") == 0) {
-            if (!text_matches(text, ":(.*,)?ro(,|$)"))
-                draft_set_true(service->child, "placement.bind_to_data", "it writes to a volume");
-            text = resolve_volume(service, text);
-        }
-        list_append(words, text_format(import, "--%s=%s", option, text));
-    }
-}
-
-static cJSON *docker_words(struct import *import, const char *command)
-{
-    return text_split(import, text_format(import, "docker %s %s", command, container), " ");
-}
-
-static void convert_container(struct service *service, const cJSON *env)
-{
-    struct import *import = service->import;
-    struct draft *child = service->child;
-    const char *image = take_text(service, "image");
-    if (image == NULL || *image == '-') {
-        draft_lose(child, LOSS_REFUSED, "image",
-                   "brood does not build images; build the image and set 'image'");
-        return;
-    }
-    cJSON *words = docker_words(import, "run --rm --name"),
-          *entrypoint = take_words(service, "entrypoint");
-    for (size_t i = 0; i < G_N_ELEMENTS(docker_options); i++)
-        add_option(service, words, docker_options[i][0], docker_options[i][1]);
-    /* Pass only the names, which keeps the values out of the process list. */
-    JSON_EACH (item, env)
-        list_append(words, text_format(import, "--env=%s", item->string));
-    if (entrypoint != NULL) {
-        list_append(words, text_format(import, "--entrypoint=%s", list_text(entrypoint, 0) ?: ""));
-        cJSON_DeleteItemFromArray(entrypoint, 0);
-    }
-    list_append(words, image);
-    list_extend(words, entrypoint);
-    list_extend(words, take_words(service, "command"));
-    draft_set(child, "command", words, "--docker");
-    cJSON *hooks = list_new(import), *remove = cJSON_CreateObject();
-    json_put(remove, "command", cJSON_Duplicate(docker_words(import, "rm --force"), true));
-    cJSON_AddTrueToObject(remove, "ignore_failure");
-    cJSON_AddItemToArray(hooks, remove);
-    draft_set(child, "hooks.before_start", hooks,
-              "removes a container that a killed 'docker run' left behind");
-    draft_set(child, "hooks.after_stop", hooks, "also removes the container after a stop");
-    draft_set_text(child, "partition", "hold",
-                   "brood cannot kill a container when the node's lease expires");
-    draft_lose(child, LOSS_LOST, "image",
-               "the container runs outside brood's cgroup and compose's network; keep the child on "
-               "one node, and add --network if it connects to other services by name");
 }
 
 /* -------------------------------------------------------------------- life */
@@ -326,7 +208,7 @@ static void convert_health(struct service *service)
     judge_keys(child, check, "healthcheck", "test disable interval timeout retries start_period");
     const char *script =
         text_among(list_text(test, 0), "CMD-SHELL") ? list_text(test, 1) : test->valuestring;
-    cJSON *words = import->options->docker ? docker_words(import, "exec") : list_new(import);
+    cJSON *words = list_new(import);
     if (script == NULL) cJSON_DeleteItemFromArray(test, 0); /* CMD */
     list_extend(words, script == NULL ? test : words_of_script(import, "/bin/sh", script));
     draft_set_text(child, "health.type", "command", "healthcheck");
@@ -419,8 +301,7 @@ static void read_service(struct compose *compose, const cJSON *keys)
     if (count > 1) draft_set_number(child, "count", count, "scale or deploy.replicas");
     child->is_job = is_awaited_as_job(compose->services, keys->string);
     const cJSON *env = convert_environment(&service);
-    if (import->options->docker) convert_container(&service, env);
-    else convert_program(&service);
+    convert_program(&service);
     draft_set(child, "env", env, "env_file and environment, as compose reads them");
     convert_life(&service);
     convert_health(&service);

@@ -1,5 +1,6 @@
 /* finish.c — applies options to all imported children, validates them, and orders them. */
 #include "cli/import/reader.h"
+#include "lib/base/each.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/spec/daemon_client.h"
@@ -72,7 +73,7 @@ static void judge_restart(struct draft *child)
 }
 
 /* Validates the serialised spec, because an escape can put any byte into a string. Reports the
- * warning that a server would give about a valid one. */
+ * warnings that a server would give about a valid one. */
 static bool check_spec(struct draft *child, struct fault *fault)
 {
     cJSON *tree = map_new(child->import);
@@ -81,8 +82,10 @@ static bool check_spec(struct draft *child, struct fault *fault)
     const cJSON *parsed = tree_keep(child->import, json_parse(text, strlen(text), fault));
     struct manifest manifest;
     if (parsed == NULL || !manifest_from_json(parsed, &manifest, fault)) return false;
-    const char *warning = manifest.count > 0 ? daemon_client_warning(manifest.children[0]) : NULL;
-    if (warning != NULL) draft_lose(child, LOSS_LOST, "command", "%s", warning);
+    g_autoptr(GPtrArray) warnings = g_ptr_array_new_with_free_func(g_free);
+    if (manifest.count > 0) daemon_client_warn(manifest.children[0], warnings);
+    EACH_POINTER (const char, warning, warnings)
+        draft_lose(child, LOSS_LOST, "command", "%s", warning);
     manifest_clear(&manifest);
     return true;
 }

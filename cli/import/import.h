@@ -33,7 +33,7 @@ struct import_machine {
 struct import_options {
     char *format, *name, *formation;
     char **env, **profile, **require;
-    bool all, defaults, docker, healthchecks, permanent;
+    bool all, defaults, healthchecks, permanent;
 };
 
 /* Worst first. */

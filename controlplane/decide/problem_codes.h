@@ -63,7 +63,7 @@ ROW(WORKER_LIMIT_NEAR, WARNING, SERVICE, "A limit of an on-demand service is at 
     "raise the limit, delete keys, or shorten on_demand.idle or on_demand.expire")
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
 ROW(CHILD_INCIDENT, WARNING, CHILD,
-    "A child has recently lost its state or a message, or failed to sleep", "brood logs {}")
+    "A child has recently lost its state or a message, or failed to sleep or stop", "brood logs {}")
 ROW(STORAGE_UNDECLARED, WARNING, CHILD, "A state directory seems to be on shared storage",
     "set 'shared: true' for the directory")
 ROW(WORKERS_FAILED, WARNING, SERVICE, "Workers were recently put to sleep after failing",

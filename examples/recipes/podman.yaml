@@ -1,23 +1,70 @@
-# A web server in a container. Each node needs Debian's podman and the image. To make one from busybox-static:
-#     tar -C /bin -c busybox | podman import - localhost/busybox
-# Do not use `docker run` or `podman --remote run`: see "Containers" in docs/guides/daemons.md.
-name: box
-command:
-  - podman
-  - run
-  - --rm
-  - --name=brood-${BROOD_NAME}
-  - --replace  # a killed container leaves its name behind
-  - --cgroups=split  # stays in the child's cgroup, so that limits and usage figures cover it
-  - --network=host
-  - --env=BROOD_*
-  - localhost/busybox
-  - /busybox
-  - sh
-  - -c
-  # Process 1 of a container ignores SIGTERM unless it has a handler.
-  - trap "exit 0" TERM; echo hello >index.html; /busybox httpd -f -p $BROOD_PORT_HTTP & wait
-ports: {http: 0}
-ready: {type: http, port: http, path: /}
-health: {type: http, port: http, path: /}
-shutdown: 30s
+# A web server in a container. Each node needs Debian's podman. See "Containers" in docs/guides/daemons.md.
+#     tar -C /bin -c busybox | podman import - localhost/busybox  # on each node; needs busybox-static
+#     PASSWORD=... brood apply -f podman.yaml
+vars:
+  image: localhost/busybox  # use NAME@sha256:DIGEST for a registry, because a tag can change
+children:
+  # A mistyped image fails here, before the running container is stopped.
+  - name: box-image
+    restart: temporary
+    user: root
+    command: [sh, -c, 'podman image exists "$0" || podman pull "$0"', "${image}"]
+
+  - name: box
+    after: {box-image: completed}
+    user: root  # for podman, which creates mounts and cgroups
+    env: {GREETING: hello}
+    secrets: {PASSWORD: {from_env: PASSWORD}}
+    channel: true  # if the program takes no messages, remove this line and the two options for the channel
+    handoff_timeout: 0s
+    directories:
+      - {type: runtime, path: "container-${BROOD_NAME}", mode: "0700"}
+      - {type: state, path: "container-${BROOD_NAME}"}  # binds the child to its node
+    process: {expand_variables: true}
+    command:
+      - podman
+      - run
+      - --rm
+      - --name=brood-${BROOD_NAME}
+      - --cgroups=split  # limits and usage figures cover the container, although it cannot read the limits
+      - --network=host
+      - --log-driver=none  # brood stores the output
+      - --env=BROOD_*
+      - --env=GREETING  # one for each variable in `env`
+      - --env=STATE_DIRECTORY
+      - --volume=$${STATE_DIRECTORY}:$${STATE_DIRECTORY}
+      - --volume=${BROOD_DATA_DIR}:${BROOD_DATA_DIR}
+      - --volume=$${RUNTIME_DIRECTORY}/secrets:/run/secrets:ro
+      - --preserve-fds=1  # the channel's descriptor
+      - --volume=${BROOD_CHANNEL_SOCKET}:${BROOD_CHANNEL_SOCKET}
+      - ${image}
+      - /busybox
+      - sh
+      - -ec
+      - |
+        trap "exit 0" TERM  # process 1 ignores a signal for which it has no handler
+        export PASSWORD="$(/busybox cat /run/secrets/PASSWORD)"  # many images accept a file name instead
+        cd "$STATE_DIRECTORY"
+        echo "$GREETING" >index.html
+        /busybox httpd -f -p "$BROOD_PORT_HTTP" &
+        wait $!
+    hooks:
+      # A killed podman leaves the container's record, mounts and forwarded ports behind. The first attempt to remove
+      # them can fail, because it discovers that the container has died.
+      after_stop:
+        - &remove
+          command: [sh, -c, '"$@" || "$@"', sh, podman, rm, --force, --ignore, --volumes, --time=0, "brood-${BROOD_NAME}"]
+      before_start:
+        - *remove
+        # podman would store a secret from --env on disk. The runtime directory is in memory.
+        - command:
+            - sh
+            - -ec
+            - |
+              mkdir -p "$RUNTIME_DIRECTORY/secrets"
+              printf %s "$PASSWORD" >"$RUNTIME_DIRECTORY/secrets/PASSWORD"
+    ports: {http: 0}
+    ready: {type: http, port: http, path: /}
+    health: {type: http, port: http, path: /}
+    stop_signal: SIGTERM  # set this to the image's STOPSIGNAL
+    shutdown: 30s

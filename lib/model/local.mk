@@ -48,6 +48,8 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/artifact.c lib/model/spec/artifact.h \
 	lib/model/spec/attributes.c lib/model/spec/attributes.h \
 	lib/model/spec/constraint.c lib/model/spec/constraint.h \
+	lib/model/spec/command_scan.c lib/model/spec/command_scan.h \
+	lib/model/spec/podman_run.c lib/model/spec/podman_run.h \
 	lib/model/spec/daemon_client.c lib/model/spec/daemon_client.h \
 	lib/model/spec/data_marks.c lib/model/spec/data_marks.h \
 	lib/model/spec/expansion.c lib/model/spec/expansion.h \

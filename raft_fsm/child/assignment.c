@@ -1,5 +1,6 @@
 #include "raft_fsm/child/assignment.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/daemon_client.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/overlap.h"
@@ -13,6 +14,7 @@
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -246,17 +248,25 @@ static bool note_outcomes(struct state *state, const struct child_record *child,
     return true;
 }
 
-static void record_kill(const struct state *state, struct child_record *next,
-                        const Brood__ChildStatus *status)
+static bool may_run_twice(const struct child_record *child)
+{
+    return child_assigned_spec(child)->may_run_twice;
+}
+
+static void record_kill(const struct state *state, const struct child_record *child,
+                        struct child_record *next, const Brood__ChildStatus *status)
 {
     next->rare->killed_index = state->revision;
     string_set(&next->rare->killed_reason, status->stop_trouble);
+    if (may_run_twice(child)) child_note_incident(state, next, status->stop_trouble);
 }
 
-static void release_stopped(struct child_record *next, const Brood__ChildStatus *status)
+static void release_stopped(const struct child_record *child, struct child_record *next,
+                            const Brood__ChildStatus *status)
 {
     const char *error = status != NULL ? status->stop_trouble : NULL;
     const char *warning = error != NULL ? error : hook_error(status);
+    if (warning == NULL && may_run_twice(child)) warning = DAEMON_CLIENT_DOUBT;
     g_autofree char *reason =
         g_strconcat(REASON_STOPPED, warning != NULL ? ", but " : NULL, warning, NULL);
     child_transition(next, ON_STOP_ENDED);
@@ -344,9 +354,9 @@ void child_release(struct state *state, const struct child_record *child, enum r
     }
     bool was_wanted;
     struct child_record *next = without_node(state, child, why, status, &ends, &was_wanted);
-    if (was_killed) record_kill(state, next, status);
+    if (was_killed) record_kill(state, child, next, status);
     if (next->desired == BROOD__DESIRED__DESIRED_STOPPED) {
-        release_stopped(next, status);
+        release_stopped(child, next, status);
     } else if (next->rare->given_up != NULL) {
         g_autofree char *reason = g_strdup(next->rare->given_up);
         child_give_up(state, next, reason);
@@ -445,7 +455,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
         return false;
     bool was_killed = note_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
-    if (was_killed) record_kill(state, next, status);
+    if (was_killed) record_kill(state, child, next, status);
     uint32_t ends = child_note_ends(next, child, status);
     enum restart_limit limit = RESTARTS_KEPT;
     copy_status(state, next, status);

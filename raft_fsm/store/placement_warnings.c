@@ -187,8 +187,7 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
     if (state_workload(survey->state, spec->name, &current))
         check_dropped_paths(current.newest.spec, spec, found);
     else check_sharing(survey->state, spec, found);
-    const char *uncontained = daemon_client_warning(spec);
-    if (uncontained != NULL) g_ptr_array_add(found, g_strdup(uncontained));
+    daemon_client_warn(spec, found);
     *count = found->len;
     *warnings = (char **)g_ptr_array_free(found, found->len == 0);
 }

@@ -69,8 +69,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     g_autoptr(GString) first = main_file = g_string_new_len(text, (feed ?: end) - text);
     g_autoptr(GString) second = other_file =
         g_string_new_len(feed ? feed + 1 : end, feed ? end - feed - 1 : 0);
-    struct import_options options = {.docker = size % 2 == 0,
-                                     .healthchecks = size % 3 == 0,
+    struct import_options options = {.healthchecks = size % 3 == 0,
                                      .defaults = size % 5 == 0,
                                      .all = size % 7 == 0,
                                      .format = size % 23 == 0 ? (char *)"honcho" : NULL};

@@ -316,7 +316,7 @@ static void note_stop(struct child *child, const struct child_exit *exit)
     g_clear_pointer(&child->left, g_free);
     g_clear_pointer(&child->status->leftovers, g_free);
     g_free(child->status->stop_trouble);
-    child->status->stop_trouble = stop_reason_of_kill(exit);
+    child->status->stop_trouble = stop_reason_of_kill(child->assignment->spec, exit);
     if (child->status->stop_trouble != NULL) append_why(child, child->status->stop_trouble);
     else if (!child_wants_up(child) && exit->left > 0)
         child->status->leftovers = g_utf8_make_valid(exit->left_names, -1);

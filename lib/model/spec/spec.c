@@ -10,6 +10,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/constraint.h"
+#include "lib/model/spec/daemon_client.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/field_rules.h"
 #include "lib/model/spec/parameters.h"
@@ -574,7 +575,7 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
                                 "the spec has %zu bytes, which exceeds the limit of %u", size,
                                 LIMIT_SPEC_BYTES);
     }
-    return true;
+    return daemon_client_check(spec, &path, fault);
 }
 
 /* ------------------------------------------------------ what a change does */
@@ -587,6 +588,8 @@ bool spec_ends_with_lease(const Brood__ChildSpec *spec)
 
 Brood__PartitionPolicy spec_partition(const Brood__ChildSpec *spec)
 {
+    if (spec->partition == BROOD__PARTITION_POLICY__AUTO && spec->may_run_twice)
+        return BROOD__PARTITION_POLICY__HOLD;
     /* The kernel of a fenced node still writes its dirty pages when it reaches the storage again.
      */
     bool has_data = spec_is_bound(spec) || spec_has_shared_state(spec);
