@@ -1,6 +1,7 @@
 # An IPv4 address that is on one machine at a time. Needs iproute2 and iputils-arping. See docs/guides/recipes.md.
 name: floating-ip
 env: {ADDRESS: 192.0.2.10, DEVICE: eth0}
+process: {ambient_capabilities: [CAP_NET_ADMIN, CAP_NET_RAW]}
 # The kernel removes the address 3 s after the last renewal, even if brood is no longer running.
 command:
   - /bin/sh

@@ -1,6 +1,7 @@
 # HAProxy from Debian's package. See docs/guides/recipes.md.
 name: haproxy
 command: [/usr/sbin/haproxy, -Ws, -f, /etc/haproxy/haproxy.cfg]  # the workers run as the user set in that file
+user: root  # the packaged configuration uses chroot
 directories: [{type: runtime, path: haproxy}]
 ready: {type: notify}
 reload:

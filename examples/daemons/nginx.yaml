@@ -2,6 +2,7 @@
 name: nginx
 # Without the timeout, an idle client delays a stop by a minute, and a WebSocket delays it indefinitely.
 command: [/usr/sbin/nginx, -g, "daemon off; worker_shutdown_timeout 10s;"]
+user: root  # the master opens the logs and TLS keys; the workers run as www-data
 ports: {http: 80}
 ready: {type: tcp, port: http}
 reload:

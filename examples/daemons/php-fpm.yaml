@@ -1,6 +1,7 @@
 # PHP-FPM from Debian's package, at /run/php/php8.2-fpm.sock. See docs/guides/recipes.md.
 name: php-fpm
 command: [/usr/sbin/php-fpm8.2, --nodaemonize, --force-stderr]  # the workers run as their pool's user
+user: root  # to switch to those users
 directories: [{type: runtime, path: php, preserve: true}]  # other versions share it
 ready: {type: notify}
 reload:

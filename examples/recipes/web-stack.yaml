@@ -8,9 +8,9 @@ update: {stable: 2s}
 children:
   - name: db
     user: postgres
-    command: ["/usr/lib/postgresql/${version}/bin/postgres", -h, "*", -k, ""]
-    directories: [{type: state, path: guestbook, mode: "0700"}]  # binds the child to its data
-    env: {PGDATA: /var/lib/guestbook/data}
+    command: ["/usr/lib/postgresql/${version}/bin/postgres", -h, "*", -k, "", -D, "$${STATE_DIRECTORY}/data"]
+    process: {expand_variables: true}
+    directories: [{type: state, path: guestbook}]  # binds the child to its data
     secrets: &password {PGPASSWORD: {from_env: PGPASSWORD}}
     hooks:
       before_start:
@@ -19,7 +19,7 @@ children:
             - /bin/bash
             - -ec
             - |
-              cd /var/lib/guestbook
+              cd "$STATE_DIRECTORY"
               [ -d data ] && exit
               rm -rf new
               /usr/lib/postgresql/${version}/bin/initdb -E UTF8 -A scram-sha-256 --pwfile <(printenv PGPASSWORD) new
@@ -55,13 +55,13 @@ children:
 
   - name: lb
     count: per_node
+    user: haproxy
+    process: {ambient_capabilities: [CAP_NET_BIND_SERVICE]}  # for port 80
     command: [/usr/sbin/haproxy, -Ws, -f, "${BROOD_ARTIFACTS}/haproxy.cfg"]
     artifacts:
       - to: haproxy.cfg
         text: |
           global
-              user haproxy
-              group haproxy
               maxconn 200
           defaults
               mode http

@@ -226,7 +226,8 @@ def attempt(trial, name, row):
             row["a write survives"] = f"{row.get('a write survives', '')}, {word}".lstrip(", ")
 
     shutil.copytree(RECIPES, trial.root / "srv/app")
-    trial.boot(case.setup, 2, f"--label {name}-data=yes")
+    trial.boot(case.setup, 2)
+    machine.do(f"for node in n1 n2; do brood node set $node --label {name}-data=yes; done")
     row.update(
         recipe=f"[{name}](../examples/daemons/{name}.yaml)", version=trial.version(case.package)
     )

@@ -1,13 +1,15 @@
 """One daemon under brood, on a machine of its own."""
 
-import json
+import contextlib
+import http.client
 import pathlib
 import re
 import shutil
+import ssl
 import time
-import urllib.request
 
 from tests.lib.harness import Failure, call, expect, wait_until
+from tests.lib.programs import send_request
 from tests.system.fresh.machine import CLONE_NEWNET, libc
 
 PATIENCE_S = 240
@@ -21,20 +23,13 @@ BOOT = """systemd-tmpfiles --create --prefix /run --prefix /var/run
     setsid -f socat -u UNIX-RECV:/dev/log,mode=666 - >/var/log/received 2>&1"""
 
 
-def get(path):
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
-        f"http://127.0.0.1:4700/v1/{path}", timeout=PATIENCE_S
-    ) as answer:
-        return json.load(answer)
-
-
 class Trial:
     """The calling thread moves into the machine's network for good."""
 
     def __init__(self, machine, build):
         self.machine, self.name = machine, None
         self.root = pathlib.Path(f"/proc/{machine.first}/root")
-        for program in ("brood", "brood-warden", "brood-runner"):
+        for program in ("brood", "brood-warden", "brood-runner", "brood-unpack"):
             shutil.copy(build / program, self.root / "usr/local/bin")
         for library in map(
             pathlib.Path, re.findall(r"=> (/\S+)", call("ldd", str(build / "brood")))
@@ -47,25 +42,39 @@ class Trial:
                 "the machine's network cannot be entered",
             )
 
-    def boot(self, setup, nodes=1, agent_options=""):
+    def get(self, path):
+        connection = http.client.HTTPSConnection(
+            "10.0.0.1:4700", timeout=PATIENCE_S, context=self.context
+        )
+        with contextlib.closing(connection):
+            response = send_request(connection, "GET", f"/v1/{path}", headers=self.headers)
+        expect(response.status == 200, response)
+        return response.json
+
+    def boot(self, setup, nodes=1):
+        """Starts a cluster from `brood init`, with the nodes n1, n2, and so on."""
+        do = self.machine.do
         self.machine.leave_mirror()
-        self.machine.do(
+        do(
             f"""{BOOT}
             {setup}
-            exec >/var/log/brood 2>&1
-            setsid -f brood server --id 1 --http 127.0.0.1:4700 --raft 127.0.0.1:4701 \
-                --bootstrap-expect 1 --data-dir /srv/server"""
+            brood init --dir /srv/n1 --name n1 --address 10.0.0.1
+            setsid -f brood server --config /srv/n1/server.conf >/var/log/brood 2>&1"""
         )
-        wait_until("the server answers", lambda: get("nodes"), PATIENCE_S)
-        self.machine.do(
-            f"""for n in $(seq {nodes}); do
-            setsid -f brood agent --name n$n --servers http://127.0.0.1:4700 \
-                --data-dir /srv/n$n {agent_options}
-            done >>/var/log/brood 2>&1"""
+        self.context = ssl.create_default_context(cadata=do("brood context show --print ca"))
+        self.headers = {"Authorization": "Bearer " + do("brood context show --print token").strip()}
+        wait_until("the server answers", lambda: self.get("nodes"), PATIENCE_S)
+        do(
+            f"""for n in $(seq 2 {nodes}); do
+                brood token join | brood join --dir /srv/n$n --name n$n --port 47${{n}}0
+            done
+            for n in $(seq {nodes}); do
+                setsid -f brood agent --config /srv/n$n/agent.conf >>/var/log/brood 2>&1
+            done"""
         )
         wait_until(
             "the nodes are ready",
-            lambda: [node["state"] for node in get("nodes")["items"]] == ["ready"] * nodes,
+            lambda: [node["state"] for node in self.get("nodes")["items"]] == ["ready"] * nodes,
             PATIENCE_S,
         )
         self.processes_before = set(self.machine.processes())
@@ -78,10 +87,10 @@ class Trial:
 
     def apply(self, path):
         self.machine.do(f"brood apply --no-wait -f {path}")
-        (self.name,) = (child["name"] for child in get("children")["items"])
+        (self.name,) = (child["name"] for child in self.get("children")["items"])
 
     def child(self):
-        return get(f"children/{self.name}")
+        return self.get(f"children/{self.name}")
 
     def started(self, seconds=PATIENCE_S):
         """The child, once its first start has succeeded or failed, or else after `seconds`."""

@@ -140,13 +140,47 @@ brood apply -f {ROOT}/examples/examples.json --wait
 """
 
 
-def try_after_quickstart(page, machines, environment):
+# The same processes and pid files, but set up by `brood init` and `brood join`. As with /root,
+# the children cannot read the working directory.
+INIT = f"""
+chmod 700 .
+ln -s "$BROOD_BUILD" build
+ln -s {ROOT}/examples examples
+mkdir .brood
+for n in 1 2 3; do
+    place=/var/lib/n$n
+    flags="--dir $place --name n$n --address 127.0.0.1 --port $((4690 + 10 * n))"
+    if [ $n = 1 ]; then brood init $flags
+    else brood token join --server | brood join --server $flags; fi
+    ln -s $place/agent .brood/agent-n$n
+    brood server --config $place/server.conf --pid-file "$PWD/.brood/server-$n.pid" \\
+        --election-ms 1000 >>/var/log/init.log 2>&1 &
+    brood agent --config $place/agent.conf >>/var/log/init.log 2>&1 &
+    until brood node ls 2>&1 | grep "^n$n  *ready"; do kill -0 $!; sleep 0.2; done
+done
+brood proxy --listen 127.0.0.1:4703 --domain localhost >>/var/log/init.log 2>&1 &
+brood run unprivileged --attach -- sh -c '[ "$(id -u)" != 0 ]'
+brood apply -f examples/examples.json
+brood rm web
+"""
+
+
+def try_after_init(page, machines, environment):
+    """The page with the changes that the first tutorial gives for a secured cluster."""
+    tutorial = (ROOT / "docs/tutorials/getting-started.md").read_text("utf-8")
+    section = tutorial.partition("## On a secured cluster")[2].partition("##")[0]
+    for_curl = "".join(re.findall(r"^    (.*\n)", section, re.M))
+    page = page.replace("http://127.0.0.1:4700", "https://127.0.0.1:4700")
+    return try_after_quickstart(page, machines, environment, INIT + for_curl)
+
+
+def try_after_quickstart(page, machines, environment, start=QUICKSTART):
     """A command must succeed, unless "# exits with N" follows it. "# prints TEXT" is checked."""
     script, begun = "".join(blocks(page, "sh")), time.monotonic()
     script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)
     script = re.sub(r"(.*)  # prints (.*)", r'[ "$(\1 | xargs)" = "\2" ]', script)
     expect(script, "the page has no commands")
-    machines["desk"].shell(f"{QUICKSTART}set -x\n{script}", environment)
+    machines["desk"].shell(f"{start}set -x\n{script}", environment)
     return f"{len(blocks(page, 'sh'))} blocks of commands, {time.monotonic() - begun:.1f} s"
 
 
@@ -211,7 +245,15 @@ def try_growing(page, machines, environment):
     return "no restart"
 
 
+AFTER_INIT = [
+    "README.md#after-init",
+    "docs/tutorials/getting-started.md#after-init",
+    "docs/tutorials/workers.md#after-init",
+    "docs/tutorials/web-workers.md#after-init",
+    "docs/tutorials/deploying.md#after-init",
+]
 PAGES = {
+    **dict.fromkeys(AFTER_INIT, try_after_init),
     "README.md": try_after_quickstart,
     "docs/tutorials/getting-started.md": try_after_quickstart,
     "docs/tutorials/workers.md": try_after_quickstart,
@@ -221,6 +263,8 @@ PAGES = {
     "docs/guides/packages.md": try_growing,
 }
 MARKS = {
+    **dict.fromkeys(AFTER_INIT, pytest.mark.manual),
+    "README.md#after-init": pytest.mark.extended,
     "docs/tutorials/web-workers.md": [pytest.mark.extended, pytest.mark.needs("fossil")],
     "docs/tutorials/getting-started.md": pytest.mark.manual,  # takes half a minute
     "docs/guides/packages.md": pytest.mark.extended,

@@ -276,9 +276,12 @@ class Machines(Cluster):
         if self.balanced:
             balancer.start((BALANCER, HTTP_PORT), [(self.host(s), HTTP_PORT) for s in self.servers])
             self.wires.separate(self.agents, self.servers)
-        super().start()
+        self.start_programs()
         self.lease_ms = self.lease_ms or self.api("GET", "/v1/cluster")["lease_ms"]
         self.census = Census(self.cgroup, self.agents, self.may_overlap, self.census_every)
+
+    def start_programs(self):
+        super().start()
 
     def host(self, machine):
         return f"{NET}.{int(machine[1:]) + (0 if machine[0] == 's' else 100)}"

@@ -1,14 +1,19 @@
 """Real podman containers, in a cgroup v2 tree and a container store of their own."""
 
+import json
 import os
 import pathlib
+import secrets
+import subprocess
 
 import pytest
+import yaml
 
 from tests.lib import podman
-from tests.lib.harness import call, expect, expect_equal, wait_until
+from tests.lib.harness import call, expect, expect_equal, process_alive, wait_until
 from tests.lib.isolation import run_isolated
 from tests.system.partitions import machines
+from tests.system.partitions.recipes import RECIPES, JoinedMachines, apply, brood
 
 pytestmark = [
     pytest.mark.extended,
@@ -34,6 +39,12 @@ driver = "vfs"
 runroot = "/run/containers/storage"
 graphroot = "/var/lib/containers/storage"
 """
+STUBBORN_SERVER = """
+test -S "$BROOD_CHANNEL_SOCKET"
+cd "$BROOD_DATA_DIR"
+/busybox cat <&3 >index.html &
+exec /busybox httpd -f -p "$BROOD_PORT_HTTP"
+"""
 NOTIFIER = """
 import os, signal, socket
 socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b"READY=1", os.environ["NOTIFY_SOCKET"])
@@ -56,7 +67,7 @@ def run_with_podman(options, directory, scenario):
             call("umount", "--lazy", "/sys/fs/cgroup")
             call("mount", "-t", "cgroup2", "none", "/sys/fs/cgroup")
         os.mkdir(f"{directory}/root")
-        with machines.Machines(
+        with JoinedMachines(
             options, directory, 1, 3, census_every=1
         ).started_and_checked() as cluster:
             scenario(cluster)
@@ -71,7 +82,7 @@ def test_a_container_that_ignores_sigterm_never_runs_twice(options, directory):
 
     def scenario(cluster):
         command = podman.run_command(directory) + podman.LOCK_HOLDER
-        cluster.put({"name": "box", "command": command, "shutdown_ms": 1000})
+        cluster.put({"name": "box", "user": "root", "command": command, "shutdown_ms": 1000})
         wait_until("the container runs", starts, 60)
         (pid,) = wait_until("it sleeps", lambda: call("pgrep", "-fx", "sleep infinity").split())
         cgroup = pathlib.Path(f"/proc/{pid}/cgroup").read_text()
@@ -90,23 +101,67 @@ def test_a_container_that_ignores_sigterm_never_runs_twice(options, directory):
     run_with_podman(options, directory, scenario)
 
 
-def test_the_recipe_works_and_a_container_can_report_readiness(options, directory):
-    def scenario(cluster):
-        call("sh", "-c", "tar -C /bin -c busybox | podman import - localhost/busybox")
-        done = cluster.run("apply", "-f", "examples/recipes/podman.yaml", "--wait", timeout=90)
-        expect(done.returncode == 0 and "warning" not in done.stderr, done)
-        box = cluster.child("box")
-        url = f"http://{cluster.host(box['node'])}:{box['ports']['http']}/"
-        expect_equal(call("curl", "-sS", "--noproxy", "*", url), "hello\n", "the response")
-        done = cluster.run("stop", "box", timeout=60)
-        expect_equal(done.returncode, 0, done.stderr)
+def container_records():
+    return call("podman", "ps", "--all", "--external", "--quiet").split()
 
+
+def files_with(text, *places):
+    grep = ["grep", "-rlsF", "--devices=skip", "--file=-", *places]
+    return subprocess.run(grep, input=text, capture_output=True, text=True).stdout.split()
+
+
+def test_the_recipe_passes_the_spec_to_the_container_and_cleans_up_after_a_kill(options, directory):
+    def scenario(cluster):
+        def page(name=""):
+            box = cluster.child("box")
+            url = f"http://{cluster.host(box['node'])}:{box['ports']['http']}/{name}"
+            return call("curl", "-sS", "--noproxy", "*", url)
+
+        password = cluster.environment["PASSWORD"] = secrets.token_hex()
+        call("sh", "-c", "tar -C /bin -c busybox | podman import - localhost/busybox")
+        done = cluster.run("apply", "-f", RECIPES / "podman.yaml", timeout=180)
+        assert done.returncode == 0 and "warning" not in done.stderr, done.stdout + done.stderr
+        assert page() == "hello\n"
+        assert os.path.exists("/var/lib/container-box/index.html")
+        pid = call("pgrep", "-of", "^/busybox httpd").strip()
+        assert f"PASSWORD={password}\0" in pathlib.Path(f"/proc/{pid}/environ").read_text()
+        assert password not in call("ps", "-eww", "-o", "args")
+        assert files_with(password, "/var/lib", directory) == []
+
+        apply(cluster, "podman.yaml", exits=10, image="localhost/Mistyped")
+        assert process_alive(int(pid))
+
+        manifest = yaml.safe_load((RECIPES / "podman.yaml").read_text())
+        box = manifest["children"][-1]
+        box["command"][-1] = STUBBORN_SERVER
+        box["shutdown"] = "1s"
+        done = cluster.run("apply", "-f", "-", stdin=json.dumps(manifest), timeout=180)
+        assert done.returncode == 0, done.stdout + done.stderr
+        brood(cluster, "child", "send", "box", '"over the channel"')
+        wait_until("the message arrives", lambda: "over the channel" in page())
+        node = cluster.child("box")["node"]
+        assert (cluster.home(node) / "agent/data/box/index.html").exists()
+
+        assert container_records() and files_with(password, "/run")
+        brood(cluster, "stop", "box", exits=11)
+        assert container_records() == []
+        assert files_with(password, "/run", "/var/lib", directory) == []
+        assert "-containers/" not in pathlib.Path("/proc/mounts").read_text()
+        assert "hook_failed" not in [event["type"] for event in cluster.events()]
+
+    run_with_podman(options, directory, scenario)
+
+
+def test_a_container_can_be_a_job_and_report_readiness(options, directory):
+    def scenario(cluster):
         job = podman.run_command(directory) + ["true"]
-        done = cluster.run("run", "job", "--restart", "temporary", "--attach", "--", *job)
+        done = cluster.run(
+            "run", "job", "--user", "root", "--restart", "temporary", "--attach", "--", *job
+        )
         expect_equal(done.returncode, 0, done.stderr)
 
         command = podman.run_command(directory) + ["/usr/bin/python3", "-c", NOTIFIER]
-        spec = {"command": command, "ready": {"type": "notify"}, "shutdown_ms": 0}
+        spec = {"user": "root", "command": command, "ready": {"type": "notify"}, "shutdown_ms": 0}
         cluster.put({"name": "direct", **spec}, seconds=60)
         cluster.put({"name": "relayed", "process": {"accept_main_pid": True}, **spec}, seconds=60)
 

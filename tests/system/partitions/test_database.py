@@ -14,7 +14,7 @@ import pytest
 
 from tests.lib import harness
 from tests.lib.harness import assert_stays, call, expect, expect_equal, wait_until
-from tests.system.partitions import machines
+from tests.system.partitions.recipes import JoinedMachines
 
 RECIPE = harness.ROOT / "examples/daemons/postgresql.yaml"
 PROGRAMS = pathlib.Path("/usr/lib/postgresql/15/bin")
@@ -25,7 +25,7 @@ BOOT = """mount --bind "$0/postgresql" /var/lib/postgresql && mount -t tmpfs non
     mount --bind "$0/boot_id" /proc/sys/kernel/random/boot_id && exec "$@" """
 
 
-class Nodes(machines.Machines):
+class Nodes(JoinedMachines):
     """Each node has its own /var/lib/postgresql, /run and boot id."""
 
     def __init__(self, options, directory):
@@ -47,7 +47,7 @@ class Nodes(machines.Machines):
         return self.disk(node) / "postgresql/15/main"
 
     def reinstall(self, node):
-        for place in (self.disk(node), os.path.join(self.data, f"agent-{node}")):
+        for place in (self.disk(node), self.home(node)):
             shutil.rmtree(place, ignore_errors=True)
         self.disk(node).mkdir()
         call("cp", "-a", self.packaged, self.disk(node) / "postgresql")
@@ -55,8 +55,12 @@ class Nodes(machines.Machines):
     def new_agent(self, node):
         agent = super().new_agent(node)
         agent.wrapper += ["unshare", "--mount", "sh", "-c", BOOT, str(self.disk(node))]
-        agent.flags += ["--label", "postgresql-data=yes"]  # on both, so that it decides nothing
         return agent
+
+    def start_programs(self):
+        super().start_programs()
+        for node in self.agents:  # on both, so that it decides nothing
+            self.brood_does("node", "set", node, "--label", "postgresql-data=yes")
 
     def boot(self, machine):
         (self.disk(machine) / "boot_id").write_text(f"{uuid.uuid4()}\n")
@@ -157,6 +161,8 @@ def wiped_node(nodes, home):
     backup = pathlib.Path(nodes.directory, "backup.tar")
     call("tar", "-C", nodes.disk(home) / "data", "-cf", backup, ".")
     nodes.reinstall(home)
+    nodes.wires.mend()
+    nodes.join(home)
     nodes.boot(home)
     nodes.waits("wiped", "reinstalled", f"'brood child move {NAME} {home} --rebind'")
     directory = nodes.cluster_directory(home)
@@ -215,6 +221,7 @@ def test_postgresql_keeps_its_process_through_a_restore(cluster):
     shutil.rmtree(server.directory)
     where = ["--data-dir", server.directory, "--http", server.http, "--raft", server.raft]
     call(cluster.brood, "snapshot", "restore", snapshot, "--id", "1", *where)
+    cluster.set_up("s1", "init")
     server.start()
     cluster.wait_ready(60)
     cluster.brood_does("nodes", "confirm-list")

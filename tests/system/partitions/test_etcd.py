@@ -13,7 +13,7 @@ import pytest
 from tests.lib import harness
 from tests.lib.harness import assert_stays, expect, expect_equal, remark, wait_until
 from tests.lib.programs import UNREACHABLE, connect, send_request
-from tests.system.partitions.recipes import RECIPES, Nodes, apply, brood, repeating
+from tests.system.partitions.recipes import BROOD, RECIPES, Nodes, apply, brood, repeating
 
 RECIPE = RECIPES / "etcd.yaml"
 MEMBERS, CLIENT_PORT = ("etcd-0", "etcd-1", "etcd-2"), 2379
@@ -115,7 +115,7 @@ def power_cut(cluster, client):
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=Nodes, servers=1, lease_ms=None, census_every=0.5)
 def test_etcd_keeps_its_quorum_and_returns_after_a_power_cut(cluster):
-    apply(cluster, "dns.yaml", brood=cluster.brood)
+    apply(cluster, "dns.yaml", brood=BROOD)
     brood(cluster, "apply", "-f", RECIPE)
     client = Client([cluster.host(node) for node in cluster.agents])
     with repeating(client.write):

@@ -16,6 +16,7 @@ import pytest
 
 from tests.lib.harness import ROOT, call, expect, table, wait_until
 from tests.system.partitions import machines
+from tests.system.partitions.recipes import JoinedMachines
 
 NAME = "floating-ip"
 ADDRESS = f"{machines.NET}.50"
@@ -26,6 +27,7 @@ PACKET = struct.Struct("!HHBBH6s4s6s4s")
 SENDERS = [socket.inet_aton(f"{machines.NET}.{host}") for host in range(130, 250)]
 NAIVE = f"""
 name: {NAME}
+user: root
 command: [/bin/sh, -c, 'while true; do sleep 1; done']
 hooks:
   before_start: [{{command: [ip, address, replace, {ADDRESS}/32, dev, eth0]}}]
@@ -152,7 +154,7 @@ def longest_gap(samples):
 @pytest.mark.needs("arping")
 @pytest.mark.timeout(1400)
 @pytest.mark.parameters(faults=50, lease=2.0, naive=False)
-@pytest.mark.cluster(servers=1)
+@pytest.mark.cluster(kind=JoinedMachines, servers=1)
 def test_a_floating_address_is_never_on_two_machines(options, cluster):
     chance, trial = random.Random(options.seed), Trial(cluster, options.naive)
     samples, results = trial.sampler.samples, collections.defaultdict(list)

@@ -7,7 +7,7 @@ import pytest
 
 from tests.lib.harness import expect, expect_equal, wait_until
 from tests.lib.programs import fetch
-from tests.system.partitions.recipes import RECIPES, Nodes, apply, brood, repeating
+from tests.system.partitions.recipes import BROOD, RECIPES, Nodes, apply, brood, repeating
 
 POSTGRESQL = pathlib.Path("/usr/lib/postgresql")
 
@@ -25,7 +25,7 @@ def release(cluster, addition, exits=0):
 @pytest.mark.cluster(kind=Nodes, servers=1, agents=2, lease_ms=None, census_every=0.5)
 def test_the_web_stack_loses_nothing_in_releases_a_drain_and_a_power_cut(cluster):
     cluster.environment["PGPASSWORD"] = "example"
-    apply(cluster, "dns.yaml", brood=cluster.brood)
+    apply(cluster, "dns.yaml", brood=BROOD)
     release(cluster, "")
     expect_equal(cluster.child("web-0")["spec"]["stop_before"], ["db"], "what web needs")
     database = cluster.child("db")

@@ -687,3 +687,23 @@ def test_a_health_check_can_mark_a_child_unready_without_stopping_it(cluster):
     becomes("starting", "health")
     cluster.put(spec)
     becomes("running", None)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_listener_on_all_addresses_is_not_ready_if_only_ipv6_loopback_reaches_it(cluster):
+    code = (
+        "import signal, socket, sys; "
+        "end = socket.create_server(('::', int(sys.argv[1])), family=socket.AF_INET6); "
+        "[(end.accept(), print('probed', flush=True)) for _ in range(2)]; signal.pause()"
+    )
+    spec = {
+        "name": "web",
+        "command": ["/usr/bin/python3", "-c", code, "${BROOD_PORT_HTTP}"],
+        "ports": {"http": 0},
+        "ready": {"type": "tcp", "port": "http", "timeout_ms": 600000},
+    }
+    cluster.put(spec, wait=None)
+    wait_until(
+        "the check is repeated", lambda: cluster.run("logs", "web").stdout.count("probed") == 2
+    )
+    assert not cluster.child("web")["ready"]

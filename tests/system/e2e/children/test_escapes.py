@@ -3,6 +3,7 @@
 import os
 import pathlib
 import signal
+import socket
 import sys
 
 import pytest
@@ -105,25 +106,43 @@ def test_escaped_processes_die_with_the_warden(cluster, escape, killer):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_container_that_a_daemon_would_own_causes_a_warning(cluster):
-    def warns(*arguments):
-        return "podman run --cgroups=split" in cluster.run(*arguments).stderr
-
-    for command, expected in (
-        (["/usr/bin/docker", "compose", "up"], True),
-        (["sh", "-c", "cd /srv; exec podman --remote run app"], True),
-        (["env", "CONTAINER_HOST=unix:///x", "podman", "run", "app"], True),
-        (["podman", "run", "app", "sh", "-c", "npm start"], False),
-        (["podman", "run", "--name", "box", "-e", "A=b", "--detach", "app"], True),
-        (["sh", "-c", "podman run --rm -itd app"], True),
-        (["podman", "run", "--detach=false", "--rm", "app", "-d"], False),
-        (["docker", "system", "prune"], False),
-        (["sh", "-c", "cd /srv/docker && exec npm start"], False),
+def test_every_route_refuses_a_container_that_a_daemon_would_own(cluster):
+    spec = {"name": "box", "command": ["/none/docker", "run", "app"]}
+    for method, path, body in (
+        ("PUT", "children/box", spec),
+        ("PUT", "services/box", {**spec, "count": 2}),
+        ("POST", "children/box/runs", {**spec, "restart": "temporary"}),
+        ("POST", "apply", {"children": [spec]}),
+        ("POST", "apply?dry_run", {"children": [spec]}),
     ):
-        expect_equal(warns("run", "box", "--dry-run", "--", *command), expected, command)
-    done = cluster.run("run", "box", "--dry-run", "--", "su", "app", "-c", "serve")
-    expect("set 'user' instead" in done.stderr, done)
-    expect(warns("run", "box", "--no-wait", "--", "/none/docker", "run", "app"), "run is silent")
-    manifest = pathlib.Path(cluster.directory, "other.yaml")
-    manifest.write_text("{name: other, command: [/none/docker, run, app]}")
-    expect(warns("apply", "--no-wait", "-f", str(manifest)), "apply is silent")
+        problem = cluster.api(method, f"/v1/{path}", body, (400, 422))
+        assert problem["field"].endswith("/command") and "may_run_twice" in problem["detail"]
+    assert cluster.children() == []
+
+    cluster.put({"name": "web", "command": ["sleep", "infinity"]})
+    done = cluster.run("run", "--like", "web", "--", *spec["command"])
+    assert done.returncode != 0 and "may_run_twice" in done.stderr
+    done = cluster.run("run", "box", "--dry-run", "--may-run-twice", "--", *spec["command"])
+    assert done.returncode == 0, done.stderr
+    done = cluster.run("run", "box", "--dry-run", "--", "podman", "run", "-d", "app")
+    assert "detached container" in done.stderr
+
+
+@pytest.mark.cluster(servers=1, agents=2, restart=False, lease_ms=SHORT_LEASE_MS)
+def test_a_child_that_may_run_twice_is_neither_said_to_be_gone_nor_failed_over(cluster):
+    cluster.disable_witnesses()
+    doubt = "may still be running"
+    box = {"name": "box", "command": ["sleep", "infinity"], "may_run_twice": True}
+    with socket.create_server(("127.0.0.1", 0)) as daemon:
+        cluster.put({**box, "ready": {"type": "tcp", "port": str(daemon.getsockname()[1])}})
+    assert doubt in cluster.run("stop", "box").stdout
+
+    cluster.put({**box, "name": "deaf", "stop_signal": "SIGWINCH", "shutdown_ms": 100})
+    done = cluster.run("stop", "deaf")
+    assert done.returncode == 11 and doubt in done.stderr
+    assert doubt in cluster.problems()["child_incident"]
+
+    node = cluster.put({**box, "name": "held"})["node"]
+    cluster.kill_node(node)
+    wait_until("it is held", lambda: f"confirm-dead {node}" in cluster.child("held")["reason"])
+    assert cluster.child("held")["node"] == node

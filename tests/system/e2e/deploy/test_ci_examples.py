@@ -13,6 +13,7 @@ import tarfile
 import pytest
 
 from tests.lib.harness import ROOT, expect, expect_equal
+from tests.lib.managed import ManagedCluster
 from tests.lib.programs import fetch
 
 
@@ -153,7 +154,7 @@ def test_the_commands_of_the_deployment_tutorial_work(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1, closed=True)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
     import yaml  # only this scenario needs it
 

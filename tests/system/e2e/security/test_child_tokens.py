@@ -5,6 +5,7 @@ import pathlib
 import subprocess
 
 import pytest
+import yaml
 
 from tests.lib.harness import DEADLINE_S, ROOT, wait_until
 from tests.lib.managed import ManagedCluster
@@ -35,7 +36,9 @@ def run(cluster, *arguments, **options):
 def start_dns(cluster):
     listen = f"127.0.0.1:{cluster.port + 53}"
     variables = f"--var=brood={cluster.public_copy(cluster.brood)}", f"--var=listen={listen}"
-    run(cluster, "apply", "--no-wait", "-f", ROOT / "examples/recipes/dns.yaml", *variables)
+    spec = yaml.safe_load((ROOT / "examples/recipes/dns.yaml").read_text())
+    del spec["dynamic_user"], spec["process"]  # they need root
+    run(cluster, "apply", "--no-wait", "-f", "-", *variables, stdin=yaml.safe_dump(spec))
     return cluster.wait_all_running(1)[0]
 
 

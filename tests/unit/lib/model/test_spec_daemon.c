@@ -1,9 +1,13 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/daemon_client.h"
 #include "lib/model/spec/variables.h"
 #include "tests/unit/lib/model/model_test.h"
 
 static const struct refusal refusals[] = {
+    {"'may_run_twice':true,'partition':'fence'", "/partition", "cannot be fenced"},
+    {"'hooks':{'before_start':[{'command':['docker','exec','a']},{'command':['docker','start']}]}",
+     "/hooks/before_start/1/command", "may_run_twice"},
     {"'env_files':['a']", "/env_files/0", "absolute"},
     {"'directories':[{}]", "/directories/0/path", "relative"},
     {"'directories':[{'path':'a/../..'}]", "/directories/0/path", "relative"},
@@ -91,6 +95,96 @@ START_TEST(an_expansion_is_bounded)
 }
 END_TEST
 
+static const struct {
+    const char *line;
+    bool is_refused;
+} commands[] = {
+    {"docker run --rm app", true},
+    {"/usr/bin/docker -H unix:///a --tls container start -a app", true},
+    {"docker --context=a compose -f 'my file' -p shop up", true},
+    {"docker-compose --verbose up", true},
+    {"docker service create app", true},
+    {"nerdctl -n a run app", true},
+    {"ctr -n a tasks start app", true},
+    {"podman --remote run app", true},
+    {"podman --url=unix:///a run app", true},
+    {"env -i CONTAINER_HOST=unix:///a podman run app", true},
+    {"sudo -E -u docker env A='b c' nice -n 5 docker run app", true},
+    {"timeout -k 5 1h flock /run/docker docker run app", true},
+    {"with-secrets production -- docker run app", true},
+    {"sg docker -c 'docker run app'", true},
+    {"bash -euo pipefail -c 'A=b; docker pull app && exec docker \\\n run app'", true},
+    {"sh -c 'export CONTAINER_HOST=a\nif podman run app; then :; fi'", true},
+    {"sh -c 'id=\"$(docker run -d app)\"'", true},
+    {"sh -c 'exec \"$@\"' name docker run app", true},
+    {"docker ps --filter name=run", false},
+    {"docker --debug logs start", false},
+    {"docker system prune", false},
+    {"docker compose logs up", false},
+    {"podman --remote ps", false},
+    {"podman --remote=false run app sh -c 'docker run app'", false},
+    {"env A=b npm --prefix /srv/docker start", false},
+    {"sh -c 'cd /srv/docker && docker ps\nnpm start'", false},
+    {"sh -c 'echo \"a; docker run\" docker run # ; docker run'", false},
+    {"sh -c '\"unfinished \\'", false},
+};
+
+/* Returns a spec with these further members, whose command has the words of `line`. */
+static Brood__ChildSpec *spec_with_command(const char *line, const char *members)
+{
+    g_autofree char *text = g_strdup_printf("{'name':'a','command':['a']%s}", members);
+    Brood__ChildSpec *spec = good_spec(text);
+    g_free(spec->command[0]);
+    g_free(spec->command);
+    int count = 0;
+    ck_assert(g_shell_parse_argv(line, &count, &spec->command, NULL));
+    spec->n_command = (size_t)count;
+    return spec;
+}
+
+START_TEST(a_client_of_a_container_daemon_needs_may_run_twice)
+{
+    g_autofree char *quoted = g_shell_quote(commands[_i].line);
+    g_autofree char *in_shell = g_strconcat("/bin/sh -c ", quoted, NULL);
+    const char *const lines[] = {commands[_i].line, in_shell};
+    for (size_t i = 0; i < G_N_ELEMENTS(lines); i++) {
+        struct fault fault;
+        message_autofree Brood__ChildSpec *spec = spec_with_command(lines[i], "");
+        ck_assert_msg(spec_check(spec, "", &fault) != commands[_i].is_refused, "%s", lines[i]);
+        MESSAGE_SET(spec, may_run_twice, true);
+        ck_assert(spec_check(spec, "", &fault));
+    }
+}
+END_TEST
+
+/* A command, further members of its spec, and a part of its only warning, if it has one. */
+static const char *const warned[][3] = {
+    {"su app -c serve", "", "set 'user'"},
+    {"podman run --name box -e A=b --detach app", "", "detached"},
+    {"sh -c 'podman run --rm -itd app'", "", "detached"},
+    {"podman run --detach=false --rm app -d", "", NULL},
+    {"podman run -e A -eB --env=C* app", ",'env':{'A':'','B':'','CD':'','E':''}", "--env=E"},
+    {"podman run app", ",'secrets':{'A':'example'}", "does not reach"},
+    {"podman run --env A app", ",'secrets':{'A':'example'}", "on disk"},
+    {"podman run --env-host app", ",'env':{'A':''}", "BROOD_DATA_DIR"},
+    {"podman run app", ",'directories':[{'type':'state','path':'a'}]", "state directory"},
+    {"podman run app", ",'channel':true", "--preserve-fds"},
+    {"podman run -p 80:80 app", "", "after_stop"},
+    {"podman run -p 80:80 app", ",'hooks':{'after_stop':[{'command':['a']}]}", NULL},
+    {"podman run - -e", "", NULL},
+};
+
+START_TEST(what_a_container_would_lack_or_leave_behind_is_a_warning)
+{
+    message_autofree Brood__ChildSpec *spec = spec_with_command(warned[_i][0], warned[_i][1]);
+    g_autoptr(GPtrArray) warnings = g_ptr_array_new_with_free_func(g_free);
+    daemon_client_warn(spec, warnings);
+    const char *expected = warned[_i][2];
+    ck_assert_uint_eq(warnings->len, expected != NULL);
+    if (expected != NULL) ck_assert_ptr_nonnull(strstr(warnings->pdata[0], expected));
+}
+END_TEST
+
 Suite *spec_daemon_suite(void)
 {
     Suite *suite = suite_create("spec_daemon");
@@ -99,6 +193,10 @@ Suite *spec_daemon_suite(void)
     tcase_add_test(cases, defaults_that_are_spelled_out_need_no_runner);
     tcase_add_loop_test(cases, variables_are_read_and_replaced, 0, G_N_ELEMENTS(expansions));
     tcase_add_test(cases, an_expansion_is_bounded);
+    tcase_add_loop_test(cases, a_client_of_a_container_daemon_needs_may_run_twice, 0,
+                        G_N_ELEMENTS(commands));
+    tcase_add_loop_test(cases, what_a_container_would_lack_or_leave_behind_is_a_warning, 0,
+                        G_N_ELEMENTS(warned));
     suite_add_tcase(suite, cases);
     return suite;
 }
