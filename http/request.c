@@ -1,5 +1,6 @@
 #include "http/request.h"
 #include "lib/base/message.h"
+#include "raft_fsm/commands/directory_rights.h"
 #include "raft_fsm/commands/permissions.h"
 
 #include "http/auth/sender.h"
@@ -817,6 +818,18 @@ static bool seal_secrets(struct request *request, Brood__Command *command)
     return allowed || response_fault(request, &fault);
 }
 
+static void confine_directories(struct request *request, Brood__Command *command)
+{
+    size_t count;
+    Brood__ChildSpec **specs = command_specs(command, &count);
+    for (size_t i = 0; i < count; i++) {
+        if (specs[i]->n_directories == 0) continue;
+        const struct state *state = shared_state_read(request->thread->plane->state);
+        directories_confine(state, request->caller.rules, specs[i]);
+        shared_state_done(request->thread->plane->state);
+    }
+}
+
 static void try_write(struct request *request, const Brood__Command *command)
 {
     struct apply_result result = {0};
@@ -853,6 +866,7 @@ void request_write(struct request *request, Brood__Command *command, write_done 
     Brood__Command own = *command;
     command = &own;
     command->caller = &caller;
+    confine_directories(request, command);
     if (!wait_check(request) || !may_write(request, command)) return;
     /* Each token has its own keys: it cannot use another token's key, or receive that token's
      * response. */

@@ -36,6 +36,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/conditions.c \
 	raft_fsm/commands/data.c \
 	raft_fsm/commands/deployments.c \
+	raft_fsm/commands/directory_rights.c raft_fsm/commands/directory_rights.h \
 	raft_fsm/commands/era.c \
 	raft_fsm/commands/groups.c \
 	raft_fsm/commands/handlers.h \

@@ -1,5 +1,4 @@
-/* directories.c — makes and removes a child's directories. Root works here in places that the
- * child's user can write to, so every step uses descriptors, not paths.
+/* directories.c — makes and removes a child's directories.
  *
  * Children may share a runtime directory, as replicas and surge replicas do, and the last one
  * removes it. Each path has a byte in LOCK_FILE: a runner holds a read lock on it while it lives,
@@ -8,7 +7,8 @@
  * Further on in that file, each directory has a range with one byte for each uid. A runner holds a
  * read lock on that of its child's user, so that the directory does not change its owner while in
  * use. */
-#include "agent/runner/exec_context.h"
+#include "agent/runner/directory_paths.h"
+#include "agent/runner/file_user.h"
 #include "lib/base/each.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/ownership.h"
@@ -18,83 +18,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
-#define DIRECTORY_FLAGS (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+#define CHILD_ATTRIBUTE "trusted.brood.child" /* for whom a relocated directory was created */
 #define UID_COUNT ((off_t)1 << 32)
 #define LOCK_FILE "/run/brood-directories.lock"
-
-static const struct {
-    const char *base, *variable;
-} types[] = {
-    [BROOD__DIRECTORY__TYPE__RUNTIME] = {"/run", "RUNTIME_DIRECTORY"},
-    [BROOD__DIRECTORY__TYPE__STATE] = {"/var/lib", "STATE_DIRECTORY"},
-    [BROOD__DIRECTORY__TYPE__CACHE] = {"/var/cache", "CACHE_DIRECTORY"},
-    [BROOD__DIRECTORY__TYPE__LOGS] = {"/var/log", "LOGS_DIRECTORY"},
-    [BROOD__DIRECTORY__TYPE__CONFIGURATION] = {"/etc", "CONFIGURATION_DIRECTORY"},
-};
-
-/* An unprivileged agent cannot write to the system's directories. Children must still be able to
- * share a state directory, so those are in the agent's data directory. For g_free. */
-static char *top_of(const struct exec_context *context, Brood__Directory__Type type)
-{
-    if (geteuid() == 0) return g_strdup("/");
-    const char *own = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"); /* …/data/NAME */
-    return type == BROOD__DIRECTORY__TYPE__STATE ? g_canonicalize_filename("../..", own)
-                                                 : g_strdup(own);
-}
-
-char *directory_path(const struct exec_context *context, const Brood__Directory *directory)
-{
-    g_autofree char *top = top_of(context, directory->type);
-    return g_build_filename(top, types[directory->type].base, directory->path, NULL);
-}
-
-void directories_export(struct exec_context *context)
-{
-    for (size_t type = 0; type < G_N_ELEMENTS(types); type++) {
-        g_autoptr(GString) paths = g_string_new(NULL);
-        for (size_t i = 0; i < context->spec->n_directories; i++) {
-            if (context->spec->directories[i]->type != type) continue;
-            g_autofree char *path = directory_path(context, context->spec->directories[i]);
-            g_string_append_printf(paths, ":%s", path);
-        }
-        if (paths->len > 0 && !g_hash_table_contains(context->variables, types[type].variable))
-            g_hash_table_insert(context->variables, g_strdup(types[type].variable),
-                                g_strdup(paths->str + 1));
-    }
-}
-
-/* Closes `parent`. Follows a symbolic link only in a directory that no other user can write to.
- * Returns -1 with errno on failure. */
-static int descend(int parent, const char *name, bool creates)
-{
-    struct stat status;
-    bool trusted = fstat(parent, &status) == 0 && status.st_uid == geteuid() &&
-                   (status.st_mode & (S_IWGRP | S_IWOTH)) == 0;
-    int next = -1;
-    if (!creates || mkdirat(parent, name, 0755) == 0 || errno == EEXIST)
-        next = openat(parent, name, DIRECTORY_FLAGS | (trusted ? 0 : O_NOFOLLOW));
-    close(parent);
-    return next;
-}
-
-static int open_below(const struct exec_context *context, Brood__Directory__Type type,
-                      const char *path, bool creates)
-{
-    g_autofree char *relative = g_build_filename(types[type].base + 1, path, NULL);
-    g_auto(GStrv) names = g_strsplit(relative, "/", -1);
-    g_autofree char *top = top_of(context, type);
-    int at = open(top, DIRECTORY_FLAGS);
-    for (char **name = names; *name != NULL && at >= 0; name++)
-        at = descend(at, *name, creates);
-    return at;
-}
-
-int directory_open(const struct exec_context *context, const Brood__Directory *directory)
-{
-    return open_below(context, directory->type, directory->path, false);
-}
 
 /* Returns the path up to the first segment that is specific to this worker, for g_free. Returns
  * NULL if all keys share the directory, or if it cannot hold files of an earlier key. */
@@ -113,14 +42,16 @@ static char *path_of_key(const struct exec_context *context, const Brood__Direct
 }
 
 /* Creates nothing if the parent is missing, since its disk may not be mounted. False with errno. */
-static bool claim_for_key(const struct exec_context *context, Brood__Directory__Type type,
+static bool claim_for_key(const struct exec_context *context, const Brood__Directory *directory,
                           const char *path)
 {
-    g_autofree char *above = g_path_get_dirname(path);
     g_autofree char *name = g_path_get_basename(path);
-    int parent = open_below(context, type, above, false);
+    int parent = directory_open_parent(context, directory, path);
     if (parent < 0) return errno == ENOENT;
+    bool as_child = directory_is_left_to_user(context, directory) || file_user_is_denied(parent);
+    file_user_select(context->order, as_child);
     bool claimed = tenancy_claim(parent, name, context->spec->name, context->order->key_index);
+    file_user_select(context->order, false);
     close(parent);
     return claimed;
 }
@@ -143,10 +74,8 @@ bool directories_claim_for_key(const struct exec_context *context, struct start_
     EACH_REPEATED (const Brood__Directory, directory, context->spec, directories) {
         g_autofree char *relative = path_of_key(context, directory);
         if (relative == NULL) continue;
-        Brood__Directory own = *directory;
-        own.path = relative;
-        g_autofree char *path = directory_path(context, &own);
-        bool claimed = claim_for_key(context, directory->type, relative);
+        g_autofree char *path = directory_part_path(context, directory, relative);
+        bool claimed = claim_for_key(context, directory, relative);
         if (claimed) claimed = add_to_inventory(context, path);
         if (claimed) continue;
         exec_context_fail(failure, "cannot reserve directory '%.200s' for this key", path);
@@ -198,7 +127,8 @@ static off_t find_lock(int locks, off_t from, off_t to)
 static bool claim_for_user(struct exec_context *context, const Brood__Directory *directory,
                            int made, const struct ownership *wanted, int64_t *other_user)
 {
-    uint64_t hash = hash_pair(types[directory->type].base, directory->path);
+    g_autofree char *path = directory_path(context, directory);
+    uint64_t hash = hash_string(HASH_INIT, path);
     off_t range = (off_t)(1 + hash % (INT32_MAX - 1)) * UID_COUNT, own = range + wanted->uid;
     struct flock lock = {.l_type = F_RDLCK, .l_start = own, .l_len = 1};
     struct stat status;
@@ -213,38 +143,171 @@ static bool claim_for_user(struct exec_context *context, const Brood__Directory 
     return other < 0;
 }
 
-/* Fails as claim_for_user does. A file that cannot be changed need not matter to the program, so
- * that is only logged. */
-static bool give_contents(struct exec_context *context, const Brood__Directory *directory, int made,
-                          int64_t *other_user)
+/* ---------------------------------------------------------------- making one directory */
+
+/* The functions that take this return false with `failure` set. */
+struct making {
+    struct exec_context *context;
+    const Brood__Directory *directory;
+    const char *path; /* absolute */
+    struct start_failure *failure;
+    int opened;
+    struct stat found; /* before any change */
+    bool is_new;
+};
+
+/* A program that starts as root may give its directories away, and that must be preserved. */
+static struct ownership wanted_ownership(const struct exec_context *context)
 {
     const Brood__RunnerOrder *order = context->order;
-    if (geteuid() != 0) return true;
-    struct ownership wanted = {.takes_back = !order->has_uid, .uid = order->uid, .gid = order->gid};
+    struct ownership wanted = {
+        .takes_back = order->uid == 0 && order->gid == 0, .uid = order->uid, .gid = order->gid};
     g_strlcpy(wanted.holder, context->spec->name, sizeof wanted.holder);
-    if (!claim_for_user(context, directory, made, &wanted, other_user)) return false;
-    if (!ownership_change(made, &wanted))
-        exec_context_log("cannot change the owner of some files in '%s': %s", directory->path,
-                         g_strerror(errno));
+    return wanted;
+}
+
+/* A file server may map owners, or grant access through a group. */
+static bool is_usable_as_found(const struct making *making)
+{
+    const Brood__RunnerOrder *order = making->context->order;
+    if (making->found.st_uid == order->uid) return true;
+    if (!making->directory->shared) return false;
+    bool was_child = file_user_select(order, true);
+    bool is_denied = file_user_is_denied(making->opened);
+    file_user_select(order, was_child);
+    return !is_denied;
+}
+
+static bool refuse_foreign(const struct making *making)
+{
+    bool may_opt_in = making->context->order->uid == 0;
+    *making->failure = start_failure_of(
+        BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
+        "directory '%.200s' belongs to uid %u, not to the child's user (uid %u), and a confined "
+        "directory is not taken over; use a different path, or %s",
+        making->path, (unsigned)making->found.st_uid, making->context->order->uid,
+        may_opt_in ? "set 'confined: true' to share it" : "change its owner on the node");
+    return false;
+}
+
+/* A relocated directory changes its owner only together with the workload or key that it was
+ * created for. The name alone would not do, because another team may reuse the name of a removed
+ * child. */
+static bool check_relocated(struct making *making)
+{
+    const Brood__RunnerOrder *order = making->context->order;
+    bool is_replica = order->spec->service != NULL && order->key_index == 0;
+    const char *name = is_replica ? order->spec->service : order->spec->name;
+    g_autofree char *child = g_strdup_printf("%s@%" G_GUINT64_FORMAT, name, order->create_index);
+    making->is_new = making->found.st_uid == 0 &&
+                     (making->found.st_mode & ACCESSPERMS) == DIRECTORY_MODE_UNFINISHED;
+    if (making->is_new) {
+        /* Without the attribute, a later change of the user is refused. */
+        fsetxattr(making->opened, CHILD_ATTRIBUTE, child, strlen(child), 0);
+        return true;
+    }
+    if (making->found.st_uid == order->uid) return true;
+    if (order->uid == 0 && making->directory->confined) return true;
+    char creator[128] = "";
+    fgetxattr(making->opened, CHILD_ATTRIBUTE, creator, sizeof creator - 1);
+    if (order->create_index != 0 && strcmp(creator, child) == 0) return true;
+    return refuse_foreign(making);
+}
+
+/* A file that cannot be changed need not matter to the program, so that is only logged. */
+static bool give_contents(const struct making *making, const struct ownership *wanted)
+{
+    int64_t other_user = -1;
+    if (!claim_for_user(making->context, making->directory, making->opened, wanted, &other_user)) {
+        if (other_user < 0)
+            return exec_context_fail(making->failure, "cannot lock directory '%s'", making->path);
+        *making->failure = start_failure_of(
+            BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
+            "directory '%.200s' is in use by a child that runs as another user (uid %u); use "
+            "the same user or a different path, or stop that child",
+            making->path, (unsigned)other_user);
+        return false;
+    }
+    if (!ownership_change(making->opened, wanted))
+        exec_context_log("cannot change the owner of some files in '%s': %s",
+                         making->directory->path, g_strerror(errno));
     return true;
 }
 
-static bool make_one(struct exec_context *context, const Brood__Directory *directory,
-                     int64_t *other_user)
+static bool set_owner(const struct making *making)
 {
-    const Brood__RunnerOrder *order = context->order;
-    mode_t mask = umask(022); /* the child's umask must not apply to parent directories */
-    int made = open_below(context, directory->type, directory->path, true);
-    umask(mask);
-    if (made < 0) return false;
-    bool is_childs = directory->type != BROOD__DIRECTORY__TYPE__CONFIGURATION;
-    bool gives = order->has_uid && is_childs;
-    bool good = (!is_childs || give_contents(context, directory, made, other_user)) &&
-                (!gives || fchown(made, order->uid, order->gid) == 0) &&
-                fchmod(made, (mode_t)g_ascii_strtoull(
-                                 directory->mode != NULL ? directory->mode : "0755", NULL, 8)) == 0;
-    close(made);
-    return good;
+    if (making->directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION) return true;
+    if (making->directory->shared && is_usable_as_found(making)) return true;
+    struct ownership wanted = wanted_ownership(making->context);
+    if (geteuid() == 0) {
+        if (!give_contents(making, &wanted)) return false;
+    }
+    if (wanted.takes_back || making->found.st_uid == wanted.uid) return true;
+    if (fchown(making->opened, wanted.uid, wanted.gid) == 0) return true;
+    if (geteuid() != 0)
+        return exec_context_fail(making->failure,
+                                 "the spec sets 'user', but the agent is not running as root; "
+                                 "cannot change the owner of directory '%s'",
+                                 making->path);
+    return exec_context_fail(making->failure, "cannot change the owner of directory '%s' to uid %u",
+                             making->path, wanted.uid);
+}
+
+static mode_t wanted_mode(const Brood__ChildSpec *spec, const Brood__Directory *directory)
+{
+    if (directory->mode != NULL) return (mode_t)g_ascii_strtoull(directory->mode, NULL, 8);
+    if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION) return 0755;
+    return directory->type == BROOD__DIRECTORY__TYPE__STATE || spec->dynamic_user ? 0700 : 0755;
+}
+
+static bool set_mode(const struct making *making)
+{
+    const Brood__RunnerOrder *order = making->context->order;
+    mode_t mode = wanted_mode(order->spec, making->directory);
+    bool is_default = making->directory->mode == NULL;
+    struct stat status;
+    if (fstat(making->opened, &status) != 0)
+        return exec_context_fail(making->failure, "cannot examine directory '%s'", making->path);
+    if ((status.st_mode & ALLPERMS) == mode) return true;
+    /* A backup job that runs as root must not lock other users out of their data. */
+    bool is_users = status.st_uid != 0 && (status.st_uid == order->uid || geteuid() != 0);
+    if (is_default && !making->is_new && !is_users) return true;
+    if (fchmod(making->opened, mode) == 0) return true;
+    bool was_child = file_user_select(order, true);
+    int result = fchmod(making->opened, mode);
+    file_user_select(order, was_child);
+    if (result == 0) return true;
+    if (!is_default)
+        return exec_context_fail(making->failure, "cannot change the mode of directory '%s'",
+                                 making->path);
+    exec_context_log("directory '%s' keeps the mode %04o: %s", making->path,
+                     status.st_mode & ALLPERMS, g_strerror(errno));
+    return true;
+}
+
+static bool create_and_adjust(struct making *making)
+{
+    const struct exec_context *context = making->context;
+    bool is_left_to_user = directory_is_left_to_user(context, making->directory);
+    making->opened = directory_create(context, making->directory, &making->is_new);
+    if (making->opened < 0 && is_left_to_user)
+        return exec_context_fail(making->failure,
+                                 "the child's user (uid %u) cannot create or open the confined "
+                                 "directory '%s'",
+                                 context->order->uid, making->path);
+    if (making->opened < 0)
+        return exec_context_fail(making->failure, "cannot create directory '%s'", making->path);
+    if (fstat(making->opened, &making->found) != 0)
+        return exec_context_fail(making->failure, "cannot examine directory '%s'", making->path);
+    if (is_left_to_user) {
+        if (!is_usable_as_found(making)) return refuse_foreign(making);
+        return set_mode(making);
+    }
+    if (directory_is_relocated(context, making->directory)) {
+        if (!check_relocated(making)) return false;
+    }
+    if (!set_owner(making)) return false;
+    return set_mode(making);
 }
 
 /* By the time of a late clean-up, a child with another user may share the directory. */
@@ -253,38 +316,70 @@ static bool stays_as_it_is(const struct exec_context *context, const char *path)
     return context->order->cleanup_only && g_file_test(path, G_FILE_TEST_IS_DIR);
 }
 
+static bool make_one(struct exec_context *context, const Brood__Directory *directory,
+                     struct start_failure *failure)
+{
+    g_autofree char *path = directory_path(context, directory);
+    /* A clean-up must not bring back a directory for data that is no longer here. */
+    if (context->order->cleanup_only && directory->type != BROOD__DIRECTORY__TYPE__RUNTIME)
+        return true;
+    /* The administrator may have restricted its permissions on purpose. */
+    if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
+        g_file_test(path, G_FILE_TEST_IS_DIR))
+        return true;
+    if (!claim(context, directory))
+        return exec_context_fail(failure, "cannot create directory '%s'", path);
+    if (stays_as_it_is(context, path)) return true;
+
+    struct making making = {context, directory, path, failure, .opened = -1};
+    bool is_left_to_user = directory_is_left_to_user(context, directory);
+    file_user_select(context->order, is_left_to_user);
+    bool is_made = create_and_adjust(&making);
+    file_user_select(context->order, false);
+    if (is_made && is_left_to_user) {
+        /* It takes nothing from others, so only the lock matters. */
+        struct ownership wanted = wanted_ownership(context);
+        int64_t other_user;
+        claim_for_user(context, directory, making.opened, &wanted, &other_user);
+    }
+    if (making.opened >= 0) close(making.opened);
+    return is_made;
+}
+
 bool directories_make(struct exec_context *context, struct start_failure *failure)
 {
-    for (size_t i = 0; i < context->spec->n_directories; i++) {
-        const Brood__Directory *directory = context->spec->directories[i];
-        g_autofree char *path = directory_path(context, directory);
-        /* A clean-up must not bring back a directory for data that is no longer here. */
-        if (context->order->cleanup_only && directory->type != BROOD__DIRECTORY__TYPE__RUNTIME)
-            continue;
-        /* The administrator may have restricted its permissions on purpose. */
-        if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
-            g_file_test(path, G_FILE_TEST_IS_DIR))
-            continue;
-        int64_t other_user = -1;
-        if (claim(context, directory) &&
-            (stays_as_it_is(context, path) || make_one(context, directory, &other_user)))
-            continue;
-        if (errno == EPERM && geteuid() != 0 && context->order->has_uid)
-            exec_context_fail(failure,
-                              "the spec sets 'user', but the agent is not running as root; "
-                              "cannot change the owner of directory '%s'",
-                              path);
-        else if (other_user < 0) exec_context_fail(failure, "cannot create directory '%s'", path);
-        else
-            *failure = start_failure_of(
-                BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
-                "directory '%.200s' is in use by a child that runs as another user (uid %u); use "
-                "the same user or a different path, or stop that child",
-                path, (unsigned)other_user);
+    EACH_REPEATED (const Brood__Directory, directory, context->spec, directories) {
+        if (make_one(context, directory, failure)) continue;
         failure->class = BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY;
         return false;
     }
     return directories_claim_for_key(context, failure); /* stamps those that are new */
+}
+
+/* ---------------------------------------------------------------- removal */
+
+/* The clean-up also follows a start that was refused the directory. One that the selected user
+ * could not create again is kept too. */
+static bool may_remove(const struct exec_context *context, const Brood__Directory *directory,
+                       int parent, const char *name)
+{
+    if (!directory->confined || geteuid() != 0) return true;
+    struct stat status;
+    if (fstatat(parent, name, &status, AT_SYMLINK_NOFOLLOW) != 0) return false;
+    return status.st_uid == context->order->uid && !file_user_is_denied(parent);
+}
+
+static void remove_one(const struct exec_context *context, const Brood__Directory *directory)
+{
+    g_autofree char *name = g_path_get_basename(directory->path);
+    int parent = directory_open_parent(context, directory, directory->path);
+    if (parent < 0) return;
+    if (may_remove(context, directory, parent, name)) {
+        if (!folder_remove_at(parent, name))
+            exec_context_log("cannot remove runtime directory '%s': %s", directory->path,
+                             g_strerror(errno));
+    }
+    close(parent);
 }
 
 void directories_remove(const struct exec_context *context)
@@ -301,13 +396,8 @@ void directories_remove(const struct exec_context *context)
         if (locks >= 0 &&
             !lock_path(locks, F_OFD_SETLK, F_WRLCK, directory->path, strlen(directory->path)))
             continue;
-        g_autofree char *above = g_path_get_dirname(directory->path);
-        g_autofree char *name = g_path_get_basename(directory->path);
-        int parent = open_below(context, directory->type, above, false);
-        if (parent < 0) continue;
-        if (!folder_remove_at(parent, name))
-            exec_context_log("cannot remove runtime directory '%s': %s", directory->path,
-                             g_strerror(errno));
-        close(parent);
+        file_user_select(context->order, directory_is_left_to_user(context, directory));
+        remove_one(context, directory);
+        file_user_select(context->order, false);
     }
 }

@@ -26,6 +26,7 @@ struct exec_context {
     GHashTable *variables; /* name → value; without those of env_files */
     struct view outside;   /* outside the sandbox; -1: no sandbox, or it cannot be left */
     int directory_locks;   /* its claims on directories; -1: it has none */
+    GSList *relocated;     /* of the spec's directories: see directory_paths.h */
     struct private_tmp tmps[PRIVATE_TMPS];
     bool is_made;        /* the directories and the sandbox have been created */
     bool is_cleaning_up; /* commands run even without their working directory or env_files */
@@ -41,12 +42,13 @@ bool exec_context_fail(struct start_failure *failure, const char *format, ...) G
 /* The text of a regular file of at most `size_max` bytes, for g_free. NULL with errno. */
 char *exec_context_read_file(const char *path, size_t size_max);
 
-/* directories.c */
+/* directory_paths.c. Decides where the directories are. Sets RUNTIME_DIRECTORY and the related
+ * variables, unless the spec does. It may be repeated until the directories are made. */
+void directories_locate(struct exec_context *context);
+/* The absolute path of one of the spec's directories, for g_free. */
 char *directory_path(const struct exec_context *context, const Brood__Directory *directory);
-/* Opens it for reading, without making it. -1 with errno. */
-int directory_open(const struct exec_context *context, const Brood__Directory *directory);
-/* Sets RUNTIME_DIRECTORY and the related variables, unless the spec does. */
-void directories_export(struct exec_context *context);
+
+/* directories.c */
 /* For a worker: sets aside the directories that a deleted key of the same name has left, and brings
  * back its own. Call it before the directories are examined or made. */
 bool directories_claim_for_key(const struct exec_context *context, struct start_failure *failure);

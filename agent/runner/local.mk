@@ -4,6 +4,8 @@ brood_runner_SOURCES = \
 	agent/runner/state_marks.c agent/runner/state_marks.h \
 	agent/runner/descendants.c agent/runner/descendants.h \
 	agent/runner/directories.c \
+	agent/runner/directory_paths.c agent/runner/directory_paths.h \
+	agent/runner/file_user.c agent/runner/file_user.h \
 	agent/runner/execute.c \
 	agent/runner/notify_relay.c \
 	agent/runner/private_tmp.c \

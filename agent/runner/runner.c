@@ -213,7 +213,7 @@ bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
                               .cleanup_folder = -1,
                               .report = BROOD__RUNNER_REPORT__INIT};
     exec_context_open(&runner->context, order);
-    directories_export(&runner->context);
+    directories_locate(&runner->context);
     if (order->spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, FD_CLOEXEC);
     runner->signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
     if (runner->signals < 0 || pipe2(runner->hook_errors, O_CLOEXEC) != 0 ||

@@ -28,8 +28,9 @@
 
 #define POLL_MS 20 /* for polling a pid file, or a process that a kill has missed */
 #define PID_FILE_BYTES 4096
-#define DATA_POLL_MS 500   /* for a state directory that is missing */
-#define FILES_POLL_MS 2000 /* for the first file in BROOD_DATA_DIR */
+#define DATA_POLL_MS 500    /* for a state directory that is missing */
+#define DATA_ROUND_MS 20000 /* until other nodes are searched for a shared directory again */
+#define FILES_POLL_MS 2000  /* for the first file in BROOD_DATA_DIR */
 #define HOOKS(message, list) #list, (message)->list, (message)->n_##list
 
 static struct child_exit exit_of(const struct task *task)
@@ -223,20 +224,45 @@ static void set_cpu_weight(const Brood__RunnerOrder *order)
         exec_context_log("cannot set the CPU weight for nice %d: %s", nice, g_strerror(errno));
 }
 
-/* Waiting here, instead of failing, uses up no restarts and needs no server. False if the child is
- * stopped meanwhile. */
+/* Sets `*missing` to the reason why the child must wait, for g_free, or to NULL. Returns false if
+ * the start has failed. */
+static bool look_for_data(struct runner *runner, char **missing)
+{
+    struct exec_context *context = &runner->context;
+    *missing = state_marks_find_unmounted(context);
+    /* The servers move a child that waits. They must not stop a job, which may have just begun. */
+    if (*missing != NULL && context->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        return fail(runner, BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, *missing);
+    if (*missing != NULL) return true;
+    struct start_failure failure;
+    if (!directories_claim_for_key(context, &failure))
+        return fail(runner, failure.class, failure.reason);
+    *missing = state_marks_find_missing(context);
+    return true;
+}
+
+/* Waiting here, instead of failing, uses up no restarts and needs no server. False if the start has
+ * failed, or the child is stopped meanwhile. */
 static bool await_data(struct runner *runner)
 {
+    Brood__RunnerReport *report = &runner->report;
+    uint64_t began_ms = clock_boot_ms();
     while (is_wanted(runner)) {
-        g_autofree char *previous = runner->report.missing_data;
-        const char *missing = runner->report.missing_data =
-            state_marks_find_missing(&runner->context);
+        g_autofree char *previous = g_steal_pointer(&report->missing_data);
+        g_autofree char *missing = NULL;
+        if (!look_for_data(runner, &missing)) return false;
         if (missing == NULL) return true;
-        if (g_strcmp0(missing, previous) != 0) {
-            exec_context_log("%s", missing);
-            runner_report(runner);
+        report->missing_data = g_strdup(missing);
+        bool is_news = g_strcmp0(missing, previous) != 0;
+        if (is_news) exec_context_log("%s", missing);
+        uint32_t round = (uint32_t)((clock_boot_ms() - began_ms) / DATA_ROUND_MS);
+        if (round != report->data_wait_round && spec_has_shared_state(runner->context.spec)) {
+            MESSAGE_SET(report, data_wait_round, round);
+            is_news = true;
         }
+        if (is_news) runner_report(runner);
         runner_wait(runner, clock_boot_ms() + DATA_POLL_MS);
+        directories_locate(&runner->context);
     }
     return false;
 }
@@ -246,8 +272,6 @@ static bool prepare(struct runner *runner)
     struct start_failure failure;
     set_cpu_weight(runner->context.order);
     if (!open_cleanup_file(runner, &failure)) return fail(runner, failure.class, failure.reason);
-    if (!directories_claim_for_key(&runner->context, &failure))
-        return fail(runner, failure.class, failure.reason);
     if (!await_data(runner)) return false;
     if (!make_context(runner, &failure) ||
         !state_marks_take(&runner->context, &runner->report, &failure))

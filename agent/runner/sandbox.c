@@ -1,6 +1,7 @@
 /* sandbox.c — a mount namespace with read-only paths and a private /tmp. It ends with the child's
  * last process. */
 #include "agent/runner/exec_context.h"
+#include "agent/runner/file_user.h"
 #include "agent/runner/mount_calls.h"
 #include "agent/warden/kernel/kernel_files.h"
 #include "lib/model/spec/spec.h"
@@ -143,6 +144,14 @@ static bool add_private(GArray *places, const struct private_tmp *tmp,
     return good;
 }
 
+/* A squashed root cannot reach a path below a private directory. Mounting works as either user. */
+static void select_user_for(const struct exec_context *context, const char *path)
+{
+    struct stat status;
+    if (stat(path, &status) == 0) return;
+    file_user_select(context->order, errno == EACCES);
+}
+
 static bool add_all(GArray *places, const struct exec_context *context,
                     struct start_failure *failure)
 {
@@ -161,7 +170,9 @@ static bool add_all(GArray *places, const struct exec_context *context,
     /* Those of an unprivileged agent are in the data directory. */
     for (size_t i = 0; good && geteuid() == 0 && i < context->spec->n_directories; i++) {
         g_autofree char *path = directory_path(context, context->spec->directories[i]);
+        select_user_for(context, path);
         good = add(places, path, WRITABLE, failure);
+        file_user_select(context->order, false);
     }
     for (size_t i = 0; good && i < PRIVATE_TMPS; i++)
         good = add_private(places, &context->tmps[i], failure);
@@ -226,8 +237,10 @@ bool sandbox_make(struct exec_context *context, struct start_failure *failure)
     mode_t mask = umask(022);
     for (guint i = 0; good && i < places->len; i++) {
         const struct place *place = &g_array_index(places, struct place, i);
-        good = mount_place(place) ||
-               exec_context_fail(failure, "sandbox: cannot mount '%s'", place->path);
+        select_user_for(context, place->path);
+        good = mount_place(place);
+        file_user_select(context->order, false);
+        if (!good) exec_context_fail(failure, "sandbox: cannot mount '%s'", place->path);
     }
     umask(mask);
     return good;

@@ -1,5 +1,9 @@
 #include "agent/runner/state_marks.h"
+#include "agent/runner/directory_paths.h"
+#include "agent/runner/file_user.h"
+#include "lib/base/each.h"
 #include "lib/base/files/directory_files.h"
+#include "lib/base/files/mounts.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/base/random.h"
@@ -43,12 +47,29 @@ static char *place_path(const struct exec_context *context, const struct place *
                : g_strdup(g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"));
 }
 
-/* -1 with errno. */
+/* A share may be mounted on this directory too. -1 with errno. */
+static int open_data_directory(const struct exec_context *context)
+{
+    const char *path = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
+    return file_user_open_directory(context->order, AT_FDCWD, path, O_RDONLY);
+}
+
+/* Until place_close, files are accessed as the child's user if root may not. -1 with errno. */
 static int place_open(const struct exec_context *context, const struct place *place)
 {
-    if (place->state != NULL) return directory_open(context, place->state);
-    g_autofree char *path = place_path(context, place);
-    return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int opened =
+        place->state != NULL ? directory_open(context, place->state) : open_data_directory(context);
+    if (opened < 0) return -1;
+    bool as_child = file_user_is_denied(opened);
+    if (place->state != NULL && directory_is_left_to_user(context, place->state)) as_child = true;
+    file_user_select(context->order, as_child);
+    return opened;
+}
+
+static void place_close(const struct exec_context *context, int opened)
+{
+    file_user_select(context->order, false);
+    close(opened);
 }
 
 static Brood__DataMark *find_mark(Brood__DataMark *const *marks, size_t count, uint32_t hash)
@@ -65,6 +86,7 @@ static const Brood__DataMark *required_mark(const struct exec_context *context,
 {
     const Brood__RunnerOrder *order = context->order;
     const Brood__DataMark *mark = find_mark(order->marks, order->n_marks, place->hash);
+    if (place->state != NULL && place->state->shared) return mark;
     if (mark == NULL || !spec_is_bound(context->spec)) return NULL;
     return place->state != NULL || mark->filled ? mark : NULL;
 }
@@ -80,12 +102,13 @@ static char *read_attribute(int directory)
     return valid ? g_strdup(text) : NULL;
 }
 
-/* For g_free. The device number is left out, because it may change at a reboot. */
+/* For g_free. The device number is left out, because it may change at a reboot. Whether a share
+ * shows birth times depends on the kernel of each node. */
 static char *inode_mark(int directory)
 {
     struct statx status = {0};
     statx(directory, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &status);
-    bool has_birth = (status.stx_mask & STATX_BTIME) != 0;
+    bool has_birth = (status.stx_mask & STATX_BTIME) != 0 && !mount_is_remote(directory);
     return g_strdup_printf("i%llx.%llx.%x", (unsigned long long)status.stx_ino,
                            has_birth ? (unsigned long long)status.stx_btime.tv_sec : 0,
                            has_birth ? status.stx_btime.tv_nsec : 0);
@@ -120,11 +143,34 @@ static char *find_difference(const struct exec_context *context, const struct pl
     if (!has_mark(opened, mark->mark))
         difference = "is not the directory that the child used before";
     else if (mark->filled && !directory_has_files(opened, ".")) difference = "has been emptied";
-    close(opened);
+    place_close(context, opened);
     return g_strdup(difference);
 }
 
 /* ---------------------------------------------------------------- all of them */
+
+/* The path in a form that fits into a report, for g_free. */
+static char *shown_path(const struct exec_context *context, const struct place *place)
+{
+    g_autofree char *path = place_path(context, place);
+    return g_utf8_make_valid(path, (gssize)strnlen(path, 200));
+}
+
+char *state_marks_find_unmounted(const struct exec_context *context)
+{
+    EACH_REPEATED (const Brood__Directory, directory, context->spec, directories) {
+        if (!directory->shared) continue;
+        enum storage storage = directory_storage(context, directory);
+        if (storage == STORAGE_MOUNTED || storage == STORAGE_REMOTE) continue;
+        const char *cause =
+            storage == STORAGE_UNKNOWN ? g_strerror(errno) : "no file system is mounted for it";
+        g_autofree char *shown = shown_path(context, &(struct place){.state = directory});
+        return g_strdup_printf(
+            "data is missing: the shared directory '%s' is not available on this node: %s", shown,
+            cause);
+    }
+    return NULL;
+}
 
 char *state_marks_find_missing(const struct exec_context *context)
 {
@@ -134,8 +180,7 @@ char *state_marks_find_missing(const struct exec_context *context)
         const Brood__DataMark *mark = required_mark(context, place);
         g_autofree char *what = mark != NULL ? find_difference(context, place, mark) : NULL;
         if (what == NULL) continue;
-        g_autofree char *path = place_path(context, place);
-        g_autofree char *shown = g_utf8_make_valid(path, (gssize)strnlen(path, 200));
+        g_autofree char *shown = shown_path(context, place);
         const char *node = g_hash_table_lookup(context->variables, "BROOD_NODE");
         return g_strdup_printf(
             "data is missing: the %s directory '%s' %s (is a disk not mounted?). The child starts "
@@ -153,6 +198,32 @@ static void keep_former_marks(const Brood__RunnerOrder *order, Brood__RunnerRepo
     for (size_t i = 0; i < order->n_marks && report->n_marks < DATA_MARKS_MAX; i++)
         if (find_mark(report->marks, report->n_marks, order->marks[i]->path_hash) == NULL)
             report->marks[report->n_marks++] = message_copy(&order->marks[i]->base);
+}
+
+/* Records the kind of storage in the mark of a state directory, and warns if `shared` seems to be
+ * missing from the spec. */
+static void note_storage(const struct exec_context *context, const struct place *place,
+                         Brood__RunnerReport *report)
+{
+    const Brood__RunnerOrder *order = context->order;
+    Brood__DataMark *mark = find_mark(report->marks, report->n_marks, place->hash);
+    if (place->state == NULL || mark == NULL) return;
+    enum storage storage = directory_storage(context, place->state);
+    MESSAGE_SET(mark, remote, storage == STORAGE_REMOTE);
+    MESSAGE_SET(mark, mounted, storage == STORAGE_REMOTE || storage == STORAGE_MOUNTED);
+    if (place->state->shared || report->storage_warning != NULL) return;
+    const Brood__DataMark *previous = find_mark(order->marks, order->n_marks, place->hash);
+    bool is_replaced = previous != NULL && strcmp(previous->mark, mark->mark) != 0;
+    g_autofree char *shown = shown_path(context, place);
+    if (mark->remote)
+        report->storage_warning = g_strdup_printf(
+            "the state directory '%s' is on a network file system, but is not declared as shared",
+            shown);
+    else if (is_replaced && previous->mounted && !mark->mounted)
+        report->storage_warning = g_strdup_printf(
+            "started without its earlier files: the state directory '%s' was on a file system that "
+            "is not mounted on this node",
+            shown);
 }
 
 bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *report,
@@ -178,8 +249,10 @@ bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *r
         mark->path_hash = place->hash;
         mark->mark = make_mark(opened);
         report->marks[report->n_marks++] = mark;
-        close(opened);
+        place_close(context, opened);
     }
+    for (const struct place *place = places; place < places + count; place++)
+        note_storage(context, place, report);
     keep_former_marks(context->order, report);
     state_marks_refresh(context, report, false);
     return true;
@@ -196,7 +269,7 @@ void state_marks_refresh(const struct exec_context *context, Brood__RunnerReport
         int opened = place_open(context, place);
         if (opened < 0) continue;
         if (has_mark(opened, mark->mark)) mark->filled = directory_has_files(opened, ".");
-        close(opened);
+        place_close(context, opened);
     }
 }
 

@@ -512,7 +512,8 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         .notify_socket = notify_socket,
         .watchdog_usec = check_watchdog_usec(spec),
     };
-    *order = (struct launch_order){.key_index = assignment->key_index};
+    *order = (struct launch_order){.key_index = assignment->key_index,
+                                   .create_index = assignment->create_index};
     struct warden_start *start = &order->message;
     g_strlcpy(start->identity.name, spec->name, sizeof start->identity.name);
     start->identity.epoch = assignment->epoch;

@@ -92,6 +92,7 @@ void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *s
                                   ? g_strdup(g_environ_getenv(order->variables, "NOTIFY_SOCKET"))
                                   : notify_path_new();
     DATA_MARKS_COPY(inner, status);
+    MESSAGE_SET(inner, create_index, order->create_index);
     if (order->key_index != 0) MESSAGE_SET(inner, key_index, order->key_index);
     wrap_for_warden(order, inner, weak, cleanup_file);
     order->variables = g_environ_setenv(order->variables, "NOTIFY_SOCKET", socket, TRUE);

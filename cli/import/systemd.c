@@ -180,11 +180,15 @@ static void convert_directories(struct unit *unit)
     static const char *const types[] = {"Runtime", "State", "Cache", "Logs", "Configuration"};
     struct import *import = unit->import;
     cJSON *directories = list_new(import), *used = list_new(import);
+    bool is_dynamic = unit_flag(unit, "DynamicUser");
     const char *preserve = unit_choice(unit, "RuntimeDirectoryPreserve", "yes no restart").text;
     for (size_t i = 0; i < G_N_ELEMENTS(types); i++) {
         const char *key = text_format(import, "%sDirectory", types[i]);
         const char *mode_key = text_format(import, "%sMode", key);
         const char *mode = mode_text(unit, unit_number(unit, mode_key, unit_mode, NAN));
+        /* systemd's default differs from brood's only for this type. A dynamic user's directories
+         * are private in both. */
+        if (mode == NULL && strcmp(types[i], "State") == 0 && !is_dynamic) mode = "0755";
         const cJSON *paths = unit_words(unit, key);
         if (paths->child != NULL) list_append(used, text_format(import, "%s=", key));
         JSON_EACH (path, paths) {

@@ -291,6 +291,9 @@ static bool judge_child(const struct child_record *child, struct problem_search 
     const char *incident = child_recent_incident(child, search->now_ms);
     if (incident != NULL)
         problem_raise_child(search->list, PROBLEM_CHILD_INCIDENT, child, "%s", incident);
+    if (child->assigned->storage_warning != NULL)
+        problem_raise_child(search->list, PROBLEM_STORAGE_UNDECLARED, child, "%s",
+                            child->assigned->storage_warning);
     if (child_runs_lost_spec(child) && child_is_in_doubt(child))
         problem_raise_child(search->list, PROBLEM_SPEC_DIFFERS, child,
                             "runs on '%s' with a spec that differs from the recovered one",

@@ -198,6 +198,9 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
     bool a_requested = g_strcmp0(child->rare->move_to, a->load.node->name) == 0;
     bool b_requested = g_strcmp0(child->rare->move_to, b->load.node->name) == 0;
     if (a_requested != b_requested) return a_requested;
+    bool a_lacks_data = child_lacked_data_on(child, a->load.node->name);
+    bool b_lacks_data = child_lacked_data_on(child, b->load.node->name);
+    if (a_lacks_data != b_lacks_data) return b_lacks_data;
     bool a_avoided = g_strcmp0(child->rare->avoid_node, a->load.node->name) == 0;
     bool b_avoided = g_strcmp0(child->rare->avoid_node, b->load.node->name) == 0;
     if (a_avoided != b_avoided) return b_avoided;

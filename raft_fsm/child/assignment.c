@@ -451,7 +451,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     bool unchanged = is_unchanged(child, status);
     if (unchanged && !hands_over && !prefetch_has_changes(child, status) &&
         g_strcmp0(child->assigned->replaced_file, status->replaced_file) == 0 &&
-        !data_has_changes(child, status))
+        !data_has_changes(child, status) && !data_search_has_changes(child, status))
         return false;
     bool was_killed = note_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
@@ -470,6 +470,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     handoff_apply_status(state, next, status);
     prefetch_apply_status(state, next, status);
     data_apply_status(next, status);
+    data_search_apply_status(state, next, status);
     bool moves = next->want_down != child->want_down || next->state != child->state;
     const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
     child_store(state, next, unchanged && !moves ? NULL : type);

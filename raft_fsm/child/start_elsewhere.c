@@ -2,7 +2,13 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/state_internal.h"
+
+#define SEARCHED_NODES_MAX 32 /* in one round; each costs an assignment */
 
 bool child_tries_elsewhere(const struct state *state, struct child_record *next,
                            const Brood__ChildStatus *status)
@@ -35,4 +41,42 @@ char *child_tried_reason(const struct child_record *child, const char *reason)
         g_string_append_printf(text, "%s%s", i == 0 ? " (tried on " : ", ",
                                child->rare->tried_nodes[i]);
     return g_string_free(g_string_append_c(text, ')'), FALSE);
+}
+
+/* --------------------------------------------------------- shared directories */
+
+static uint32_t wait_round(const Brood__ChildStatus *status)
+{
+    return status->runner != NULL ? status->runner->data_wait_round : 0;
+}
+
+bool data_search_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    return wait_round(status) != child->assigned->data_wait_round;
+}
+
+static bool has_unsearched_node(const struct state *state, const struct child_record *next)
+{
+    g_auto(fit_scope) fit = fit_open(state, state_child(state, next->name), next);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (!child_lacked_data_on(next, at.node->name) && fit_allows(&fit, at.node)) return true;
+    return false;
+}
+
+void data_search_apply_status(struct state *state, struct child_record *next,
+                              const Brood__ChildStatus *status)
+{
+    if (data_search_has_changes(next, status) || status->state == BROOD__CHILD_STATE__RUNNING)
+        STRINGS_CLEAR(next->rare, nodes_without_data);
+    next->assigned->data_wait_round = wait_round(status);
+    if (!next->spec->has_shared || !child_awaits_data(next)) return;
+    if (spec_is_job(next->spec) || next->prefetch != NULL || next->rare->handoff_index != 0) return;
+    if (child_lacked_data_on(next, next->node)) return;
+    if (next->rare->n_nodes_without_data >= SEARCHED_NODES_MAX) return;
+    MESSAGE_APPEND(next->rare, nodes_without_data, g_strdup(next->node));
+    if (!has_unsearched_node(state, next)) return;
+    g_autofree char *reason = g_strdup_printf(
+        "its shared directory is not available on '%s'; trying another node", next->node);
+    shared_string_set(&next->reason, reason);
+    child_want_down(state, next, -1);
 }

@@ -13,4 +13,13 @@ bool child_may_start_later(const struct child_record *next);
 /* The reason for giving up, with the nodes that tried if there are several. For g_free. */
 char *child_tried_reason(const struct child_record *child, const char *reason);
 
+/* Only a runner can tell whether a shared directory is mounted. A child that waits for one is
+ * therefore moved from node to node. It waits on the last, until its runner begins a new round. */
+
+/* Whether the status of the assigned child begins such a round. */
+bool data_search_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
+/* Stops the child if another node should be tried. `next` is an edited copy that has the status. */
+void data_search_apply_status(struct state *state, struct child_record *next,
+                              const Brood__ChildStatus *status);
+
 #endif

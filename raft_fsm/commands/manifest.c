@@ -418,7 +418,7 @@ static GHashTable *pruned_state_directories(const struct checking *checking)
         if (!state_workload(checking->state, step->name, &old) || !old.newest.spec->bound) continue;
         message_autofree Brood__ChildSpec *spec = spec_unpack(old.newest.spec);
         for (size_t j = 0; j < spec->n_directories; j++)
-            if (spec->directories[j]->type == BROOD__DIRECTORY__TYPE__STATE)
+            if (directory_is_local_state(spec->directories[j]))
                 g_hash_table_insert(pruned, g_strdup(spec->directories[j]->path), step->name);
     }
     return pruned;

@@ -1,5 +1,6 @@
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/commands/command_table.h"
+#include "raft_fsm/commands/directory_rights.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/access.h"
 
@@ -242,6 +243,18 @@ static bool may_delegate_calls(struct trial *trial, const Brood__ChildSpec *spec
     return true;
 }
 
+static bool may_take_directories(struct trial *trial, const Brood__ChildSpec *spec,
+                                 const struct subject *subject)
+{
+    const Brood__Directory *directory = directories_find_privileged(trial->state, spec);
+    if (directory == NULL || token_allows_user(trial->token, subject, "root")) return true;
+    return fault_set(
+        trial->fault, FAULT_FORBIDDEN, "/directories",
+        "permission denied: the token '%s' lacks the right 'deploy' as the user 'root' "
+        "for the child '%s': it may add only confined directories",
+        trial->token->name, spec->name);
+}
+
 /* The service or child must be in scope both as it is and as it would be. */
 static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
 {
@@ -277,6 +290,7 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
         return blame(trial, "/placement/same_node_as");
     if (!may_delegate_calls(trial, spec)) return blame(trial, "/may_call");
     if (!may_delegate_api(trial, spec->name, spec->api)) return blame(trial, "/api");
+    if (!may_take_directories(trial, spec, &subject)) return false;
     /* The replicas of a service are found in the group of its name. */
     if (spec->service != NULL && state_service(trial->state, spec->name) == NULL &&
         !may_enter(trial, spec->name))

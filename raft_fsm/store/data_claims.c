@@ -2,6 +2,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/expansion.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
@@ -94,7 +95,7 @@ static GPtrArray *state_paths(const struct child_record *child)
     message_autofree Brood__ChildSpec *spec = child_unpack_spec(child, child->spec, NULL);
     expansion_apply_names(spec, child->rare->pinned_node);
     for (size_t i = 0; i < spec->n_directories; i++)
-        if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__STATE)
+        if (directory_is_local_state(spec->directories[i]))
             g_ptr_array_add(paths, g_strdup(spec->directories[i]->path));
     return paths;
 }

@@ -1,4 +1,5 @@
 #include "raft_fsm/store/data_locations.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/key_files.h"
@@ -76,6 +77,12 @@ bool data_is_in_use(const struct state *state, const char *name, const char *nod
            (child->rare->data != NULL && strcmp(child->rare->data->node, node) == 0);
 }
 
+bool child_lacked_data_on(const struct child_record *child, const char *node)
+{
+    return strings_contain(child->rare->nodes_without_data, child->rare->n_nodes_without_data,
+                           node);
+}
+
 char *binding_wait_reason(const struct child_record *child, const struct node_record *node,
                           const char *refusal)
 {
@@ -124,6 +131,27 @@ static void locate(struct child_record *next, const struct node_record *node, ui
     next->rare->data = location_new(node, index, provisional);
 }
 
+/* An unbound child takes along the marks of directories that the new node may have mounted too. */
+static void relocate(struct child_record *next, const struct node_record *node, uint64_t index)
+{
+    message_autofree Brood__DataLocation *old = g_steal_pointer(&next->rare->data);
+    next->rare->data = location_new(node, index, old == NULL);
+    if (old == NULL || old->rebind || next->spec->bound) return;
+    EACH_REPEATED (const Brood__DataMark, mark, old, marks)
+        if (mark->mounted || next->spec->has_shared)
+            MESSAGE_APPEND(next->rare->data, marks, message_copy(&mark->base));
+}
+
+/* Whether an unbound child has a state directory that only its last node can reach. */
+static bool has_local_data(const struct child_record *child)
+{
+    if (!child->spec->has_state || child->rare->data == NULL) return false;
+    if (child->spec->has_shared) return true;
+    EACH_REPEATED (const Brood__DataMark, mark, child->rare->data, marks)
+        if (mark->remote) return false;
+    return true;
+}
+
 static void note_left_behind(struct state *state, const struct child_record *next, const char *what,
                              const char *node)
 {
@@ -148,13 +176,13 @@ void data_follow_assignment(struct state *state, struct child_record *next)
     const Brood__DataLocation *data = next->rare->data;
     const char *data_on = data != NULL ? data->node : NULL;
     if (next->spec->bound) note_left_behind(state, next, "its data stays", data_on);
-    else if (next->spec->has_state && data != NULL)
+    else if (has_local_data(next))
         note_left_behind(state, next, "its state directory and BROOD_DATA_DIR stay", data_on);
     else note_left_behind(state, next, "its files in BROOD_DATA_DIR stay", next->rare->files_on);
     if (g_strcmp0(next->rare->files_on, next->node) != 0) string_set(&next->rare->files_on, NULL);
     bool is_rebind = data != NULL && data->rebind, moves = is_rebind || !data_is_on(data, node);
-    if (moves && (next->spec->bound || next->spec->has_state))
-        locate(next, node, state->revision, data == NULL);
+    if (moves && (next->spec->bound || next->spec->has_state || next->spec->has_shared))
+        relocate(next, node, state->revision);
     else if (moves && data != NULL && is_unbound_on_purpose(next->spec))
         g_clear_pointer(&next->rare->data, message_free);
     claims_record(state, next, is_rebind);
@@ -163,7 +191,7 @@ void data_follow_assignment(struct state *state, struct child_record *next)
 bool data_set_rebind(const struct state *state, struct child_record *next, const char *node,
                      bool rebinds)
 {
-    rebinds = rebinds && next->spec->bound;
+    rebinds = rebinds && (next->spec->bound || next->spec->has_shared);
     const struct node_record *target = node != NULL ? state_node(state, node) : NULL;
     if (rebinds && next->rare->data == NULL && target != NULL)
         locate(next, target, state->revision, true);
@@ -176,7 +204,7 @@ void data_follow_spec(const struct state *state, struct child_record *next)
 {
     Brood__DataLocation *data = next->rare->data;
     if (!next->spec->bound) {
-        if (data != NULL) data->rebind = false;
+        if (data != NULL && !next->spec->has_shared) data->rebind = false;
         return;
     }
     bool has_started = next->started_at_ms != 0;
@@ -195,8 +223,18 @@ static bool has_new_marks(const struct child_record *child, const Brood__ChildSt
            !DATA_MARKS_EQUAL(data, status);
 }
 
+/* A runner knows this only once it has examined the directories. */
+static const char *storage_warning(const struct child_record *child,
+                                   const Brood__ChildStatus *status)
+{
+    bool is_known = status->runner != NULL && status->runner->n_marks > 0;
+    return is_known ? status->runner->storage_warning : child->assigned->storage_warning;
+}
+
 bool data_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
 {
+    if (g_strcmp0(storage_warning(child, status), child->assigned->storage_warning) != 0)
+        return true;
     return has_new_marks(child, status) || (status->keeps_files && child->rare->files_on == NULL);
 }
 
@@ -204,6 +242,8 @@ void data_apply_status(struct child_record *next, const Brood__ChildStatus *stat
 {
     Brood__DataLocation *data = next->rare->data;
     if (has_new_marks(next, status)) DATA_MARKS_COPY(data, status);
+    g_autofree char *warning = g_strdup(storage_warning(next, status));
+    string_set(&next->assigned->storage_warning, warning);
     if (data != NULL && status->has_started_at) data->provisional = false;
     if (status->keeps_files || status->ended)
         string_set(&next->rare->files_on, status->keeps_files ? next->node : NULL);
@@ -280,7 +320,8 @@ static void add_retained(struct retained_locations *retained, Brood__SnapshotDat
 
 void data_retain(struct state *state, const struct child_record *child)
 {
-    if (child->rare->data == NULL || (child->spec->has_state && !child->spec->bound)) return;
+    bool has_directory = child->spec->has_state || child->spec->has_shared;
+    if (child->rare->data == NULL || (has_directory && !child->spec->bound)) return;
     Brood__SnapshotDataLocation *entry = message_new(&brood__snapshot_data_location__descriptor);
     entry->name = g_strdup(child->name);
     entry->location = message_copy(&child->rare->data->base);

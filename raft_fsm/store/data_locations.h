@@ -22,6 +22,8 @@ const char *binding_refuses(const struct child_record *child, const struct node_
 
 /* Whether it should run, and either the node of its data or a state directory is unavailable. */
 bool child_awaits_data(const struct child_record *child);
+/* Whether the current search for its shared directories has found them missing on `node`. */
+bool child_lacked_data_on(const struct child_record *child, const char *node);
 /* The reason of a child whose bound node refuses it, with the command that starts it regardless.
  * `node` is NULL if that has been removed. For g_free. */
 char *binding_wait_reason(const struct child_record *child, const struct node_record *node,

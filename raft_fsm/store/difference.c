@@ -100,6 +100,7 @@ void difference_track(const struct state *state, const struct child_record *old,
 
 bool child_is_unconverged(const struct child_record *child, uint64_t now_ms)
 {
+    if (child->assigned->storage_warning != NULL) return true;
     return child_difference(child) != DIFFERENCE_NONE || child_is_on_probation(child, now_ms) ||
            child_recent_incident(child, now_ms) != NULL || child->rare->failed_run != 0 ||
            schedule_is_overdue(child) || schedule_error(child) != NULL ||

@@ -120,7 +120,8 @@ static void check_sharing(const struct state *state, const Brood__ChildSpec *spe
 static void check_dropped_paths(const struct spec *current, const Brood__ChildSpec *spec,
                                 GPtrArray *warnings)
 {
-    if (!current->bound || !current->has_state) return;
+    bool has_data = current->has_shared || (current->bound && current->has_state);
+    if (!has_data) return;
     message_autofree Brood__ChildSpec *old = spec_unpack(current);
     EACH_REPEATED (const Brood__Directory, before, old, directories) {
         bool is_dropped = before->type == BROOD__DIRECTORY__TYPE__STATE;

@@ -1,5 +1,6 @@
 #include "tests/simulation/checks.h"
 #include "controlplane/decide/scheduler.h"
+#include "lib/base/message.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/deployments.h"
@@ -25,6 +26,7 @@ struct history {
     uint64_t epoch; /* of the newest start */
     uint32_t incarnation;
     unsigned node, starts;
+    uint64_t shared_epoch; /* the last that passed check_shared_writer */
     /* Of a bound child: where its program was last executed (0: nowhere yet), and in which epoch.
      */
     unsigned data_node;
@@ -199,6 +201,8 @@ void checks_lease_ended(unsigned node, bool fence_suspended)
 {
     for (guint i = 0; i < checks.live->len; i++) {
         const struct task *task = checks.live->pdata[i];
+        if (task->node == node && history_of(task->name)->shared_epoch == task->epoch)
+            coverage_count(COVERED_SHARED_WRITER_HELD);
         if (task->node != node || !task->fence || checks.exempt[node] > 0) continue;
         if (fence_suspended && task->fence == WARDEN_FENCE_UNLESS_SUSPENDED) {
             coverage_count(COVERED_FENCE_SUSPENDED);
@@ -222,12 +226,26 @@ static const struct state *newest_state(void)
     return newest;
 }
 
+/* A fenced process leaves dirty pages, which reach shared storage after its successor's writes. One
+ * that is not fenced stays alive, and check_alone then forbids a successor. */
+static void check_shared_writer(const struct task *task, const struct child_record *child)
+{
+    if (child->node == NULL || child->epoch != task->epoch || child->want_down) return;
+    if (!child_assigned_spec(child)->has_shared) return;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
+    if (spec->partition != BROOD__PARTITION_POLICY__AUTO) return;
+    if (task->fence) world_fail("%s writes to shared storage, and would be fenced", task->name);
+    history_of(task->name)->shared_epoch = task->epoch;
+}
+
 /* An older copy of the state may not know where a child has run, so a recovery ends this check. */
 void checks_executed(const struct task *task)
 {
     const struct state *state = newest_state();
     const struct child_record *child = state != NULL ? state_child(state, task->name) : NULL;
-    if (child == NULL || !child->spec->bound || checks.recovered_at != 0) return;
+    if (child == NULL || checks.recovered_at != 0) return;
+    check_shared_writer(task, child);
+    if (!child->spec->bound) return;
     struct history *history = history_of(task->name);
     if (task->epoch <= history->data_epoch) return;
     if (history->data_node == task->node) {

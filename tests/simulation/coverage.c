@@ -48,6 +48,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_MOVED] = "moved to another node",
     [COVERED_BACK_AT_DATA] = "placed with its data again",
     [COVERED_REBOUND] = "rebound to another node",
+    [COVERED_SHARED_WRITER_HELD] = "writer on shared storage outlived its lease",
     [COVERED_STATE_DIRECTORY] = "replica claimed a state directory",
     [COVERED_HANDOFF_EXPORTED] = "state handed over",
     [COVERED_HANDOFF_DELIVERED] = "state read by the next",

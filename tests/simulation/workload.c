@@ -322,8 +322,9 @@ static char *draw_placement(const char *name, const char *supervisor)
                                random_between(RANDOM_WORKLOAD, 1, 3) << 30);
     static const char *const paths[] = {"db", "db/wal", "db/${BROOD_NAME}"};
     if (may_wait && world_has_state_paths())
-        g_string_append_printf(text, "\"directories\":[{\"type\":\"state\",\"path\":\"%s\"}],",
-                               paths[name_hash / 809 % G_N_ELEMENTS(paths)]);
+        g_string_append_printf(text, "\"directories\":[{\"type\":\"state\",\"path\":\"%s\"%s}],",
+                               paths[name_hash / 809 % G_N_ELEMENTS(paths)],
+                               name_hash / 907 % 3 == 0 ? ",\"shared\":true" : "");
     if (name_hash / 601 % 2 == 0) /* these may form cycles */
         g_string_append_printf(text, "\"stop_before\":[\"web-%u\"],",
                                (unsigned)(name_hash / 701 % 4));

@@ -405,6 +405,46 @@ START_TEST(marks_reach_the_next_epoch_until_it_is_rebound)
 }
 END_TEST
 
+#define SHARED_DIRECTORY "'directories':[{'type':'state','path':'db','shared':true}]"
+
+START_TEST(a_child_on_shared_storage_fails_over_only_after_a_confirmed_death)
+{
+    start_on_n1(SHARED_DIRECTORY);
+    must(with_mark(report(state, "db", CHILD(RUNNING), false)));
+    must(node_change("n1", NODE(LOST)));
+    ck_assert_str_eq(place(), "n1");
+    must(node_change("n1", NODE(CONFIRM_DEAD)));
+    ck_assert_str_eq(place(), "n2");
+    ck_assert_uint_eq(marks_in_assignment(), 1);
+    ck_assert_ptr_null(event_reason("data_left_behind"));
+}
+END_TEST
+
+/* Returns the node on which "db" is afterwards. */
+static const char *misses_data(uint32_t round)
+{
+    Brood__Command *command = report(state, "db", CHILD(STARTING), false);
+    Brood__ChildStatus *status = status_of(command);
+    MESSAGE_SET(status, failure, FAILURE(DATA_MISSING));
+    status->runner = message_new(&brood__runner_report__descriptor);
+    MESSAGE_SET(status->runner, data_wait_round, round);
+    must(command);
+    if (db()->want_down) ends();
+    return place();
+}
+
+START_TEST(each_node_is_searched_for_a_shared_directory_once_per_round)
+{
+    start_on_n1(SHARED_DIRECTORY);
+    add_node("n3", "c");
+    ck_assert_str_eq(misses_data(0), "n2");
+    ck_assert_str_eq(misses_data(0), "n3");
+    ck_assert_str_eq(misses_data(0), "n3");
+    ck_assert_uint_eq(count_awaiting_data(), 1);
+    ck_assert_str_eq(misses_data(1), "n1");
+}
+END_TEST
+
 START_TEST(an_event_reports_data_left_behind_by_an_unbound_child)
 {
     start_on_n1(_i == 2 ? STATE_DIRECTORY "," BOUND(false) : BOUND(false));
@@ -590,6 +630,8 @@ TCase *data_tests(void)
     tcase_add_test(tests, a_name_whose_data_was_deleted_starts_anywhere);
     tcase_add_test(tests, only_the_newest_locations_of_removed_children_are_kept);
     tcase_add_test(tests, a_replica_of_a_per_node_service_waits_on_a_reinstalled_node);
+    tcase_add_test(tests, a_child_on_shared_storage_fails_over_only_after_a_confirmed_death);
+    tcase_add_test(tests, each_node_is_searched_for_a_shared_directory_once_per_round);
     tcase_add_test(tests, marks_reach_the_next_epoch_until_it_is_rebound);
     tcase_add_loop_test(tests, an_event_reports_data_left_behind_by_an_unbound_child, 0, 3);
     tcase_add_test(tests, a_recovery_learns_of_a_rebind_that_the_copy_has_missed);

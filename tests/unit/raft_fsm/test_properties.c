@@ -71,6 +71,7 @@ static void bind_randomly(GRand *random, Brood__ChildSpec *spec)
         spec->directories = g_new(Brood__Directory *, 1);
         spec->directories[spec->n_directories++] =
             message_of(&brood__directory__descriptor, "{'type':'state','path':'db'}");
+        if (g_rand_boolean(random)) MESSAGE_SET(spec->directories[0], shared, true);
     }
     if (g_rand_int_range(random, 0, 4) == 0) {
         if (spec->placement == NULL) spec->placement = message_new(&brood__placement__descriptor);
@@ -230,6 +231,9 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
             status->failure = (Brood__ChildStatus__Failure)g_rand_int_range(random, 0, 7);
         } else if (reported == BROOD__CHILD_STATE__STARTING && g_rand_boolean(random)) {
             MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__DATA_MISSING);
+            status->runner = message_of(&brood__runner_report__descriptor,
+                                        "{'data_wait_round':1,'storage_warning':'undeclared',"
+                                        "'marks':[{'path_hash':1,'mark':'a','filled':true}]}");
         } else if (!ended && g_rand_boolean(random)) {
             status->user = g_strdup("former-default");
             status->limits_in_force = g_new0(char *, 1);

@@ -62,6 +62,7 @@ static const struct {
     {"'user':'www:disk'", "/user"},
     {WWW "'env_files':['/etc/x']", "/env_files"},
     {WWW "'directories':[{'path':'x'}]", "/directories"},
+    {WWW "'directories':[{'path':'x','confined':true}]", ""},
     {WWW "'process':{'privileges':'root'}", "/process/privileges"},
     {WWW "'process':{'supplementary_groups':['disk']}", "/process/supplementary_groups"},
     {WWW "'process':{'ambient_capabilities':['CAP_CHOWN']}", "/process/ambient_capabilities"},

@@ -9,6 +9,7 @@ static const struct refusal refusals[] = {
     {"'hooks':{'before_start':[{'command':['docker','exec','a']},{'command':['docker','start']}]}",
      "/hooks/before_start/1/command", "may_run_twice"},
     {"'env_files':['a']", "/env_files/0", "absolute"},
+    {"'directories':[{'path':'a','shared':true}]", "/directories/0/shared", "type state"},
     {"'directories':[{}]", "/directories/0/path", "relative"},
     {"'directories':[{'path':'a/../..'}]", "/directories/0/path", "relative"},
     {"'directories':[{'path':''}]", "/directories/0/path", "relative"},
