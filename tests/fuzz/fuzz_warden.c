@@ -166,6 +166,12 @@ enum warden_oom limits_find_oom(const struct process *child)
     return child->limits[WARDEN_MEMORY] != 0 ? WARDEN_OOM_LIMIT : WARDEN_OOM_NONE;
 }
 
+enum warden_force limits_mechanism(enum warden_resource resource)
+{
+    (void)resource;
+    return WARDEN_CGROUP1;
+}
+
 void limits_remove(struct process *child)
 {
     g_assert(child->identity.slot != 0);

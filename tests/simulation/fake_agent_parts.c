@@ -192,6 +192,30 @@ void usage_close(struct usage *usage)
     (void)usage;
 }
 
+struct process_watch *process_watch_open(uv_loop_t *loop, const struct supervisor *supervisor,
+                                         const struct process_watch_hooks *hooks)
+{
+    (void)loop, (void)supervisor, (void)hooks;
+    return (struct process_watch *)&nothing;
+}
+
+void process_watch_start(struct process_watch *watch, const char *cgroup, const char *prefix)
+{
+    (void)watch, (void)cgroup, (void)prefix;
+}
+
+const char *process_watch_replaced_file(const struct process_watch *watch,
+                                        const Brood__ChildStatus *status)
+{
+    (void)watch, (void)status;
+    return NULL;
+}
+
+void process_watch_close(struct process_watch *watch)
+{
+    (void)watch;
+}
+
 struct status_socket *status_socket_open(uv_loop_t *loop, const char *data_dir,
                                          char *(*describe)(void *data), void *data, GError **error)
 {
@@ -320,6 +344,7 @@ static void dispatch(const struct agent_node *node, const void *message)
     const struct warden_started *started = message;
     switch (((const struct warden_header *)message)->kind) {
     case WARDEN_HELLO: hooks->hello(message, hooks->data); break;
+    case WARDEN_CONTROLLERS: hooks->controllers(message, hooks->data); break;
     case WARDEN_CHILD:
         if (child->ended == 0) coverage_count(COVERED_ADOPTED);
         hooks->child(child, no_output, programs_open_channel(node, &child->identity), hooks->data);

@@ -106,7 +106,8 @@ void run_until(moment until)
 
 static void uncordon_node(const struct node_record *node)
 {
-    if (node->draining || !node->eligible)
+    /* An inferred condition would take many minutes to end. */
+    if (node->draining || !node->eligible || node->condition >= MACHINE(UNRELIABLE))
         workload_submit(workload_node(node->name, BROOD__NODE_CHANGE__KIND__UNCORDON), NULL, NULL);
 }
 
@@ -137,12 +138,6 @@ static void assist_node(const struct node_record *node)
         strcmp(node->registration->boot_id, node_named(node->name)->boot_id) != 0)
         workload_confirm_dead(node->name);
     uncordon_node(node); /* a drain may have been under way when the faults ended */
-    if (node->condition >= MACHINE(UNRELIABLE)) { /* it would take many minutes to end */
-        Brood__Command *command = workload_node(node->name, BROOD__NODE_CHANGE__KIND__PATCH);
-        command->node_change->patch = message_new(&brood__node_patch__descriptor);
-        MESSAGE_SET(command->node_change->patch, eligible, true);
-        workload_submit(command, NULL, NULL);
-    }
 }
 
 static void assist_all(void)

@@ -266,6 +266,12 @@ enum warden_oom limits_find_oom(const struct process *process)
     return WARDEN_OOM_NONE;
 }
 
+enum warden_force limits_mechanism(enum warden_resource resource)
+{
+    (void)resource;
+    return WARDEN_CGROUP2;
+}
+
 void limits_remove(struct process *process)
 {
     (void)process;
