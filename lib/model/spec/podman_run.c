@@ -148,8 +148,8 @@ void podman_run_warn(const Brood__ChildSpec *spec, char *const *arguments, size_
     warn_if(passes(&options, "BROOD_DATA_DIR") && !options.mounts_data, warnings,
             "BROOD_DATA_DIR is not mounted in the container, so files written there are "
             "lost" SEE_RECIPE);
-    warn_if((spec_has_local_state(spec) || spec_has_shared_state(spec)) && !options.mounts_other,
-            warnings, "the state directory is not mounted in the container" SEE_RECIPE);
+    warn_if(spec->n_directories > 0 && !options.mounts_other, warnings,
+            "the spec's directories are not mounted in the container" SEE_RECIPE);
     warn_if(spec->channel && !options.passes_channel, warnings,
             "the channel does not reach the container; add --preserve-fds=1");
     bool cleans_up = spec->hooks != NULL && spec->hooks->n_after_stop > 0;

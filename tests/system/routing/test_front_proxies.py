@@ -61,12 +61,8 @@ def caddy(cluster):
 @pytest.fixture(params=[nginx, caddy])
 def front(request, cluster):
     """Runs brood's proxy as a child, and a front proxy on port 443. Returns the latter's name."""
-    variables = [
-        "--var",
-        f"brood={cluster.public_copy(cluster.brood)}",
-        "--var",
-        f"domain={DOMAIN}",
-    ]
+    # The recipe has its own /tmp, so the build directory must be accessible to all users.
+    variables = ["--var", f"brood={cluster.brood}", "--var", f"domain={DOMAIN}"]
     apply(cluster, (RECIPES / "proxy.yaml").read_text(), *variables)
     call(
         *"openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem".split(),

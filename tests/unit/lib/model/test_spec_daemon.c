@@ -168,7 +168,7 @@ static const char *const warned[][3] = {
     {"podman run app", ",'secrets':{'A':'example'}", "does not reach"},
     {"podman run --env A app", ",'secrets':{'A':'example'}", "on disk"},
     {"podman run --env-host app", ",'env':{'A':''}", "BROOD_DATA_DIR"},
-    {"podman run app", ",'directories':[{'type':'state','path':'a'}]", "state directory"},
+    {"podman run app", ",'directories':[{'type':'state','path':'a'}]", "not mounted"},
     {"podman run app", ",'channel':true", "--preserve-fds"},
     {"podman run -p 80:80 app", "", "after_stop"},
     {"podman run -p 80:80 app", ",'hooks':{'after_stop':[{'command':['a']}]}", NULL},
