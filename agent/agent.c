@@ -50,6 +50,8 @@ static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view
     child->key = g_strdup(view->assignment->key);
     PARAMETERS_SET(child, PARAMETERS_OF(view->assignment));
     if (view->assignment->has_key_index) MESSAGE_SET(child, key_index, view->assignment->key_index);
+    const Brood__DynamicUser *user = view->assignment->dynamic_user;
+    if (user != NULL && user->has_key_number) MESSAGE_SET(child, key_number, user->key_number);
     MESSAGE_SET(child, partition, spec_partition(view->spec));
     if (view->spec->limits != NULL)
         MESSAGE_SET(child, memory_bytes, view->spec->limits->memory_bytes);

@@ -211,12 +211,12 @@ static void on_owner_changed(const struct account *account, void *awaited)
 static bool begin_owner_change(struct awaited_start *awaited, const struct account *account)
 {
     struct agent *agent = awaited->agent;
-    const Brood__ChildSpec *spec = supervisor_assignment(agent->supervisor, awaited->name)->spec;
-    if (!launch_needs_owner_change(agent->launch, spec, account)) return false;
+    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, awaited->name);
+    if (!launch_needs_owner_change(agent->launch, assignment, account)) return false;
     g_message("changing the owner of the data directory name=%s uid=%u", awaited->name,
               account->uid);
-    awaited->owner_change = owner_change_begin(agent->owner_changes, agent->launch, spec, account,
-                                               on_owner_changed, awaited);
+    awaited->owner_change = owner_change_begin(
+        agent->owner_changes, agent->launch, assignment->spec, account, on_owner_changed, awaited);
     return true;
 }
 
@@ -359,9 +359,12 @@ static void start_as_default(struct agent *agent, struct awaited_start *awaited)
 /* Continues a start whose artifacts are installed. */
 static void find_user(struct agent *agent, struct awaited_start *awaited)
 {
-    const Brood__ChildSpec *spec = supervisor_assignment(agent->supervisor, awaited->name)->spec;
-    if (spec_uses_default_user(spec)) start_as_default(agent, awaited);
-    else awaited->lookup = account_lookup_begin(agent->accounts, spec->user, on_account, awaited);
+    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, awaited->name);
+    if (spec_uses_default_user(assignment->spec)) start_as_default(agent, awaited);
+    else
+        awaited->lookup =
+            account_lookup_begin(agent->accounts, assignment, launch_agent_directory(agent->launch),
+                                 on_account, awaited);
 }
 
 static void on_artifacts(const GError *error, void *data)

@@ -84,6 +84,7 @@ agent_libagent_a_SOURCES = \
 	agent/session/session.c agent/session/session.h \
 	agent/session/waits.c agent/session/waits.h \
 	agent/start/account.c agent/start/account.h \
+	agent/start/uid_claims.c agent/start/uid_claims.h \
 	agent/start/api_files.c agent/start/api_files.h \
 	agent/start/cleanups.c agent/start/cleanups.h \
 	agent/start/launch.c agent/start/launch.h \

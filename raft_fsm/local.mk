@@ -88,6 +88,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/deployments.c raft_fsm/store/deployments.h \
 	raft_fsm/store/deployments_internal.h \
 	raft_fsm/store/difference.c raft_fsm/store/difference.h \
+	raft_fsm/store/dynamic_users.c raft_fsm/store/dynamic_users.h \
 	raft_fsm/store/era.c raft_fsm/store/era.h \
 	raft_fsm/store/events.c raft_fsm/store/events.h \
 	raft_fsm/store/exposed.c raft_fsm/store/exposed.h \

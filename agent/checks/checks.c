@@ -126,7 +126,6 @@ check_order_begin(uv_loop_t *loop, struct launch *launch, struct job_pool *accou
                   void *data)
 {
     struct check_order *order = g_new0(struct check_order, 1);
-    const char *user = assignment->spec->user;
     order->loop = loop;
     order->launch = launch;
     order->assignment = with_command(assignment, command, count);
@@ -135,7 +134,9 @@ check_order_begin(uv_loop_t *loop, struct launch *launch, struct job_pool *accou
     order->found = found;
     order->data = data;
     order->work.data = order;
-    if (user != NULL) order->lookup = account_lookup_begin(accounts, user, on_account, order);
+    if (!spec_uses_default_user(assignment->spec))
+        order->lookup = account_lookup_begin(accounts, assignment, launch_agent_directory(launch),
+                                             on_account, order);
     else uv_queue_work(loop, &order->work, order_prepare, on_order_prepared);
     return order;
 }

@@ -1,9 +1,11 @@
 /* sandbox.c — a mount namespace with read-only paths and a private /tmp. It ends with the child's
- * last process. */
+ * last process. A dynamic user also gets its own IPC objects, and an entry in /etc/passwd. */
 #include "agent/runner/exec_context.h"
 #include "agent/runner/file_user.h"
 #include "agent/runner/mount_calls.h"
 #include "agent/warden/kernel/kernel_files.h"
+#include "lib/model/spec/artifact.h"
+#include "lib/model/spec/dynamic_user.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -13,8 +15,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* If a path has two of these, the later one wins. */
-enum access { SPARED, READ_ONLY, WRITABLE, OWN, OWN_READ_ONLY, PRIVATE };
+/* If a path has two of these, the later one wins. The last two are a new tmpfs, which the child can
+ * write to only with SCRATCH. */
+enum access { SPARED, READ_ONLY, WRITABLE, OWN, OWN_READ_ONLY, PRIVATE, HIDDEN, SCRATCH };
 
 struct place {
     char *path; /* without links */
@@ -63,6 +66,10 @@ bool sandbox_join(const struct exec_context *context, pid_t runner, struct start
 {
     struct view view;
     if (!has_mounts(context)) return true;
+    if (context->spec->dynamic_user) {
+        if (setns(open_of(runner, "ns/ipc"), CLONE_NEWIPC) != 0)
+            return exec_context_fail(failure, "cannot enter the sandbox");
+    }
     bool joined = view_open(&view, runner) &&
                   (geteuid() == 0 || setns(open_of(runner, "ns/user"), CLONE_NEWUSER) == 0) &&
                   view_enter(&view);
@@ -123,7 +130,7 @@ static bool add(GArray *places, const char *path, enum access access, struct sta
     struct place place = {realpath(path, NULL), access, -1};
     if (place.path == NULL)
         return errno == ENOENT || exec_context_fail(failure, "sandbox: cannot mount '%s'", path);
-    bool copies = strcmp(place.path, "/") != 0;
+    bool copies = strcmp(place.path, "/") != 0 && access < HIDDEN;
     if (copies) place.tree = copy_tree(place.path);
     bool good = !copies || place.tree >= 0 ||
                 exec_context_fail(failure, "sandbox: cannot mount '%s'", path);
@@ -152,6 +159,47 @@ static void select_user_for(const struct exec_context *context, const char *path
     file_user_select(context->order, errno == EACCES);
 }
 
+/* Covers /etc/NAME with a copy that also has `line`. The copy is kept beside the private /tmp,
+ * where the child cannot replace it. */
+static bool add_account(GArray *places, const struct private_tmp *tmp, const char *name,
+                        const char *line, struct start_failure *failure)
+{
+    g_autofree char *path = g_build_filename("/etc", name, NULL);
+    g_autofree char *target = realpath(path, NULL);
+    if (target == NULL || tmp->target == NULL) return true;
+    g_autofree char *original = NULL;
+    if (!g_file_get_contents(target, &original, NULL, NULL))
+        return exec_context_fail(failure, "sandbox: cannot read '%s'", path);
+    g_autofree char *text = g_strconcat(g_strchomp(original), "\n", line, "\n", NULL);
+    g_autofree char *outer = g_path_get_dirname(tmp->source);
+    g_autofree char *copy = g_build_filename(outer, name, NULL);
+    if (!g_file_set_contents_full(copy, text, -1, G_FILE_SET_CONTENTS_NONE, 0644, NULL))
+        return exec_context_fail(failure, "sandbox: cannot write '%s'", copy);
+    return add_private(places, &(struct private_tmp){.target = target, .source = copy}, failure);
+}
+
+static bool add_dynamic_user(GArray *places, const struct exec_context *context,
+                             struct start_failure *failure)
+{
+    const char *home = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
+    uint32_t id = context->order->uid;
+    g_autofree char *name = dynamic_user_name(id);
+    g_autofree char *user = g_strdup_printf("%s:x:%u:%u:%s:%s:/bin/sh", name, id, id, name, home);
+    g_autofree char *group = g_strdup_printf("%s:x:%u:", name, id);
+    if (!add_account(places, &context->tmps[0], "passwd", user, failure)) return false;
+    if (!add_account(places, &context->tmps[0], "group", group, failure)) return false;
+    if (!add(places, "/dev/shm", SCRATCH, failure)) return false;
+    /* Every user can read artifacts, including those that are fetched after this start. */
+    g_autofree char *artifacts = g_canonicalize_filename("../../" ARTIFACTS_DIRECTORY, home);
+    if (g_mkdir_with_parents(artifacts, 0711) != 0)
+        return exec_context_fail(failure, "sandbox: cannot create '%s'", artifacts);
+    if (!add(places, artifacts, HIDDEN, failure)) return false;
+    /* Programs such as tar make a data directory readable by accident. A link must stay visible. */
+    if (g_file_test(home, G_FILE_TEST_IS_SYMLINK)) return true;
+    g_autofree char *homes = g_path_get_dirname(home);
+    return add(places, homes, HIDDEN, failure);
+}
+
 static bool add_all(GArray *places, const struct exec_context *context,
                     struct start_failure *failure)
 {
@@ -176,6 +224,7 @@ static bool add_all(GArray *places, const struct exec_context *context,
     }
     for (size_t i = 0; good && i < PRIVATE_TMPS; i++)
         good = add_private(places, &context->tmps[i], failure);
+    if (good && context->spec->dynamic_user) good = add_dynamic_user(places, context, failure);
     if (!good || !sandbox->private_tmp) return good;
     const char *socket = g_hash_table_lookup(context->variables, "BROOD_CHANNEL_SOCKET");
     g_autofree char *directory = socket != NULL ? g_path_get_dirname(socket) : NULL;
@@ -199,8 +248,16 @@ static bool is_still_there(int tree, int target)
            copied.st_dev == found.st_dev && copied.st_ino == found.st_ino;
 }
 
+static bool mount_tmpfs(const char *path, const char *options)
+{
+    if (mount("tmpfs", path, "tmpfs", MS_NOSUID | MS_NODEV, options) == 0) return true;
+    return errno == ENOENT; /* a private /tmp hides it already */
+}
+
 static bool mount_place(const struct place *place)
 {
+    if (place->access == HIDDEN) return mount_tmpfs(place->path, "mode=0755");
+    if (place->access == SCRATCH) return mount_tmpfs(place->path, "mode=1777");
     struct mount_attr read_only = {.attr_set = MOUNT_ATTR_RDONLY};
     /* A private /tmp hides what was below it, except for what is the child's own. */
     bool is_own = place->access == OWN || place->access == OWN_READ_ONLY;
@@ -222,6 +279,12 @@ static bool mount_place(const struct place *place)
 bool sandbox_make(struct exec_context *context, struct start_failure *failure)
 {
     if (!has_mounts(context)) return true;
+    if (context->spec->dynamic_user) {
+        if (unshare(CLONE_NEWIPC) != 0)
+            return exec_context_fail(
+                failure,
+                "'dynamic_user' requires an agent with CAP_SYS_ADMIN; cannot create a namespace");
+    }
     if (context->spec->sandbox->private_tmp && !private_tmp_make(context, failure)) return false;
     bool allowed = geteuid() == 0 ? view_open(&context->outside, getpid()) : unshare_user();
     if (!allowed || unshare(CLONE_NEWNS) != 0) {
@@ -232,9 +295,9 @@ bool sandbox_make(struct exec_context *context, struct start_failure *failure)
         return exec_context_fail(failure, "sandbox: cannot isolate mounts (is / a mount point?)");
     g_autoptr(GArray) places = g_array_new(FALSE, FALSE, sizeof(struct place));
     g_array_set_clear_func(places, place_clear);
+    mode_t mask = umask(022);
     bool good = add_all(places, context, failure);
     g_array_sort(places, compare_places);
-    mode_t mask = umask(022);
     for (guint i = 0; good && i < places->len; i++) {
         const struct place *place = &g_array_index(places, struct place, i);
         select_user_for(context, place->path);

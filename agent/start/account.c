@@ -1,5 +1,9 @@
 #include "agent/start/account.h"
 #include "agent/session/waits.h"
+#include "agent/start/uid_claims.h"
+#include "lib/base/error.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/dynamic_user.h"
 #include <errno.h>
 #include <grp.h>
 #include <pwd.h>
@@ -122,10 +126,102 @@ void account_clear(struct account *account)
     *account = (struct account){.name = NULL};
 }
 
+/* ---------------------------------------------------------------- dynamic users */
+
+/* Whether a line of the file has a range that contains `id`. `pattern` captures the first id and
+ * the count. */
+static bool has_range(const char *path, const char *pattern, uint32_t id)
+{
+    g_autofree char *text = NULL;
+    if (!g_file_get_contents(path, &text, NULL, NULL)) return false;
+    g_autoptr(GRegex) regex = g_regex_new(pattern, G_REGEX_MULTILINE | G_REGEX_RAW, 0, NULL);
+    g_autoptr(GMatchInfo) match = NULL;
+    g_regex_match(regex, text, 0, &match);
+    for (; g_match_info_matches(match); g_match_info_next(match, NULL)) {
+        g_auto(GStrv) fields = g_match_info_fetch_all(match);
+        uint64_t first = g_ascii_strtoull(fields[1], NULL, 10);
+        if (id >= first && id - first < g_ascii_strtoull(fields[2], NULL, 10)) return true;
+    }
+    return false;
+}
+
+static bool is_mapped(const char *path, uint32_t id)
+{
+    if (access(path, F_OK) != 0) return true; /* the kernel has no user namespaces */
+    return has_range(path, "^ *([0-9]+) +[0-9]+ +([0-9]+)$", id);
+}
+
+static bool is_subordinate(const char *path, uint32_t id)
+{
+    return has_range(path, ":([0-9]+):([0-9]+)$", id);
+}
+
+static bool check_usage(uint32_t id, bool *is_used, GError **error)
+{
+    if (!is_mapped("/proc/self/uid_map", id) || !is_mapped("/proc/self/gid_map", id)) {
+        return error_set(error, ERROR_INVALID,
+                         "the agent's user namespace (container) does not map the ids %u to %u",
+                         DYNAMIC_UID_FIRST, DYNAMIC_UID_FIRST + DYNAMIC_UID_COUNT - 1);
+    }
+    struct passwd user, *found_user = NULL;
+    struct group group, *found_group = NULL;
+    g_autofree char *buffer = NULL;
+    int result = find_entry(NULL, id, &user, &buffer, &found_user);
+    if (result == 0 || is_absent(result))
+        result = getgrgid_r(id, &group, buffer, ENTRY_BYTES, &found_group);
+    for (size_t size = 2 * ENTRY_BYTES; result == ERANGE && size <= ENTRY_BYTES_MAX; size *= 2) {
+        buffer = g_realloc(buffer, size);
+        result = getgrgid_r(id, &group, buffer, size, &found_group);
+    }
+    if (result != 0 && !is_absent(result))
+        return error_set(error, ERROR_AGAIN, "cannot look up id %u: %s", id, g_strerror(result));
+    *is_used = found_user != NULL || found_group != NULL || is_subordinate("/etc/subuid", id) ||
+               is_subordinate("/etc/subgid", id);
+    return true;
+}
+
+static bool claim_dynamic(const char *data_dir, const Brood__DynamicUser *user, uint32_t *uid,
+                          GError **error)
+{
+    if (geteuid() != 0) return error_set(error, ERROR_INVALID, "the agent is not running as root");
+    if (user == NULL || user->owner == NULL)
+        return error_set(error, ERROR_INVALID, "the servers have not assigned a user");
+    g_autofree char *directory = g_build_filename(data_dir, "users", NULL);
+    *uid = user->uid;
+    unsigned wait = waits_begin("reserving a uid for '%s'", user->owner);
+    bool claimed = uid_claim(directory, user->owner, check_usage, uid, error);
+    waits_end(wait);
+    return claimed;
+}
+
+static bool find_dynamic(const char *data_dir, const Brood__DynamicUser *user,
+                         struct account *account, struct start_failure *failure)
+{
+    g_autoptr(GError) error = NULL;
+    uint32_t id = 0;
+    if (!claim_dynamic(data_dir, user, &id, &error)) {
+        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER,
+                                    !error_is(error, ERROR_INVALID),
+                                    "cannot use 'dynamic_user': %s", error->message);
+        return false;
+    }
+    *account = (struct account){
+        .name = dynamic_user_name(id),
+        .shell = g_strdup("/bin/sh"),
+        .uid = id,
+        .gid = id,
+        .groups = {id},
+        .group_count = 1,
+    };
+    return true;
+}
+
 /* ---------------------------------------------------------------- in other threads */
 
 struct account_lookup {
     char *user;
+    char *data_dir; /* set only for a dynamic user */
+    Brood__DynamicUser *dynamic;
     struct account account;
     struct start_failure failure;
     bool is_found;
@@ -137,7 +233,10 @@ struct account_lookup {
 static void look_up(void *data)
 {
     struct account_lookup *lookup = data;
-    lookup->is_found = account_find(lookup->user, &lookup->account, &lookup->failure);
+    if (lookup->data_dir != NULL)
+        lookup->is_found =
+            find_dynamic(lookup->data_dir, lookup->dynamic, &lookup->account, &lookup->failure);
+    else lookup->is_found = account_find(lookup->user, &lookup->account, &lookup->failure);
 }
 
 static void on_done(void *data, bool abandoned)
@@ -147,17 +246,21 @@ static void on_done(void *data, bool abandoned)
         lookup->found(lookup->is_found ? &lookup->account : NULL, &lookup->failure, lookup->data);
     if (lookup->is_found) account_clear(&lookup->account);
     g_free(lookup->user);
+    g_free(lookup->data_dir);
+    message_free(lookup->dynamic);
     g_free(lookup);
 }
 
-struct account_lookup *account_lookup_begin(struct job_pool *pool, const char *user,
-                                            void (*found)(const struct account *account,
-                                                          const struct start_failure *failure,
-                                                          void *data),
-                                            void *data)
+struct account_lookup *account_lookup_begin(
+    struct job_pool *pool, const Brood__Assignment *assignment, const char *data_dir,
+    void (*found)(const struct account *account, const struct start_failure *failure, void *data),
+    void *data)
 {
     struct account_lookup *lookup = g_new0(struct account_lookup, 1);
-    lookup->user = g_strdup(user);
+    lookup->user = g_strdup(assignment->spec->user);
+    if (assignment->spec->dynamic_user) lookup->data_dir = g_strdup(data_dir);
+    if (assignment->dynamic_user != NULL)
+        lookup->dynamic = message_copy(&assignment->dynamic_user->base);
     lookup->found = found;
     lookup->data = data;
     job_pool_submit(pool, look_up, on_done, lookup);

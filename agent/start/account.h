@@ -6,13 +6,14 @@
 #include "agent/decide/start_failure.h"
 #include "agent/warden/protocol.h"
 #include "lib/base/threads/job_pool.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 
 struct account {
-    char *name, *home, *shell;
+    char *name, *home, *shell; /* a dynamic user has no home of its own: NULL */
     uint32_t uid, gid, group_count;
     uint32_t groups[WARDEN_GROUPS_MAX];
 };
@@ -27,13 +28,13 @@ void account_clear(struct account *account);
 #define ACCOUNT_LOOKUP_THREADS 4
 
 struct account_lookup;
-/* Calls `found` once, from the pool's loop, unless the pool is closed first. If `account` is NULL,
+/* Finds the user of `assignment`. The uid of a dynamic user is claimed in the agent's `data_dir`.
+ * Calls `found` once, from the pool's loop, unless the pool is closed first. If `account` is NULL,
  * `failure` says why. */
-struct account_lookup *account_lookup_begin(struct job_pool *pool, const char *user,
-                                            void (*found)(const struct account *account,
-                                                          const struct start_failure *failure,
-                                                          void *data),
-                                            void *data);
+struct account_lookup *account_lookup_begin(
+    struct job_pool *pool, const Brood__Assignment *assignment, const char *data_dir,
+    void (*found)(const struct account *account, const struct start_failure *failure, void *data),
+    void *data);
 /* `found` is not called any more. */
 void account_lookup_cancel(struct account_lookup *lookup);
 

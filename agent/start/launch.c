@@ -23,9 +23,12 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/un.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #define BAD_DIRECTORY BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY
+/* Of a data directory: the create_index of the workload or key that last started with it. */
+#define WORKLOAD_ATTRIBUTE "trusted.brood.workload"
 
 struct launch {
     char *node, *address, *data_dir, *runtime_dir;
@@ -201,6 +204,11 @@ void launch_release(struct launch *launch, const char *name)
 
 /* ---------------------------------------------------------------- a child's BROOD_DATA_DIR */
 
+const char *launch_agent_directory(const struct launch *launch)
+{
+    return launch->data_dir;
+}
+
 char *launch_data_directory(const struct launch *launch, const char *name)
 {
     return g_build_filename(launch->data_dir, "data", name, NULL);
@@ -209,23 +217,10 @@ char *launch_data_directory(const struct launch *launch, const char *name)
 struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account)
 {
     struct ownership wanted = {.takes_back = true};
-    if (spec->user != NULL || account->uid != 0)
+    if (account->uid != 0 || (spec->user != NULL && account->gid != 0))
         wanted = (struct ownership){.uid = account->uid, .gid = account->gid};
     g_strlcpy(wanted.holder, spec->name, sizeof wanted.holder);
     return wanted;
-}
-
-bool launch_needs_owner_change(const struct launch *launch, const Brood__ChildSpec *spec,
-                               const struct account *account)
-{
-    if (geteuid() != 0 || launch->secured) return false;
-    g_autofree char *path = launch_data_directory(launch, spec->name);
-    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return false;
-    struct ownership wanted = launch_ownership(spec, account);
-    bool differs = ownership_differs(directory, &wanted);
-    close(directory);
-    return differs;
 }
 
 /* Uses ownership_change, so that the change can be reverted. The caller's chown reports any error.
@@ -303,6 +298,42 @@ static bool data_directory_claim_for_key(const char *path, uint64_t key_index,
     return true;
 }
 
+static bool is_of_workload(const char *path, const Brood__Assignment *assignment)
+{
+    char text[24] = "";
+    if (getxattr(path, WORKLOAD_ATTRIBUTE, text, sizeof text - 1) <= 0) return false;
+    return g_ascii_strtoull(text, NULL, 10) == assignment->create_index;
+}
+
+/* If this fails, data_directory_claim refuses a later change of user, and says what to do. */
+static void record_workload(const char *path, const Brood__Assignment *assignment)
+{
+    if (assignment->create_index == 0 || is_of_workload(path, assignment)) return;
+    g_autofree char *text = g_strdup_printf("%" PRIu64, assignment->create_index);
+    setxattr(path, WORKLOAD_ATTRIBUTE, text, strlen(text), 0);
+}
+
+bool launch_needs_owner_change(const struct launch *launch, const Brood__Assignment *assignment,
+                               const struct account *account)
+{
+    if (geteuid() != 0) return false;
+    g_autofree char *path = launch_data_directory(launch, assignment->spec->name);
+    if (assignment->key_index != 0) {
+        /* The files of a deleted key must keep their owner, and this key's may be set aside. */
+        g_autofree char *own = tenancy_find(path, assignment->key_index);
+        if (own == NULL) return false;
+        struct start_failure failure; /* launch_prepare reports it */
+        if (!data_directory_claim_for_key(path, assignment->key_index, &failure)) return false;
+    }
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return false;
+    struct ownership wanted = launch_ownership(assignment->spec, account);
+    bool differs = ownership_differs(directory, &wanted);
+    close(directory);
+    /* A token can change a workload only if it may use both users. Anyone can reuse a name. */
+    return differs && (!launch->secured || is_of_workload(path, assignment));
+}
+
 /* Makes the directory if it is missing, and gives it to the user of `start`. */
 static bool data_directory_make(const char *path, const struct warden_start *start,
                                 struct start_failure *failure)
@@ -325,6 +356,7 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
         return false;
     }
     if (start->uid == 0 && start->gid == 0) return true; /* it may have given the directory away */
+    if (start->uid == 0 && start->gid == 0) return true; /* see launch_owner_mark */
     bool is_own = status.st_uid == start->uid && status.st_gid == start->gid;
     if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM)
         return fail_directory(path, failure);
@@ -353,6 +385,7 @@ void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec)
     const Brood__Limits *limits = spec->limits;
     start->umask = spec->umask != NULL ? (uint32_t)g_ascii_strtoull(spec->umask, NULL, 8) : 022;
     start->umask &= 0777; /* as umask(2) does; the warden refuses more */
+    if (spec->dynamic_user && start->umask == 022) start->umask = 077;
     start->ends_with_lease = fence_of(spec);
     start->shutdown_ms = spec->shutdown_ms;
     start->stop_signal = signal_from_name(spec->stop_signal);
@@ -475,7 +508,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure)
 {
-    g_assert(account != NULL || assignment->spec->user == NULL);
+    g_assert(account != NULL || spec_uses_default_user(assignment->spec));
     const Brood__ChildSpec *spec = assignment->spec;
     if (!check_secrets(spec, failure)) return false;
     if (!check_key(assignment, failure)) return false;
@@ -507,7 +540,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         .ports = status->ports,
         .port_count = status->n_ports,
         .user = account->name,
-        .home = account->home,
+        .home = account->home != NULL ? account->home : data_dir,
         .shell = account->shell,
         .notify_socket = notify_socket,
         .watchdog_usec = check_watchdog_usec(spec),
@@ -521,11 +554,13 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     start->notify = notify_socket != NULL;
     launch_copy_spec(start, spec);
     order->is_job = spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
-    if (is_another(spec->user ?: launch->default_user, account)) copy_account(start, account);
+    if (spec->dynamic_user || is_another(spec->user ?: launch->default_user, account))
+        copy_account(start, account);
     if (!data_directory_claim_for_key(data_dir, assignment->key_index, failure)) return false;
     bool made = (!launch->secured || data_directory_claim(data_dir, start, failure)) &&
                 data_directory_make(data_dir, start, failure);
     if (made) {
+        if (launch->secured) record_workload(data_dir, assignment);
         order->variables = environment_variables(spec, &facts);
         order->arguments = environment_arguments(spec, order->variables);
         order->directory = environment_directory(spec, order->variables);

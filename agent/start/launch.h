@@ -47,13 +47,16 @@ void launch_release(struct launch *launch, const char *name);
 
 /* The child's BROOD_DATA_DIR, for g_free. */
 char *launch_data_directory(const struct launch *launch, const char *name);
+/* The agent's own data directory, borrowed. */
+const char *launch_agent_directory(const struct launch *launch);
 /* The directory that records a change of owner of the data directory `path`. For g_free. */
 char *launch_owner_mark(const char *path);
 /* Returns the required owner of that directory. */
 struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account);
-/* Whether the directory exists and needs an owner_change before the start. Always false after
- * launch_set_secured. */
-bool launch_needs_owner_change(const struct launch *launch, const Brood__ChildSpec *spec,
+/* Whether the directory exists and needs an owner_change before the start. After
+ * launch_set_secured, only the workload that has left the files gets them. Brings back a key's
+ * directory that was set aside. */
+bool launch_needs_owner_change(const struct launch *launch, const Brood__Assignment *assignment,
                                const struct account *account);
 
 /* Fills `order`, for launch_order_clear, and makes the child's directory. `status` gives

@@ -31,6 +31,14 @@ uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec)
     return sum_ms;
 }
 
+static void imply_sandbox(Brood__ChildSpec *spec)
+{
+    if (!spec->dynamic_user) return;
+    if (spec->sandbox == NULL) spec->sandbox = message_new(&brood__sandbox__descriptor);
+    MESSAGE_SET(spec->sandbox, private_tmp, true);
+    MESSAGE_SET(spec->sandbox, no_new_privileges, true);
+}
+
 /* The user, directory and variables of `order` with `spec`, for message_free. */
 static Brood__RunnerOrder *inner_order_new(const struct launch_order *order,
                                            const Brood__ChildSpec *spec)
@@ -51,6 +59,7 @@ static Brood__RunnerOrder *inner_order_new(const struct launch_order *order,
     inner.n_groups = start.group_count;
     Brood__RunnerOrder *copy = message_copy(&inner.base);
     expansion_apply_names(copy->spec, g_environ_getenv(order->variables, "BROOD_NODE"));
+    imply_sandbox(copy->spec);
     return copy;
 }
 

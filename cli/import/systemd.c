@@ -108,10 +108,16 @@ static void convert_user(struct unit *unit)
     struct draft *child = unit->child;
     struct unit_value user = unit_text(unit, "User"), group = unit_text(unit, "Group");
     if (unit_flag(unit, "DynamicUser")) {
-        if (user.text == NULL) user = (struct unit_value){"nobody", NAN, "for DynamicUser="};
-        draft_lose(child, LOSS_LOST, "DynamicUser",
-                   "brood does not create users; create a user, set 'user' and 'sandbox', and move "
-                   "the data out of /var/lib/private, which only root can access");
+        /* systemd prefers an existing account of that name. */
+        if (user.text == NULL || user_home(unit->import, unit->root, user.text) == NULL) {
+            draft_set_true(child, "dynamic_user", "DynamicUser=");
+            user.text = NULL;
+            group.text = NULL;
+        }
+        draft_lose(
+            child, LOSS_LOST, "DynamicUser",
+            "move the data out of /var/lib/private, which only root can access; set "
+            "'sandbox.read_only', and 'process.supplementary_groups' for an existing Group=");
     } else if (strstr(child->path, "/systemd/user/") != NULL && user.text == NULL) {
         draft_lose(
             child, LOSS_REFUSED, "User",

@@ -115,6 +115,8 @@ const struct cli_option spec_options[] = {
      "Set a secret variable from the current environment or a file (repeatable)"},
     {"cwd", 0, SPEC(field_text, "cwd", "DIR"), "Working directory (default: /)"},
     {"user", 'u', SPEC(field_text, "user", "USER[:GROUP]"), "User to run as"},
+    {"dynamic-user", 0, SPEC(field_flag, "dynamic_user", NULL),
+     "Run as a user that no other workload has"},
     {"umask", 0, SPEC(field_text, "umask", "OCTAL"), "File mode creation mask (default: 0022)"},
     {"restart", 0, SPEC(field_text, "restart", "POLICY"),
      "When to restart: permanent (always; default), transient (on failure) or temporary (never)"},

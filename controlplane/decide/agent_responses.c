@@ -6,6 +6,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_writes.h"
+#include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/records.h"
@@ -14,6 +15,20 @@
 #include <string.h>
 
 #define STATES_BYTES (4u * 1024 * 1024) /* in one response */
+
+/* Replicas and surge replicas come and go, but their files stay those of the workload. */
+static uint64_t find_create_index(const struct state *state, const struct child_record *child)
+{
+    if (child->is_worker || child->removing) return child->create_index;
+    if (child->spec->service != NULL) {
+        const struct service_record *service = state_service(state, child->spec->service);
+        return service != NULL ? service->create_index : child->create_index;
+    }
+    if (!child->rare->surge) return child->create_index;
+    g_autofree char *name = child_workload_name(child);
+    const struct child_record *replaced = state_child(state, name);
+    return replaced != NULL ? replaced->create_index : child->create_index;
+}
 
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
                                const char *name, uint64_t index)
@@ -27,11 +42,15 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->forbids_root = state_forbids_root_by_default(state);
     collected->route_key = g_strdup(state_route_key(state));
     collected->children = state_assigned(state, name, index);
+    collected->create_indexes = g_new(uint64_t, collected->children->len);
+    for (guint i = 0; i < collected->children->len; i++)
+        collected->create_indexes[i] = find_create_index(state, collected->children->pdata[i]);
     collected->strays = state_strays(state, NULL, name);
 }
 
 void agent_assignments_clear(struct agent_assignments *collected)
 {
+    g_clear_pointer(&collected->create_indexes, g_free);
     g_clear_pointer(&collected->route_key, g_free);
     g_clear_pointer(&collected->children, g_ptr_array_unref);
     g_clear_pointer(&collected->strays, g_ptr_array_unref);
@@ -108,6 +127,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     spec_fill_defaults(assignment->spec);
     assignment->key = g_strdup(child_key(child));
     if (child->is_worker) MESSAGE_SET(assignment, key_index, child->create_index);
+    if (assignment->spec->dynamic_user)
+        assignment->dynamic_user = child_dynamic_user(child, collected->route_key);
     PARAMETERS_SET(assignment, PARAMETERS_OF(child->rare));
     /* The policy is fixed for the epoch, even if the child is bound or unbound meanwhile. */
     if (child->held && assignment->spec->partition == BROOD__PARTITION_POLICY__AUTO)
@@ -165,8 +186,11 @@ static void add_states(Brood__Assignments *response, const GPtrArray *children)
 Brood__Assignments *agent_assignments_response(const struct agent_assignments *collected)
 {
     g_autoptr(GPtrArray) all = g_ptr_array_new();
-    for (guint i = 0; i < collected->children->len; i++)
-        g_ptr_array_add(all, assignment_of(collected->children->pdata[i], collected));
+    for (guint i = 0; i < collected->children->len; i++) {
+        Brood__Assignment *assignment = assignment_of(collected->children->pdata[i], collected);
+        MESSAGE_SET(assignment, create_index, collected->create_indexes[i]);
+        g_ptr_array_add(all, assignment);
+    }
     EACH_POINTER (const Brood__Stray, stray, collected->strays)
         if (stray->fate != FATE(KILL) && stray->index > collected->after)
             g_ptr_array_add(all, assignment_of_stray(stray));

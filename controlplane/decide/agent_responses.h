@@ -11,9 +11,10 @@ struct agent_assignments {
     bool empties;      /* it is draining or leaving */
     bool forbids_root; /* see state_forbids_root_by_default */
     uint64_t session, revision, after;
-    char *route_key;     /* see state_route_key */
-    GPtrArray *children; /* struct child_record * */
-    GPtrArray *strays;   /* Brood__Stray * */
+    uint64_t *create_indexes; /* for each child: see Assignment */
+    char *route_key;          /* see state_route_key */
+    GPtrArray *children;      /* struct child_record * */
+    GPtrArray *strays;        /* Brood__Stray * */
 };
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
                                const char *node, uint64_t index);

@@ -14,6 +14,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
@@ -133,6 +134,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     struct child_record *next =
         removed != NULL ? successor_of(state, removed, spec) : child_record_new(name, spec);
     next = child_with_key(next, origin->key);
+    if (origin->key != NULL) next->rare->key_number = dynamic_users_number_key(state);
     PARAMETERS_SET(next->rare, origin->parameters);
     next->rare->falls_asleep = false;
     if (origin->deployed && state_service(state, name) != NULL) continue_history(state, next);

@@ -12,6 +12,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/keys_internal.h"
 #include <string.h>
 
@@ -73,6 +74,7 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
         await_node(state, g_ptr_array_index(nodes, i));
     deployments_pause_all(state);
     schedules_begin_era(state);
+    dynamic_users_begin_era(state);
     adoption_begin_era(state);
     result->changed = true;
 }

@@ -2,6 +2,7 @@
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -306,7 +307,7 @@ bool step_needs_surge(const struct step *step, const struct child_record *child)
     message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
     message_autofree Brood__ChildSpec *target = spec_unpack(step_surge_spec(step, child));
     /* Its start would hand the directories that the two share to another user. */
-    if (target->n_directories > 0 && g_strcmp0(now->user, target->user) != 0) return false;
+    if (target->n_directories > 0 && !spec_same_user(now, target)) return false;
     return (step->action == STEP_ACTION(RESTART) || spec_needs_restart(now, target)) &&
            surge_obstacle(step->name, target) == NULL;
 }

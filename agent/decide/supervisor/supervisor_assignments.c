@@ -147,6 +147,16 @@ static void keep_own_route(const struct supervisor *supervisor, Brood__Assignmen
     assignment->route_secret = own->route_secret;
 }
 
+/* A process keeps its user and its files, although a recovery may lose them, and the servers may
+ * already describe its successor. Borrows from the current assignment. */
+static void keep_own_user(const struct supervisor *supervisor, Brood__Assignment *assignment)
+{
+    const Brood__Assignment *own = supervisor_assignment(supervisor, assignment->spec->name);
+    if (own == NULL || own->epoch != assignment->epoch) return;
+    assignment->dynamic_user = own->dynamic_user;
+    if (own->has_create_index) MESSAGE_SET(assignment, create_index, own->create_index);
+}
+
 bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
                           GError **error)
 {
@@ -161,6 +171,7 @@ bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment
     if (assignment->keeps_spec) keep_own_spec(supervisor, &overridden);
     Brood__ChildSpec spec;
     keep_own_route(supervisor, &overridden, &spec);
+    keep_own_user(supervisor, &overridden);
     /* An assignment made just before the leave is reported as ended, so that the child moves at
      * once. */
     if (supervisor->stops_all) override_for_leave(supervisor, &overridden);

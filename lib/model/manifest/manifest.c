@@ -5,6 +5,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest_reader.h"
 #include "lib/model/manifest/manifest_rollout.h"
+#include "lib/model/spec/dynamic_user.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/spec.h"
 
@@ -320,6 +321,8 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     if (spec->on_demand != NULL && entry.count != COUNT_ON_DEMAND)
         return json_path_refuse_key(&path, "on_demand", fault,
                                     "'on_demand' requires 'count: on_demand'");
+    if (entry.count == COUNT_ON_DEMAND && !dynamic_user_check_keys(spec, &path, fault))
+        return false;
     if (entry.count == COUNT_ON_DEMAND && exposes_fixed_port(spec))
         return json_path_refuse_key(&path, "expose", fault,
                                     "workers cannot share a fixed port: set '%s' to 0 in 'ports'",

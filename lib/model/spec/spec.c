@@ -184,6 +184,10 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
             spec->cwd);
     }
     if (spec->user != NULL) {
+        if (spec->dynamic_user) {
+            return json_path_refuse_key(at, "dynamic_user", fault,
+                                        "'dynamic_user' and 'user' cannot be used together");
+        }
         if (spec->user[0] == '\0' || has_control_character(spec->user)) {
             return json_path_refuse_key(at, "user", fault,
                                         "'user' must not be empty or contain control characters; "

@@ -90,6 +90,8 @@ bool spec_hands_off(const Brood__ChildSpec *spec);
 /* Whether it has hooks.after_stop, or a runtime directory or private /tmp to be removed. */
 bool spec_needs_cleanup(const Brood__ChildSpec *spec);
 bool spec_can_reload(const Brood__ChildSpec *spec);
+/* Whether two specs of one workload ask for the same user. */
+bool spec_same_user(const Brood__ChildSpec *one, const Brood__ChildSpec *other);
 
 bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault);
 

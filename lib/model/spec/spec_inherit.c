@@ -40,6 +40,7 @@ static Brood__ChildSpec *environment_of(const Brood__ChildSpec *source)
     spec.placement = &placement;
     spec.supervisor = source->supervisor;
     spec.user = source->user;
+    if (source->dynamic_user) MESSAGE_SET(&spec, dynamic_user, true);
     spec.cwd = source->cwd;
     spec.umask = source->umask;
     spec.sandbox = source->sandbox;
@@ -78,6 +79,8 @@ Brood__ChildSpec *spec_inherit(const Brood__ChildSpec *own, const Brood__ChildSp
 {
     /* In protobuf, the concatenation of two messages decodes as their merge. */
     message_autofree Brood__ChildSpec *base = environment_of(source);
+    if (own->user != NULL) base->has_dynamic_user = false;
+    if (own->dynamic_user) g_clear_pointer(&base->user, g_free);
     size_t size =
         brood__child_spec__get_packed_size(base) + brood__child_spec__get_packed_size(own);
     g_autofree uint8_t *packed = g_malloc(size);

@@ -11,7 +11,8 @@ static bool is_privileged(const Brood__ChildSpec *spec, const struct field_rule 
     case PRIVILEGED_NEVER: return false;
     case PRIVILEGED_IF_USED: return field_is_used(values);
     case PRIVILEGED_IF_NEW_PRIVILEGES:
-        return field_is_used(values) && !spec_sandbox(spec)->no_new_privileges;
+        return field_is_used(values) && !spec_sandbox(spec)->no_new_privileges &&
+               !spec->dynamic_user;
     case PRIVILEGED_IF_NEGATIVE:
         for (size_t i = 0; i < values->count; i++)
             if (field_number_at(values, i) < 0) return true;

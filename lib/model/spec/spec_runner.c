@@ -57,7 +57,8 @@ bool spec_needs_runner(const Brood__ChildSpec *spec)
 {
     return spec->n_env_files > 0 || spec->n_directories > 0 || spec->process != NULL ||
            spec->sandbox != NULL || spec->hooks != NULL || spec_reload(spec)->n_commands > 0 ||
-           spec->stop_mode != BROOD__CHILD_SPEC__STOP_MODE__MAIN || spec_is_bound(spec);
+           spec->stop_mode != BROOD__CHILD_SPEC__STOP_MODE__MAIN || spec_is_bound(spec) ||
+           spec->dynamic_user;
 }
 
 bool spec_needs_cleanup(const Brood__ChildSpec *spec)
@@ -66,7 +67,8 @@ bool spec_needs_cleanup(const Brood__ChildSpec *spec)
         if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__RUNTIME &&
             !spec->directories[i]->preserve)
             return true;
-    return spec_hooks(spec)->n_after_stop > 0 || spec_sandbox(spec)->private_tmp;
+    return spec_hooks(spec)->n_after_stop > 0 || spec_sandbox(spec)->private_tmp ||
+           spec->dynamic_user;
 }
 
 bool directory_is_local_state(const Brood__Directory *directory)
@@ -93,6 +95,13 @@ bool spec_is_bound(const Brood__ChildSpec *spec)
     if (spec->placement != NULL && spec->placement->has_bind_to_data)
         return spec->placement->bind_to_data;
     return spec_has_local_state(spec);
+}
+
+bool spec_same_user(const Brood__ChildSpec *one, const Brood__ChildSpec *other)
+{
+    if (one->dynamic_user != other->dynamic_user) return false;
+    if (one->dynamic_user) return strcmp(one->supervisor, other->supervisor) == 0;
+    return g_strcmp0(one->user, other->user) == 0;
 }
 
 bool spec_can_reload(const Brood__ChildSpec *spec)

@@ -336,6 +336,15 @@ def test_a_timer_or_path_unit_is_imported_or_reported(
     expect(good, f"exit code {done.returncode}\n{output}")
 
 
+@pytest.mark.parametrize("name, wanted", [("unknown-name", (True, None)), ("root", (None, "root"))])
+def test_a_dynamic_user_is_kept_unless_its_account_exists(brood, directory, name, wanted):
+    unit = f"[Service]\nExecStart=/bin/true\nDynamicUser=yes\nUser={name}\n"
+    pathlib.Path(directory, "a.service").write_text(unit)
+    done = run_import(brood, directory, "-o", "json", "a.service")
+    (child,) = json.loads(done.stdout)["children"]
+    assert (child.get("dynamic_user"), child.get("user")) == wanted, child
+
+
 @pytest.mark.parametrize(
     "source, body, exit_code, exit_status, wanted", FINISHES, ids=range(len(FINISHES))
 )

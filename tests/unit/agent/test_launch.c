@@ -1,6 +1,8 @@
 #include "agent/start/account.h"
 #include "agent/start/launch.h"
+#include "agent/start/uid_claims.h"
 #include "lib/base/files/folder.h"
+#include "lib/model/spec/dynamic_user.h"
 #include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>
@@ -225,6 +227,47 @@ START_TEST(an_unknown_user_is_named_in_the_error)
 }
 END_TEST
 
+static uint32_t used_below; /* the machine uses all lower ids */
+
+static bool check_usage(uint32_t id, bool *is_used, GError **error)
+{
+    (void)error;
+    *is_used = id < used_below;
+    return true;
+}
+
+/* Returns 0 if the claim fails. */
+static uint32_t claim(const char *owner, uint32_t uid)
+{
+    return uid_claim(directory, owner, check_usage, &uid, NULL) ? uid : 0;
+}
+
+START_TEST(a_dynamic_uid_never_gets_a_second_owner)
+{
+    used_below = 0;
+    g_autofree char *file = g_build_filename(directory, "0", NULL);
+    g_autofree char *torn = g_strdup_printf("%u cut-short-by-a-cra", DYNAMIC_UID_FIRST);
+    ck_assert(g_file_set_contents(file, torn, -1, NULL));
+    ck_assert_uint_eq(claim("a", DYNAMIC_UID_FIRST), DYNAMIC_UID_FIRST);
+    uint32_t other = claim("b", DYNAMIC_UID_FIRST);
+    ck_assert_uint_gt(other, DYNAMIC_UID_FIRST);
+    ck_assert_uint_eq(claim("c", DYNAMIC_UID_FIRST + 1024), DYNAMIC_UID_FIRST + 1024);
+    ck_assert_uint_eq(claim("b", DYNAMIC_UID_FIRST), other);
+    ck_assert_uint_eq(claim("a", DYNAMIC_UID_FIRST), DYNAMIC_UID_FIRST);
+    ck_assert_uint_eq(claim("d", 1000), 0);
+}
+END_TEST
+
+START_TEST(an_id_that_the_machine_has_used_is_never_dynamic)
+{
+    used_below = DYNAMIC_UID_FIRST + 1;
+    uint32_t uid = claim("a", DYNAMIC_UID_FIRST);
+    ck_assert_uint_gt(uid, DYNAMIC_UID_FIRST);
+    used_below = 0;
+    ck_assert_uint_eq(claim("a", DYNAMIC_UID_FIRST), uid);
+}
+END_TEST
+
 Suite *suite_launch(void)
 {
     Suite *suite = suite_create("launch");
@@ -241,5 +284,11 @@ Suite *suite_launch(void)
     tcase_add_test(orders, a_user_is_a_name_or_a_number_with_or_without_a_group);
     tcase_add_test(orders, an_unknown_user_is_named_in_the_error);
     suite_add_tcase(suite, orders);
+    TCase *claims = tcase_create("claims");
+    tcase_add_checked_fixture(claims, set_up, tear_down);
+    tcase_set_timeout(claims, 120); /* they wait for the disk */
+    tcase_add_test(claims, a_dynamic_uid_never_gets_a_second_owner);
+    tcase_add_test(claims, an_id_that_the_machine_has_used_is_never_dynamic);
+    suite_add_tcase(suite, claims);
     return suite;
 }

@@ -4,6 +4,7 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "tests/unit/raft_fsm/service_rig.h"
@@ -419,12 +420,29 @@ static Brood__Command *random_command(GRand *random)
 }
 
 /* The rig checks the totals and other invariants, and compares a restored state, at each step. */
+/* `seen` maps each uid to its owner, and each owner to its uid, for all time. */
+static void ck_users_are_lasting_and_distinct(GHashTable *seen)
+{
+    g_autoptr(GPtrArray) children = state_service_page(state, "web", NULL, SIZE_MAX);
+    EACH_POINTER (const struct child_record, child, children) {
+        message_autofree Brood__DynamicUser *user = child_dynamic_user(child, "secret");
+        g_autofree char *uid = g_strdup_printf("%u", user->uid);
+        ck_assert_str_eq(g_hash_table_lookup(seen, uid) ?: user->owner, user->owner);
+        ck_assert_str_eq(g_hash_table_lookup(seen, user->owner) ?: uid, uid);
+        g_hash_table_insert(seen, g_strdup(uid), g_strdup(user->owner));
+        g_hash_table_insert(seen, g_strdup(user->owner), g_strdup(uid));
+    }
+}
+
 START_TEST(random_removals_rollbacks_and_timers_keep_the_keys_consistent)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
     deploy(web_with(1, ON_DEMAND));
-    for (uint64_t step = 0; step < 150; step++)
+    g_autoptr(GHashTable) users = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    for (uint64_t step = 0; step < 150; step++) {
         ask(at(START_MS + 100 * step, random_command(random)));
+        ck_users_are_lasting_and_distinct(users);
+    }
     run_timers(MUCH_LATER_MS);
 }
 END_TEST

@@ -1,0 +1,51 @@
+#include "raft_fsm/store/dynamic_users.h"
+#include "lib/base/hash.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/dynamic_user.h"
+#include "raft_fsm/store/exposed.h"
+#include "raft_fsm/store/records.h"
+#include "raft_fsm/store/state_internal.h"
+
+/* Keys have the first part of the range. Its size divides 2^32, so their numbers may overflow. */
+#define KEY_UIDS (1u << 27)
+#define WORKLOAD_UIDS (DYNAMIC_UID_COUNT - KEY_UIDS)
+#define ERA_GAP (1u << 21)
+
+uint32_t dynamic_users_number_key(struct state *state)
+{
+    state->last_key_number += 1;
+    return state->last_key_number;
+}
+
+void dynamic_users_begin_era(struct state *state)
+{
+    /* The gap varies, because the same backup may be restored twice. */
+    g_autofree char *index = g_strdup_printf("%" G_GUINT64_FORMAT, state->era.index);
+    state->last_key_number += ERA_GAP + (uint32_t)(hash_pair("era", index) % ERA_GAP);
+}
+
+/* Without the secret, anyone could compute a name that gets the uid of another workload. The prefix
+ * is no valid name, so the result reveals nothing of the secret of a route. */
+static uint32_t keyed_hash(const char *route_key, const char *text)
+{
+    g_autofree char *digest = route_secret_new(route_key != NULL ? route_key : "", "@uid", text);
+    return (uint32_t)hash_pair("", digest);
+}
+
+Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const char *route_key)
+{
+    Brood__DynamicUser *user = message_new(&brood__dynamic_user__descriptor);
+    uint32_t offset;
+    if (child->is_worker) {
+        user->owner = g_strdup_printf("%s@%" G_GUINT64_FORMAT, child->name, child->create_index);
+        MESSAGE_SET(user, key_number, child->rare->key_number);
+        /* Clusters begin at different uids, since they may share a machine or a file server. */
+        offset = (keyed_hash(route_key, "") + user->key_number) % KEY_UIDS;
+    } else {
+        g_autofree char *workload = child_workload_name(child);
+        user->owner = g_strjoin("/", child_assigned_spec(child)->supervisor, workload, NULL);
+        offset = KEY_UIDS + keyed_hash(route_key, user->owner) % WORKLOAD_UIDS;
+    }
+    MESSAGE_SET(user, uid, DYNAMIC_UID_FIRST + offset);
+    return user;
+}

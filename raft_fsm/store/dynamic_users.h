@@ -1,0 +1,23 @@
+/* dynamic_users.h — chooses the uid that all nodes use for a workload or a key with `dynamic_user`
+ * (docs/decisions/0094-dynamic-users.md). Pure.
+ *
+ * A workload's uid is a keyed hash of its supervisor and name, so it survives a removal and a
+ * recovery, as the workload's files do. There are too many keys for a hash, so each gets a serial
+ * number when it is created. */
+#ifndef BROOD_RAFT_FSM_STORE_DYNAMIC_USERS_H
+#define BROOD_RAFT_FSM_STORE_DYNAMIC_USERS_H
+
+#include "lib/model/schema/agent.pb-c.h"
+#include "raft_fsm/store/state.h"
+
+/* Returns the number for a new key. Every key needs one, since a release may add `dynamic_user`. */
+uint32_t dynamic_users_number_key(struct state *state);
+
+/* Skips the numbers that the lost history may have used. Call it after the era's index is set. */
+void dynamic_users_begin_era(struct state *state);
+
+/* Returns the user of the child's assignment, for message_free. `route_key` is the cluster's secret
+ * (see state_route_key), and may be NULL. Any thread. */
+Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const char *route_key);
+
+#endif

@@ -1,0 +1,243 @@
+"""Workloads and keys with `dynamic_user` cannot reach each other, and keep their own files."""
+
+import pathlib
+import random
+
+import pytest
+
+from tests.lib.cluster import SHORT_LEASE_MS
+from tests.lib.harness import wait_until
+from tests.system.e2e.children.test_data import brood
+from tests.system.e2e.children.test_runner_features import node_in, works
+from tests.system.e2e.security.test_authorization import holder
+
+pytestmark = pytest.mark.root
+
+# Runs each message as a shell script, and replies with its exit code and output.
+SHELL = """
+import json, os, subprocess
+for line in filter(str.strip, open(3)):
+    message = json.loads(line)
+    if message["type"] == "message":
+        body = subprocess.getstatusoutput("set -e; " + message["body"]["script"])
+        reply = {"type": "reply", "id": message["id"], "body": body}
+        os.write(3, json.dumps(reply).encode() + b"\\n")
+"""
+ENTRY = {
+    "command": ["/usr/bin/python3", "-Sc", SHELL],
+    "channel": True,
+    "handoff_timeout_ms": 0,
+    "dynamic_user": True,
+    "update": {"stable_ms": 0},
+}
+ANN, BOB = "/v1/services/room/workers/ann", "/v1/services/room/workers/bob"
+APP = "/v1/names/app"
+FIRST_UID = 0x70000000
+STATE = [{"type": "state", "path": "tenants/${BROOD_NAME}"}]
+
+
+@pytest.fixture
+def var_lib(cluster):
+    """Starts the node n1, and yields the directory that is its /var/lib. The agent's data is there
+    too, because a private /tmp would hide it from the children in any case."""
+    directory = pathlib.Path(cluster.data, "lib")
+    directory.mkdir()
+    directory.chmod(0o755)
+    agent = cluster.new_agent("n1")
+    agent.arguments[agent.arguments.index("--data-dir") + 1] = "/var/lib/agent"
+    script = 'mount --bind "$0" /var/lib && exec "$@"'
+    agent.wrapper = ["unshare", "--mount", "sh", "-c", script, str(directory)]
+    agent.start()
+    try:
+        wait_until("the node is ready", lambda: cluster.node("n1")["state"] == "ready")
+        yield directory
+    finally:
+        agent.stop()
+
+
+def deploy(cluster, name, headers=None, status=(200, 201), **fields):
+    if name == "room":
+        fields["count"] = "on_demand"
+    path = f"/v1/services/{name}?wait"
+    return cluster.api("PUT", path, ENTRY | fields, status, headers=headers, timeout=120)
+
+
+def attempt(cluster, who, script):
+    return cluster.api("POST", who + "/call?timeout_ms=60000", {"script": script}, timeout=70)
+
+
+def shell(cluster, who, script):
+    code, output = attempt(cluster, who, script)
+    assert code == 0, f"{who}: {script}: {output}"
+    return output
+
+
+def uid_of(cluster, who):
+    return int(shell(cluster, who, "id -u"))
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_two_keys_cannot_reach_each_other(cluster, var_lib):
+    deploy(
+        cluster,
+        "room",
+        directories=STATE,
+        secrets={"PASSWORD": "confidential"},
+        api={"read": "all"},
+        ready={"command": ["/bin/sh", "-c", "id -u >/tmp/checked"]},
+    )
+    assert FIRST_UID <= uid_of(cluster, ANN) != uid_of(cluster, BOB) >= FIRST_UID
+    shell(cluster, ANN, 'test "$(id -un) $(id -Gn) $(id -u)" = "$USER $USER $(cat /tmp/checked)"')
+    shell(cluster, ANN, "grep 'NoNewPrivs:.1' /proc/self/status; test $(umask) = 0077")
+    places = "$HOME $STATE_DIRECTORY /tmp /var/tmp /dev/shm"
+    files = shell(cluster, ANN, f"umask 0; for d in {places}; do echo $d/ann | tee $d/ann; done")
+    files += shell(cluster, ANN, "chmod 755 $HOME; echo; echo $BROOD_TOKEN_FILE")
+    pid = shell(cluster, ANN, "echo $PPID")
+    segment = shell(cluster, ANN, "ipcmk -M 1 -p 0666").split()[-1]
+    for script in (
+        *(f"cat {file}" for file in files.split()),
+        f"grep -c confidential /proc/{pid}/environ",
+        f"readlink /proc/{pid}/fd/3",
+        f"ls /proc/{pid}/root/tmp",
+        f"kill -0 {pid}",
+        f"ipcs -m -i {segment} | grep cuid",
+    ):
+        shell(cluster, ANN, script)
+        assert attempt(cluster, BOB, script)[0] != 0, script
+
+    token = holder(cluster, "ci", "deploy all")
+    deploy(cluster, "app", token, artifacts=[{"text": "private", "to": "settings"}])
+    settings = shell(cluster, APP, "grep -l private $BROOD_ARTIFACTS/settings")
+    assert attempt(cluster, BOB, f"cat {settings}")[0] != 0
+    for user in (uid_of(cluster, ANN), f"nobody:{uid_of(cluster, ANN)}"):
+        deploy(cluster, "thief", token, 403, dynamic_user=False, user=str(user))
+
+    for fields in ({"dynamic_user": False, "user": "root"}, {}) * 2:
+        deploy(cluster, "app", directories=STATE, **fields)
+        shell(cluster, APP, "echo | tee -a $BROOD_DATA_DIR/f $STATE_DIRECTORY/f")
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_replicas_share_a_user_on_all_nodes_and_a_similar_job_has_its_own(cluster):
+    deploy(cluster, "app", count="per_node")
+    uid = uid_of(cluster, APP + "-n1")
+    assert uid == uid_of(cluster, APP + "-n2")
+    like = ("run", "--like", "app")
+    assert uid != int(brood(cluster, *like, "--", "id", "-u")) >= FIRST_UID
+    assert brood(cluster, *like, "--user", "nobody", "--", "id", "-un") == "nobody\n"
+
+    refusal = deploy(cluster, "both", status=400, user="nobody")
+    assert refusal["field"] == "/dynamic_user", refusal
+    refusal = deploy(cluster, "room", status=400, directories=[{"path": "common"}])
+    assert refusal["field"] == "/directories/0/path", refusal
+
+
+@pytest.mark.parametrize(
+    "wrapper, reason",
+    [
+        ("setpriv --reuid=1 --regid=1 --clear-groups", "not running as root"),
+        ("setpriv --bounding-set=-sys_admin --inh-caps=-sys_admin", "CAP_SYS_ADMIN"),
+        ("unshare --map-root-user", "does not map the ids"),
+    ],
+    ids=["user", "capability", "ids"],
+)
+@pytest.mark.cluster(servers=1, agents=0, installed=True)
+def test_an_agent_that_cannot_provide_the_user_says_why(cluster, wrapper, reason):
+    if not works(*wrapper.split()):
+        return
+    with node_in(cluster, wrapper.split()):
+        cluster.put({"name": "app", "command": ["true"], "dynamic_user": True}, wait=None)
+        child = cluster.wait_state("app", "failed")
+        assert reason in child["reason"], child["reason"]
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
+def test_a_key_keeps_a_user_that_a_backup_lacks(cluster):
+    deploy(cluster, "room")
+    backup = f"{cluster.directory}/backup"
+    brood(cluster, "snapshot", "save", backup)
+    uid = uid_of(cluster, ANN)
+    name = cluster.api("PUT", ANN)["name"]
+    cluster.restore(backup)
+    brood(cluster, "nodes", "confirm-list")
+    brood(cluster, "restart", name)
+    assert uid_of(cluster, ANN) == uid
+    assert abs(uid_of(cluster, BOB) - uid) > 1_000_000
+
+
+class Tenants:
+    """A workload and two keys, and operations after which each must have its user and its files."""
+
+    def __init__(self, cluster, var_lib):
+        self.cluster, self.var_lib = cluster, var_lib
+        self.token = holder(cluster, "ci", "deploy all")
+        self.uids, self.notes, self.used = {}, {}, set()
+        self.deploy()
+
+    def deploy(self, **fields):
+        for name in ("app", "room"):
+            deploy(self.cluster, name, self.token, directories=STATE, **fields)
+
+    def check_files(self):
+        script = "for d in $BROOD_DATA_DIR $STATE_DIRECTORY; do printf x >>$d/f; cat $d/f; done"
+        for who in (APP, ANN, BOB):
+            self.notes[who] = self.notes.get(who, "") + "xx"
+            assert shell(self.cluster, who, script) == self.notes[who], who
+
+    def check(self):
+        self.check_files()
+        for who in (APP, ANN, BOB):
+            uid = uid_of(self.cluster, who)
+            assert who in self.uids or uid not in self.used, f"{who} has a used uid"
+            assert self.uids.setdefault(who, uid) == uid, f"{who} has another uid"
+            self.used.add(uid)
+
+    def switch_user(self):
+        self.deploy(dynamic_user=False, user="nobody")
+        self.check_files()
+        self.deploy()
+
+    def create_the_workload_again(self):
+        brood(self.cluster, "rm", "--purge", "app")
+        self.deploy()
+
+    def undo_a_removal(self):
+        brood(self.cluster, "rm", "room")
+        brood(self.cluster, "rollback", "room")
+
+    def delete_a_key(self):
+        name = self.cluster.api("PUT", ANN)["name"]
+        self.cluster.api("DELETE", ANN, status=(200, 202, 204))
+        wait_until("it is gone", lambda: self.cluster.get(f"/v1/children/{name}").status == 404)
+        del self.notes[ANN]
+        uid = self.uids.pop(ANN)
+        uid_of(self.cluster, ANN)
+        kept = self.var_lib.glob(f"agent/data/{name}@*/f")
+        assert uid in [file.stat().st_uid for file in kept]
+
+    def restart_the_agent(self):
+        self.cluster.kill("agent-n1")
+        brood(self.cluster, "restart", "app")
+        brood(self.cluster, "restart", "room")
+
+    OPERATIONS = (
+        switch_user,
+        create_the_workload_again,
+        undo_a_removal,
+        delete_a_key,
+        restart_the_agent,
+    )
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.parameters(rounds=1)
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_users_and_files_last_through_a_random_sequence(cluster, options, var_lib):
+    tenants = Tenants(cluster, var_lib)
+    tenants.check()
+    operations = list(Tenants.OPERATIONS) * options.rounds
+    random.Random(options.seed).shuffle(operations)
+    for operation in operations:
+        print(operation.__name__)
+        operation(tenants)
+        tenants.check()
