@@ -208,17 +208,14 @@ static bool check_relocated(struct making *making)
     }
     char creator[128] = "";
     fgetxattr(making->opened, CHILD_ATTRIBUTE, creator, sizeof creator - 1);
-    if (index != 0 && strcmp(creator, child) == 0) return true;
+    if (order->create_index != 0 && strcmp(creator, child) == 0) return true;
     if (making->found.st_uid == order->uid) {
         /* A child that is created again with the same user succeeds the removed one. */
-        if (index != 0 && strncmp(creator, child, strlen(order->spec->name) + 1) == 0)
+        if (order->create_index != 0 && strncmp(creator, child, strlen(name) + 1) == 0)
             fsetxattr(making->opened, CHILD_ATTRIBUTE, child, strlen(child), 0);
         return true;
     }
     if (order->uid == 0 && making->directory->confined) return true;
-    char creator[128] = "";
-    fgetxattr(making->opened, CHILD_ATTRIBUTE, creator, sizeof creator - 1);
-    if (order->create_index != 0 && strcmp(creator, child) == 0) return true;
     return refuse_foreign(making);
 }
 
