@@ -32,7 +32,7 @@ children:
       - --env=BROOD_*
       - --env=GREETING  # one for each variable in `env`
       - --env=STATE_DIRECTORY
-      - --volume=$${STATE_DIRECTORY}:$${STATE_DIRECTORY}
+      - --volume=$${STATE_DIRECTORY}:$${STATE_DIRECTORY}  # append :U if the image's user is not root
       - --volume=${BROOD_DATA_DIR}:${BROOD_DATA_DIR}
       - --volume=$${RUNTIME_DIRECTORY}/secrets:/run/secrets:ro
       - --preserve-fds=1  # the channel's descriptor

@@ -174,6 +174,28 @@ def try_after_init(page, machines, environment):
     return try_after_quickstart(page, machines, environment, INIT + for_curl)
 
 
+OTHER_EXAMPLES = r"""
+mount -t tmpfs none /usr/local/bin
+cp build/brood build/examples/hello examples/hello.* /usr/local/bin
+for file in examples/hello*.json.in; do
+    sed 's|@[a-z]*@|/usr/local/bin|' $file | brood apply -f -
+done
+for name in c python sh node; do brood child send hello-$name '{"type": "status"}'; done
+brood rm stubborn || [ $? = 11 ]
+for file in examples/{web,stubborn,rest-for-one,exiting-worker}.json examples/notify-*.yaml; do
+    WEBHOOK_URL=http://127.0.0.1:1/ brood apply -f $file
+done
+brood apply --no-wait -f examples/crash-looper.json
+until brood logs crash-looper 2>&1 | grep 'cannot open the database'; do sleep 0.2; done
+"""
+
+
+def try_other_examples(_, machines, environment):
+    """Those that no page and no test of a recipe runs after `brood init`."""
+    machines["desk"].shell(f"{INIT}set -x{OTHER_EXAMPLES}", environment)
+    return "all have started"
+
+
 def try_after_quickstart(page, machines, environment, start=QUICKSTART):
     """A command must succeed, unless "# exits with N" follows it. "# prints TEXT" is checked."""
     script, begun = "".join(blocks(page, "sh")), time.monotonic()
@@ -254,6 +276,7 @@ AFTER_INIT = [
 ]
 PAGES = {
     **dict.fromkeys(AFTER_INIT, try_after_init),
+    "examples/examples.json#after-init": try_other_examples,
     "README.md": try_after_quickstart,
     "docs/tutorials/getting-started.md": try_after_quickstart,
     "docs/tutorials/workers.md": try_after_quickstart,
@@ -264,6 +287,7 @@ PAGES = {
 }
 MARKS = {
     **dict.fromkeys(AFTER_INIT, pytest.mark.manual),
+    "examples/examples.json#after-init": [pytest.mark.manual, pytest.mark.needs("node")],
     "README.md#after-init": pytest.mark.extended,
     "docs/tutorials/web-workers.md": [pytest.mark.extended, pytest.mark.needs("fossil")],
     "docs/tutorials/getting-started.md": pytest.mark.manual,  # takes half a minute

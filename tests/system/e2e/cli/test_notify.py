@@ -52,7 +52,7 @@ class Receiver:
 def example_manifest(cluster, kind, options, **secrets):
     """An example with this build's program, further options, and the values of its secrets."""
     spec = yaml.safe_load((EXAMPLES / f"notify-{kind}.yaml").read_text())
-    del spec["user"]
+    del spec["user" if "user" in spec else "dynamic_user"]
     path = f"{cluster.directory}:{os.path.dirname(os.path.abspath(cluster.brood))}:/usr/bin:/bin"
     spec.setdefault("env", {})["PATH"] = path
     spec["command"][3:3] = options.split()
