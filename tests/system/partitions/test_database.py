@@ -118,6 +118,7 @@ def crash_loop(nodes, home):
         kills += 1
         expect(kills <= 20, "its restart_limit was not reached")
         wait_until("it has ended", lambda: nodes.child(NAME)["pid"] != child["pid"], 30)
+    wait_until("it counts as stable again", lambda: not nodes.database_problems(), 90, 0.5)
     nodes.has_its_rows(f"after {kills} crashes", home)
 
 
@@ -164,6 +165,7 @@ def wiped_node(nodes, home):
     nodes.wires.mend()
     nodes.join(home)
     nodes.boot(home)
+    nodes.brood_does("node", "set", home, "--label", "postgresql-data=yes")
     nodes.waits("wiped", "reinstalled", f"'brood child move {NAME} {home} --rebind'")
     directory = nodes.cluster_directory(home)
     expect_unused(directory)
