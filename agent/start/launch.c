@@ -411,7 +411,7 @@ const struct account *launch_find_default(struct launch *launch, struct start_fa
 {
     LOCK_SCOPE(&launch->mutex);
     struct account *account = &launch->default_account;
-    if (launch_known_default(launch) != NULL) return account;
+    if (g_atomic_int_get(&launch->knows_default)) return account;
     if (!account_find(launch->default_user, account, failure)) {
         g_strlcat(failure->reason, " (the agent's default-user)", sizeof failure->reason);
         return NULL;

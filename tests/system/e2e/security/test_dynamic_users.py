@@ -1,5 +1,6 @@
 """Workloads and keys with `dynamic_user` cannot reach each other, and keep their own files."""
 
+import contextlib
 import pathlib
 import random
 
@@ -9,9 +10,10 @@ from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import wait_until
 from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.children.test_runner_features import node_in, works
+from tests.system.e2e.children.test_storage import SQUASHED, Machine, make_directory
 from tests.system.e2e.security.test_authorization import holder
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.timeout(180)]
 
 # Runs each message as a shell script, and replies with its exit code and output.
 SHELL = """
@@ -34,6 +36,12 @@ ANN, BOB = "/v1/services/room/workers/ann", "/v1/services/room/workers/bob"
 APP = "/v1/names/app"
 FIRST_UID = 0x70000000
 STATE = [{"type": "state", "path": "tenants/${BROOD_NAME}"}]
+
+
+@pytest.fixture(autouse=True)
+def require_namespaces():
+    if not works("unshare", "--mount", "--ipc", "setpriv", f"--reuid={FIRST_UID}"):
+        pytest.skip("needs namespaces and the dynamic uids")
 
 
 @pytest.fixture
@@ -165,6 +173,25 @@ def test_a_key_keeps_a_user_that_a_backup_lacks(cluster):
     assert abs(uid_of(cluster, BOB) - uid) > 1_000_000
 
 
+@pytest.mark.cluster(servers=1, agents=0)
+def test_a_key_keeps_its_files_when_it_moves_on_a_share_with_root_squash(cluster):
+    share = make_directory(pathlib.Path(cluster.directory, "share"), 0o1777)
+    with contextlib.ExitStack() as stack:
+        for node in ("a", "b"):
+            machine = Machine(cluster, node, SQUASHED)
+            stack.callback(machine.agent.stop)
+            machine.mount(share)
+        directory = {"type": "state", "path": "shared/${BROOD_NAME}", "shared": True}
+        deploy(cluster, "room", directories=[directory])
+        first = shell(cluster, ANN, "echo $BROOD_NODE | tee $STATE_DIRECTORY/f")
+        brood(cluster, "drain", first)
+        assert shell(cluster, ANN, "echo $BROOD_NODE") != first
+        (file,) = share.glob("*/f")
+        script = f"cat /var/lib/shared/{file.relative_to(share)}"
+        assert shell(cluster, ANN, script) == first
+        assert "denied" in attempt(cluster, BOB, script)[1]
+
+
 class Tenants:
     """A workload and two keys, and operations after which each must have its user and its files."""
 
@@ -229,7 +256,6 @@ class Tenants:
     )
 
 
-@pytest.mark.timeout(180)
 @pytest.mark.parameters(rounds=1)
 @pytest.mark.cluster(closed=True, servers=1, agents=0)
 def test_users_and_files_last_through_a_random_sequence(cluster, options, var_lib):
