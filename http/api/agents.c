@@ -116,6 +116,9 @@ static bool check_registration(const char *node, const Brood__AgentRegistration 
                          "'token_key' must be a base64-encoded Ed25519 public key");
     if (registration->witness != NULL && !witness_check(registration->witness, "/witness", fault))
         return false;
+    if (registration->default_user != NULL && strlen(registration->default_user) > LIMIT_USER_BYTES)
+        return fault_set(fault, FAULT_INVALID, "/default_user",
+                         "'default_user' must not exceed %d bytes", LIMIT_USER_BYTES);
     if (!check_platform(registration, fault)) return false;
     return weight_check(registration->weight, fault) &&
            labels_check(node, registration->labels, registration->n_labels, fault);

@@ -234,13 +234,13 @@ bool label_is_platform(const char *key)
 const char *label_arch_of(const char *machine)
 {
     static const struct {
-        const char *pattern, *arch;
+        const char *prefix, *arch;
     } names[] = {
-        {"x86_64", "amd64"}, {"aarch64", "arm64"},       {"i?86", "386"},
-        {"armv*", "arm"},    {"loongarch64", "loong64"},
+        {"x86_64", "amd64"}, {"aarch64", "arm64"},       {"i686", "386"},
+        {"armv", "arm"},     {"loongarch64", "loong64"},
     };
     for (size_t i = 0; i < G_N_ELEMENTS(names); i++)
-        if (g_pattern_match_simple(names[i].pattern, machine)) return names[i].arch;
+        if (g_str_has_prefix(machine, names[i].prefix)) return names[i].arch;
     return machine;
 }
 
