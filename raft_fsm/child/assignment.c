@@ -499,6 +499,7 @@ void child_begin_assignment(struct state *state, struct child_record *next, cons
     shared_string_set(&next->reported_reason, "");
     next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
     next->rare->restart_at_ms = 0;
+    data_search_follow_move(next);
     string_set(&next->rare->move_to, NULL);
     string_set(&next->rare->avoid_node, NULL);
     child_end_overlap(next, node); /* its agent kills the older process first */

@@ -50,6 +50,15 @@ static uint32_t wait_round(const Brood__ChildStatus *status)
     return status->runner != NULL ? status->runner->data_wait_round : 0;
 }
 
+void data_search_follow_move(struct child_record *next)
+{
+    const char *node = next->rare->move_to != NULL ? next->rare->move_to : next->rare->avoid_node;
+    if (!next->spec->has_shared || node == NULL) return;
+    /* The search neither leaves a listed node nor returns to one. */
+    STRINGS_CLEAR(next->rare, nodes_without_data);
+    MESSAGE_APPEND(next->rare, nodes_without_data, g_strdup(node));
+}
+
 bool data_search_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
 {
     return wait_round(status) != child->assigned->data_wait_round;

@@ -16,6 +16,9 @@ char *child_tried_reason(const struct child_record *child, const char *reason);
 /* Only a runner can tell whether a shared directory is mounted. A child that waits for one is
  * therefore moved from node to node. It waits on the last, until its runner begins a new round. */
 
+/* The child is being assigned. The first round does not undo a requested move, so that the request
+ * fails visibly instead of succeeding on a node that was not asked for. */
+void data_search_follow_move(struct child_record *next);
 /* Whether the status of the assigned child begins such a round. */
 bool data_search_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
 /* Stops the child if another node should be tried. `next` is an edited copy that has the status. */

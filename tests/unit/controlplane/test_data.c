@@ -445,6 +445,17 @@ START_TEST(each_node_is_searched_for_a_shared_directory_once_per_round)
 }
 END_TEST
 
+START_TEST(a_move_to_a_node_without_the_share_is_not_undone_in_the_first_round)
+{
+    start_on_n1(SHARED_DIRECTORY);
+    must(move(_i == 0 ? "n2" : NULL, false));
+    ends();
+    ck_assert_str_eq(place(), "n2");
+    ck_assert_str_eq(misses_data(0), "n2");
+    ck_assert_str_eq(misses_data(1), "n1");
+}
+END_TEST
+
 START_TEST(an_event_reports_data_left_behind_by_an_unbound_child)
 {
     start_on_n1(_i == 2 ? STATE_DIRECTORY "," BOUND(false) : BOUND(false));
@@ -632,6 +643,8 @@ TCase *data_tests(void)
     tcase_add_test(tests, a_replica_of_a_per_node_service_waits_on_a_reinstalled_node);
     tcase_add_test(tests, a_child_on_shared_storage_fails_over_only_after_a_confirmed_death);
     tcase_add_test(tests, each_node_is_searched_for_a_shared_directory_once_per_round);
+    tcase_add_loop_test(tests, a_move_to_a_node_without_the_share_is_not_undone_in_the_first_round,
+                        0, 2);
     tcase_add_test(tests, marks_reach_the_next_epoch_until_it_is_rebound);
     tcase_add_loop_test(tests, an_event_reports_data_left_behind_by_an_unbound_child, 0, 3);
     tcase_add_test(tests, a_recovery_learns_of_a_rebind_that_the_copy_has_missed);

@@ -131,6 +131,7 @@ def test_a_child_starts_only_where_its_shared_directory_is_mounted(cluster, star
     assert "data_left_behind" not in [event["type"] for event in cluster.events()]
     assert "storage_undeclared" not in cluster.problems()
 
+    cluster.wait_state("db", "running")
     brood(cluster, "child", "move", "db", "b", "--rebind", "--no-wait")
     wait_starts(wrong / "db", "b")
 
