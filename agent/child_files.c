@@ -128,7 +128,7 @@ static void remove_directories(void *argument)
     g_autofree char *mark = launch_owner_mark(data);
     g_autoptr(GError) error = NULL;
     if (job->done == NULL) {
-        if (rmdir(data) == 0) rmdir(mark);
+        if (rmdir(data) == 0) unlink(mark);
         if (has_expired(job, logs)) folder_remove(logs, &error);
     } else if (folder_remove(deleted, &error)) {
         int cause = rename(data, deleted) == 0 ? 0 : errno;
@@ -136,7 +136,7 @@ static void remove_directories(void *argument)
         else if (cause != 0 && access(logs, F_OK) != 0)
             fault_set(&job->fault, FAULT_NOT_FOUND, "",
                       "no data directory or output of '%s' was found", job->name);
-        if (error == NULL) rmdir(mark);
+        if (error == NULL) unlink(mark);
         if (error == NULL && folder_remove(deleted, &error)) folder_remove(logs, &error);
     }
     tenancy_forget(data);

@@ -223,15 +223,14 @@ struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct acc
     return wanted;
 }
 
-/* Uses ownership_change, so that the change can be reverted. The caller's chown reports any error.
- */
+/* Records the change, so that it can be reverted. The caller's chown reports any error. */
 static void give_empty_directory(const char *path, const struct warden_start *start)
 {
     struct ownership wanted = {.uid = start->uid, .gid = start->gid};
     g_strlcpy(wanted.holder, start->identity.name, sizeof wanted.holder);
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return;
-    ownership_change(directory, &wanted);
+    ownership_give_empty(directory, &wanted);
     close(directory);
 }
 
@@ -249,6 +248,18 @@ char *launch_owner_mark(const char *path)
 {
     g_autofree char *parent = g_path_get_dirname(path), *name = g_path_get_basename(path);
     return g_build_filename(parent, ".given", name, NULL);
+}
+
+/* Nearly every first start makes a mark, and allocating an inode is slow. Marks are therefore hard
+ * links to one empty file, as far as the file system allows. */
+static bool make_mark(const char *mark)
+{
+    g_autofree char *parent = g_path_get_dirname(mark);
+    g_autofree char *original = g_build_filename(parent, ".empty", NULL);
+    if (link(original, mark) == 0 || errno == EEXIST) return true;
+    if (g_mkdir_with_parents(parent, 0711) != 0) return false;
+    mknod(original, S_IFREG | 0600, 0); /* for later marks */
+    return mknod(mark, S_IFREG | 0600, 0) == 0;
 }
 
 /* The directory outlives its child, and any token can reuse a free name. So this fails if the
@@ -273,8 +284,11 @@ static bool data_directory_claim(const char *path, const struct warden_start *st
         return false;
     }
     if (gives == was_given) return true;
-    return (gives ? g_mkdir_with_parents(mark, 0711) : rmdir(mark)) == 0 ||
-           fail_directory(path, failure);
+    bool done;
+    if (gives) done = make_mark(mark);
+    else done = unlink(mark) == 0;
+    if (!done) return fail_directory(path, failure);
+    return true;
 }
 
 static bool make_with_parents(const char *path)
@@ -355,7 +369,6 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
                              g_strerror(cause));
         return false;
     }
-    if (start->uid == 0 && start->gid == 0) return true; /* it may have given the directory away */
     if (start->uid == 0 && start->gid == 0) return true; /* see launch_owner_mark */
     bool is_own = status.st_uid == start->uid && status.st_gid == start->gid;
     if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM)

@@ -49,7 +49,7 @@ void launch_release(struct launch *launch, const char *name);
 char *launch_data_directory(const struct launch *launch, const char *name);
 /* The agent's own data directory, borrowed. */
 const char *launch_agent_directory(const struct launch *launch);
-/* The directory that records a change of owner of the data directory `path`. For g_free. */
+/* The file that records a change of owner of the data directory `path`. For g_free. */
 char *launch_owner_mark(const char *path);
 /* Returns the required owner of that directory. */
 struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account);

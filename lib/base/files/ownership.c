@@ -171,3 +171,9 @@ bool ownership_change(int directory, const struct ownership *wanted)
     errno = earlier != 0 ? earlier : error;
     return errno == 0;
 }
+
+bool ownership_give_empty(int directory, const struct ownership *wanted)
+{
+    note_write(directory, wanted, true);
+    return fchown(directory, wanted->uid, wanted->gid) == 0;
+}

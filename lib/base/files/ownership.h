@@ -31,5 +31,7 @@ bool ownership_differs(int directory, const struct ownership *wanted);
 /* Changes as much as it can, and the directory itself last. False, with errno set to the first
  * error, if something has kept its owner because of an error. */
 bool ownership_change(int directory, const struct ownership *wanted);
+/* The same, but faster, for a directory that the caller has just created. */
+bool ownership_give_empty(int directory, const struct ownership *wanted);
 
 #endif
