@@ -10,7 +10,6 @@
 #include "http/reading.h"
 #include "http/response.h"
 #include "http/waiting.h"
-#include "lib/base/message.h"
 #include "lib/httpd/connections.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/auth/secrets.h"

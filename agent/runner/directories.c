@@ -21,7 +21,6 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#define CHILD_ATTRIBUTE "trusted.brood.child" /* for whom a relocated directory was created */
 #define UID_COUNT ((off_t)1 << 32)
 #define LOCK_FILE "/run/brood-directories.lock"
 
@@ -41,6 +40,19 @@ static char *path_of_key(const struct exec_context *context, const Brood__Direct
     return g_strndup(directory->path, (gsize)(strchrnul(found, '/') - directory->path));
 }
 
+/* Whether the relocated directory `name` was created for a child with another name. Its stamp does
+ * not prove the opposite, because any key can stamp a path that is still unused. */
+static bool is_of_other_child(const struct exec_context *context, int parent, const char *name)
+{
+    int opened = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (opened < 0) return false;
+    char creator[128] = "";
+    ssize_t size = fgetxattr(opened, DIRECTORY_CHILD_ATTRIBUTE, creator, sizeof creator - 1);
+    close(opened);
+    g_autofree char *own = g_strconcat(context->spec->name, "@", NULL);
+    return size > 0 && !g_str_has_prefix(creator, own);
+}
+
 /* Creates nothing if the parent is missing, since its disk may not be mounted. False with errno. */
 static bool claim_for_key(const struct exec_context *context, const Brood__Directory *directory,
                           const char *path)
@@ -48,6 +60,10 @@ static bool claim_for_key(const struct exec_context *context, const Brood__Direc
     g_autofree char *name = g_path_get_basename(path);
     int parent = directory_open_parent(context, directory, path);
     if (parent < 0) return errno == ENOENT;
+    if (directory_is_relocated(context, directory) && is_of_other_child(context, parent, name)) {
+        close(parent);
+        return true; /* check_relocated decides whether it may be shared */
+    }
     bool as_child = directory_is_left_to_user(context, directory) || file_user_is_denied(parent);
     file_user_select(context->order, as_child);
     bool claimed = tenancy_claim(parent, name, context->spec->name, context->order->key_index);
@@ -180,13 +196,22 @@ static bool is_usable_as_found(const struct making *making)
 
 static bool refuse_foreign(const struct making *making)
 {
-    bool may_opt_in = making->context->order->uid == 0;
     *making->failure = start_failure_of(
         BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
         "directory '%.200s' belongs to uid %u, not to the child's user (uid %u), and a confined "
-        "directory is not taken over; use a different path, or %s",
-        making->path, (unsigned)making->found.st_uid, making->context->order->uid,
-        may_opt_in ? "set 'confined: true' to share it" : "change its owner on the node");
+        "directory is not taken over; use a different path, or change its owner on the node",
+        making->path, (unsigned)making->found.st_uid, making->context->order->uid);
+    return false;
+}
+
+/* Any deploy token can put files there, even if the directory itself belongs to root. */
+static bool refuse_untrusted(const struct making *making)
+{
+    *making->failure = start_failure_of(
+        BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
+        "directory '%.200s' may contain files of unprivileged children; use a different path, or "
+        "set 'confined: true' to share it",
+        making->path);
     return false;
 }
 
@@ -199,23 +224,24 @@ static bool check_relocated(struct making *making)
     bool is_replica = order->spec->service != NULL && order->key_index == 0;
     const char *name = is_replica ? order->spec->service : order->spec->name;
     g_autofree char *child = g_strdup_printf("%s@%" G_GUINT64_FORMAT, name, order->create_index);
-    making->is_new = making->found.st_uid == 0 &&
+    making->is_new = making->directory->confined && making->found.st_uid == 0 &&
                      (making->found.st_mode & ACCESSPERMS) == DIRECTORY_MODE_UNFINISHED;
     if (making->is_new) {
         /* Without the attribute, a later change of the user is refused. */
-        fsetxattr(making->opened, CHILD_ATTRIBUTE, child, strlen(child), 0);
+        fsetxattr(making->opened, DIRECTORY_CHILD_ATTRIBUTE, child, strlen(child), 0);
         return true;
     }
     char creator[128] = "";
-    fgetxattr(making->opened, CHILD_ATTRIBUTE, creator, sizeof creator - 1);
+    fgetxattr(making->opened, DIRECTORY_CHILD_ATTRIBUTE, creator, sizeof creator - 1);
     if (order->create_index != 0 && strcmp(creator, child) == 0) return true;
+    if (order->uid == 0 && !making->directory->confined) return refuse_untrusted(making);
     if (making->found.st_uid == order->uid) {
         /* A child that is created again with the same user succeeds the removed one. */
         if (order->create_index != 0 && strncmp(creator, child, strlen(name) + 1) == 0)
-            fsetxattr(making->opened, CHILD_ATTRIBUTE, child, strlen(child), 0);
+            fsetxattr(making->opened, DIRECTORY_CHILD_ATTRIBUTE, child, strlen(child), 0);
         return true;
     }
-    if (order->uid == 0 && making->directory->confined) return true;
+    if (order->uid == 0) return true;
     return refuse_foreign(making);
 }
 

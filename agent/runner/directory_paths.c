@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #define RELOCATED "brood-children"
@@ -73,7 +74,8 @@ struct walk {
     const Brood__Directory *directory;
     enum if_missing if_missing;
     bool is_relocated;
-    bool is_new; /* result: the walk has created its last directory */
+    bool is_inside; /* it has entered RELOCATED on the way to a relocated directory */
+    bool is_new;    /* result: the walk has created its last directory */
 };
 
 static struct walk walk_of(const struct exec_context *context, const Brood__Directory *directory,
@@ -95,25 +97,41 @@ static bool create_entry(const struct walk *walk, int parent, const char *name, 
     return mkdirat(parent, name, mode) == 0;
 }
 
-/* Whether a relocated directory may be below this one, which must not be another user's. */
-static bool may_contain(const struct walk *walk, const struct stat *parent)
+/* Whether brood has created it for a child, and not merely as a parent. True if that is unknown. */
+static bool is_of_child(int directory)
 {
-    uid_t uid = walk->context->order->uid;
-    if (uid == 0 || parent->st_uid == uid) return true;
-    return parent->st_uid == 0 && (parent->st_mode & S_IXOTH) != 0;
+    int opened = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (opened < 0) return true;
+    ssize_t size = fgetxattr(opened, DIRECTORY_CHILD_ATTRIBUTE, NULL, 0);
+    close(opened);
+    return size >= 0;
 }
 
-/* Follows a symbolic link only in a directory that no other user can write to. */
+/* Whether a relocated directory may be below this one, which must not be another user's, nor that
+ * of a child that runs as root. */
+static bool may_contain(const struct walk *walk, int parent, const struct stat *status)
+{
+    uid_t uid = walk->context->order->uid;
+    if (uid == 0 || status->st_uid == uid) return true;
+    if (status->st_uid != 0 || (status->st_mode & S_IXOTH) == 0) return false;
+    /* All directories of this type are root's, and the child cannot write to its own. */
+    if (walk->directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION) return true;
+    return !is_of_child(parent);
+}
+
+/* Follows a symbolic link only in a directory that no other user can write to. Inside RELOCATED it
+ * follows none, because even a directory of root may have been a child's before. */
 static int descend(struct walk *walk, int parent, const char *name, mode_t mode)
 {
     struct stat status;
     if (fstat(parent, &status) != 0) return -1;
-    if (walk->is_relocated && !may_contain(walk, &status)) {
+    if (walk->is_relocated && !may_contain(walk, parent, &status)) {
         errno = EACCES;
         return -1;
     }
     bool is_trusted = status.st_uid == geteuid() && (status.st_mode & (S_IWGRP | S_IWOTH)) == 0;
-    int flags = is_trusted ? O_PATH : O_PATH | O_NOFOLLOW;
+    int flags = is_trusted && !walk->is_inside ? O_PATH : O_PATH | O_NOFOLLOW;
+    if (walk->is_relocated && strcmp(name, RELOCATED) == 0) walk->is_inside = true;
     walk->is_new = false;
     int next = file_user_open_directory(walk->context->order, parent, name, flags);
     if (next >= 0 || errno != ENOENT || walk->if_missing != MISSING_IS_CREATED) return next;

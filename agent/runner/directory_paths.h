@@ -11,6 +11,8 @@
 
 /* The mode of a relocated directory between its creation and its first change of owner. */
 #define DIRECTORY_MODE_UNFINISHED 0
+/* The extended attribute that says for whom a relocated directory was created. */
+#define DIRECTORY_CHILD_ATTRIBUTE "trusted.brood.child"
 
 /* In all functions, `directory` is an element of the context's spec. */
 bool directory_is_relocated(const struct exec_context *context, const Brood__Directory *directory);

@@ -4,6 +4,7 @@
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
+#include <sys/stat.h>
 
 /* The pending and the present spec of a workload, if it has them. For g_ptr_array_unref. */
 static GPtrArray *stored_specs(const struct state *state, const char *name)
@@ -49,15 +50,24 @@ void directories_confine(const struct state *state, const Brood__Token *token,
     }
 }
 
+/* The node cannot tell such directories apart by their owner, so this could be a way to add files
+ * to the configuration of another workload. */
+static bool is_writable_configuration(const Brood__Directory *directory)
+{
+    if (directory->type != BROOD__DIRECTORY__TYPE__CONFIGURATION) return false;
+    if (directory->mode == NULL) return false;
+    return (g_ascii_strtoull(directory->mode, NULL, 8) & (S_IWGRP | S_IWOTH)) != 0;
+}
+
 const Brood__Directory *directories_find_privileged(const struct state *state,
                                                     const Brood__ChildSpec *spec)
 {
     if (spec->n_directories == 0) return NULL;
     g_autoptr(GPtrArray) specs = stored_specs(state, spec->name);
     EACH_REPEATED (const Brood__Directory, directory, spec, directories) {
-        if (directory->confined) continue;
+        if (directory->confined && !is_writable_configuration(directory)) continue;
         const Brood__Directory *stored = find_stored(specs, directory);
-        if (stored == NULL || stored->confined) return directory;
+        if (stored == NULL || stored->confined != directory->confined) return directory;
     }
     return NULL;
 }

@@ -251,7 +251,8 @@ static bool may_take_directories(struct trial *trial, const Brood__ChildSpec *sp
     return fault_set(
         trial->fault, FAULT_FORBIDDEN, "/directories",
         "permission denied: the token '%s' lacks the right 'deploy' as the user 'root' "
-        "for the child '%s': it may add only confined directories",
+        "for the child '%s': it may add only confined directories, and no writable configuration "
+        "directory",
         trial->token->name, spec->name);
 }
 

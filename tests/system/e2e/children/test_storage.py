@@ -238,3 +238,37 @@ def test_a_token_without_root_takes_no_directory_from_others(cluster, start_node
 
     for name in ("victim", "new"):
         cluster.put(writer(name, "victim", confined=False), wait=None, headers=token, status=403)
+
+
+@pytest.mark.cluster(servers=1, agents=0, closed=True)
+def test_a_token_without_root_plants_no_files_for_root(cluster, start_node):
+    node = start_node("a")
+    token = deploy_token(cluster, USER)
+    root = pwd.getpwnam("root")
+    relocated = node.state / "brood-children"
+
+    def assert_refused(spec, **options):
+        cluster.put(spec, wait=None, **options)
+        assert cluster.wait_state(spec["name"], "failed")["failure"] == "bad_directory"
+
+    # Before the root child exists.
+    cluster.put(writer("early", "tool/plugins"), headers=token)
+    wait_starts(relocated / "tool/plugins", "a")
+    assert_refused(writer("tool", "tool", root))
+    cluster.put(writer("backup", "tool", root, confined=True))
+    wait_starts(relocated / "tool", "a")
+
+    # Afterwards.
+    cluster.put(writer("server", "server", root, confined=True, mode="0755"))
+    wait_starts(relocated / "server", "a")
+    assert_refused(writer("late", "server/plugins"), headers=token)
+    assert not (relocated / "server/plugins").exists()
+
+    system = make_directory(node.state / "system")
+    (relocated / "tool/link").symlink_to("../../system")
+    assert_refused(writer("linked", "tool/link/new"), headers=token)
+    assert not any(system.iterdir())
+
+    spec = writer("settings", "server/conf.d", type="configuration", mode="0777")
+    spec["placement"] = {"require": ["node==absent"]}  # /etc is the machine's own
+    cluster.put(spec, wait=None, headers=token, status=403)

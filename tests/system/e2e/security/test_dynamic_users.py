@@ -192,6 +192,23 @@ def test_a_key_keeps_its_files_when_it_moves_on_a_share_with_root_squash(cluster
         assert "denied" in attempt(cluster, BOB, script)[1]
 
 
+@pytest.mark.cluster(servers=1, agents=0)
+def test_a_key_does_not_set_aside_the_directory_of_another_workload(cluster, var_lib):
+    deploy(cluster, "room")
+    name = shell(cluster, ANN, "echo $BROOD_NAME")
+    confined = {**STATE[0], "confined": True}
+    deploy(cluster, "app", directories=[{**confined, "path": f"tenants/{name}"}])
+    shell(cluster, APP, "touch $STATE_DIRECTORY/f")
+    # A deleted key has left this stamp, but failed before it created the directory.
+    tenants = var_lib / "brood-children/tenants"
+    (tenants / f".{name}@").symlink_to(f"{name}@1")
+    brood(cluster, "rm", "room", "--purge")
+    deploy(cluster, "room", directories=[confined])
+    refusal = cluster.api("PUT", ANN, status=503, timeout=70)
+    assert "belongs to uid" in refusal["detail"]
+    assert (tenants / name / "f").exists()
+
+
 class Tenants:
     """A workload and two keys, and operations after which each must have its user and its files."""
 
