@@ -3,7 +3,6 @@ scenario gets one with `@pytest.mark.cluster(kind=ManagedCluster)`."""
 
 import os
 import pathlib
-import shutil
 import ssl
 import subprocess
 
