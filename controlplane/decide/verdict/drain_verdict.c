@@ -141,6 +141,21 @@ static void review_stop(struct judgement *judgement, const struct event *event)
         judge_last_stop(judgement, child);
 }
 
+/* A child with a shared directory has found a node only when it runs there, and may try several. */
+static void review_data_search(struct judgement *judgement, const struct event *event)
+{
+    const char *node = judgement->expected->name;
+    if (event->topic != BROOD__EVENT__TOPIC__CHILD || g_strcmp0(event->node, node) != 0) return;
+    const struct child_record *child = state_child(judgement->state, event->name);
+    if (child == NULL || !child->spec->has_shared || !child_wants_to_run(child)) return;
+    if (child_awaits_data(child))
+        judgement_find(judgement, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
+                       "%s is empty, but %s cannot start: %s", node, child->name, child->reason);
+    else if (is_on_its_way(child) || child_waiting_for(child) == WAITING_FOR(PLACEMENT))
+        judgement_find(judgement, OUTCOME(PENDING), 0, "%s has not started on another node yet",
+                       child->name);
+}
+
 /* Every child has to be examined only if the events no longer cover the whole drain. */
 static struct record_walk walk_evicted(const struct state *state, uint64_t since)
 {
@@ -156,7 +171,10 @@ static void review_events(struct judgement *judgement, bool is_empty)
     uint64_t at = events_after(ring, MAX(expected->since, 1) - 1);
     for (; at < events_end_position(ring); at++) {
         const struct event *event = events_at(ring, at);
-        if (is_empty) review_stop(judgement, event);
+        if (is_empty) {
+            review_stop(judgement, event);
+            review_data_search(judgement, event);
+        }
         if (event->topic != BROOD__EVENT__TOPIC__NODE || strcmp(event->name, expected->name) != 0)
             continue;
         bool interrupts = strcmp(event->type, "job_interrupted") == 0;

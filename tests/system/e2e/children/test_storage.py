@@ -125,7 +125,8 @@ def test_a_child_starts_only_where_its_shared_directory_is_mounted(cluster, star
     wrong = make_directory(pathlib.Path(cluster.directory, "wrong"))
     start_node("b").mount(wrong)
     start_node("c").mount(share)
-    brood(cluster, "drain", "a", "--no-wait")
+    brood(cluster, "drain", "a")
+    assert cluster.child("db")["node"] == "c"
     wait_starts(share / "db", "a", "a", "c")
     assert not any(wrong.iterdir())
     assert "data_left_behind" not in [event["type"] for event in cluster.events()]
@@ -134,6 +135,10 @@ def test_a_child_starts_only_where_its_shared_directory_is_mounted(cluster, star
     cluster.wait_state("db", "running")
     brood(cluster, "child", "move", "db", "b", "--rebind", "--no-wait")
     wait_starts(wrong / "db", "b")
+
+    cluster.wait_state("db", "running")
+    drain = cluster.run("drain", "b")
+    assert drain.returncode == 5 and "data is missing" in drain.stderr, drain
 
 
 @pytest.mark.cluster(servers=1, agents=0)
