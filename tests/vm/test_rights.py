@@ -148,7 +148,7 @@ def test_two_keys_with_their_own_users_cannot_reach_each_others_data(cluster):
         dynamic_user=True,
         channel=True,
         command=["python3", "-c", WORKER],
-        directories=[{"type": "state", "path": "notes/${BROOD_KEY}"}],
+        directories=[{"type": "state", "path": "notes/${BROOD_NAME}"}],
         secrets={"PASSWORD": SECRET},
     )
     attempts = {}
