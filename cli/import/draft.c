@@ -211,6 +211,10 @@ void draft_note_inherited(struct draft *child)
     draft_lose(child, LOSS_NOTE, "environment",
                "the program no longer inherits the environment of its former "
                "supervisor; pass variables with --env NAME");
+}
+
+void draft_note_default_user(struct draft *child)
+{
     if (json_member(child->spec, "user") != NULL) return;
     draft_lose(child, LOSS_NOTE, "user",
                "the program ran as whoever started its supervisor, and now runs as the node's "

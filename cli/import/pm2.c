@@ -172,6 +172,7 @@ static void convert_environment(struct draft *child, const cJSON *app, int insta
             text_format(import, "%d", instance));
     draft_set(child, "env", env, "env, and the variables that pm2 adds for the instance");
     draft_note_inherited(child);
+    draft_note_default_user(child);
 }
 
 /* pm2 counts the runs shorter than min_uptime, but only for max_restarts * min_uptime. */

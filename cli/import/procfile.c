@@ -130,6 +130,7 @@ static void read_type(struct import *import, const char *type, const char *comma
         draft_set_text(child, "restart", "permanent", "as in foreman's exports");
         draft_set_number(child, "shutdown_ms", 5000, "foreman's default");
         draft_note_inherited(child);
+        draft_note_default_user(child);
         if (count == 0) draft_leave_out(child, "formation");
         if (strcmp(type, "release") == 0) convert_release(child);
     }

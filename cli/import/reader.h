@@ -136,6 +136,8 @@ void draft_note_once(struct draft *child, const char *key);
 /* For a service that is a job only because its supervisor does not restart it. */
 void draft_note_taken_for_job(struct draft *child, const char *key);
 void draft_note_inherited(struct draft *child);
+/* For a source that implies no user. Does nothing if `user` has been set. */
+void draft_note_default_user(struct draft *child);
 /* Writes out `user: root` unless the child has a user, because brood's default is unprivileged. */
 void draft_default_to_root(struct draft *child, const char *why);
 /* Returns whether to keep a default of the source that differs from brood's (--defaults). If not,

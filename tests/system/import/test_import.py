@@ -336,6 +336,20 @@ def test_a_timer_or_path_unit_is_imported_or_reported(
     expect(good, f"exit code {done.returncode}\n{output}")
 
 
+@pytest.mark.parametrize(
+    "name, text, user",
+    [
+        ("supervisord.conf", "[program:a]\ncommand=/bin/true\n", "root"),
+        ("Procfile", "a: /bin/true\n", None),
+    ],
+)
+def test_the_default_user_is_announced_only_where_it_applies(brood, directory, name, text, user):
+    pathlib.Path(directory, name).write_text(text)
+    done = run_import(brood, directory, "-o", "json", name)
+    assert json.loads(done.stdout)["children"][0].get("user") == user
+    assert ("default user" in done.stderr) == (user is None)
+
+
 @pytest.mark.parametrize("name, wanted", [("unknown-name", (True, None)), ("root", (None, "root"))])
 def test_a_dynamic_user_is_kept_unless_its_account_exists(brood, directory, name, wanted):
     unit = f"[Service]\nExecStart=/bin/true\nDynamicUser=yes\nUser={name}\n"
