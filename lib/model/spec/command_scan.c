@@ -19,7 +19,8 @@ static bool is_wrapper(const char *name)
                     "then", "elif", "else", "while", "until", "do", "exec", "eval", "export",
                     "command", "time", "env", "sudo", "doas", "setpriv", "chpst", "nice", "ionice",
                     "nohup", "setsid", "stdbuf", "prlimit", "nsenter", "unshare", "xargs", "tini",
-                    "dumb-init", "chronic", "systemd-cat", "systemd-run", "systemd-inhibit");
+                    "dumb-init", "chronic", "systemd-cat", "systemd-run", "systemd-inhibit", "k3s",
+                    "k0s", "microk8s");
 }
 
 /* Likewise, but one more argument precedes the command. */

@@ -9,6 +9,7 @@
 
 struct run_options {
     bool detaches, publishes, passes_channel, mounts_data, mounts_other, has_env_file;
+    bool stays_in_cgroup;
     GHashTable *variables; /* the names of --env=NAME */
     GPtrArray *prefixes;   /* those of --env=PREFIX* */
 };
@@ -48,6 +49,8 @@ static void note_option(struct run_options *options, const char *name, const cha
     if (IS_AMONG(name, "--preserve-fds", "--preserve-fd")) options->passes_channel = true;
     if (IS_AMONG(name, "-e", "--env")) note_variable(options, value);
     if (IS_AMONG(name, "--env-host")) note_variable(options, "*");
+    if (IS_AMONG(name, "--cgroups"))
+        options->stays_in_cgroup = IS_AMONG(value, "split", "disabled");
     if (IS_AMONG(name, "--env-file")) options->has_env_file = true;
     if (IS_AMONG(name, "-v", "--volume", "--mount")) {
         if (strstr(value, "BROOD_DATA_DIR") != NULL) options->mounts_data = true;
@@ -152,6 +155,11 @@ void podman_run_warn(const Brood__ChildSpec *spec, char *const *arguments, size_
             "the spec's directories are not mounted in the container" SEE_RECIPE);
     warn_if(spec->channel && !options.passes_channel, warnings,
             "the channel does not reach the container; add --preserve-fds=1");
+    const Brood__Limits *limits = spec->limits;
+    bool is_limited =
+        limits != NULL && (limits->has_memory_bytes || limits->has_cpu_millis || limits->has_pids);
+    warn_if(is_limited && !options.stays_in_cgroup, warnings,
+            "'limits' are not enforced for the container; add --cgroups=split");
     bool cleans_up = spec->hooks != NULL && spec->hooks->n_after_stop > 0;
     warn_if(options.publishes && !cleans_up, warnings,
             "a killed container's published ports stay forwarded unless an 'after_stop' hook "

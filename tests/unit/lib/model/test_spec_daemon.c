@@ -106,6 +106,8 @@ static const struct {
     {"docker-compose --verbose up", true},
     {"docker service create app", true},
     {"nerdctl -n a run app", true},
+    {"k3s ctr run app", true},
+    {"k3s server --docker", false},
     {"ctr -n a tasks start app", true},
     {"podman --remote run app", true},
     {"podman --url=unix:///a run app", true},
@@ -172,6 +174,8 @@ static const char *const warned[][3] = {
     {"podman run app", ",'channel':true", "--preserve-fds"},
     {"podman run -p 80:80 app", "", "after_stop"},
     {"podman run -p 80:80 app", ",'hooks':{'after_stop':[{'command':['a']}]}", NULL},
+    {"podman run app", ",'limits':{'pids':9}", "not enforced"},
+    {"podman run --cgroups split app", ",'limits':{'pids':9}", NULL},
     {"podman run - -e", "", NULL},
 };
 
