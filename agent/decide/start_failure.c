@@ -113,6 +113,16 @@ static bool runs_artifact(const Brood__ChildSpec *spec)
     return spec->n_command > 0 && artifacts_hold_path(spec, spec->command[0]);
 }
 
+#define PRIVATE_TMP_HINT                                                                           \
+    "; with 'dynamic_user' or 'private_tmp', a child has its own /tmp and /var/tmp"
+
+/* Whether a file may be missing only for the child. `path` may be NULL. */
+static bool is_in_private_tmp(const Brood__ChildSpec *spec, const char *path)
+{
+    if (path == NULL || spec->sandbox == NULL || !spec->sandbox->private_tmp) return false;
+    return g_str_has_prefix(path, "/tmp/") || g_str_has_prefix(path, "/var/tmp/");
+}
+
 struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enum warden_step step,
                                                int error_number)
 {
@@ -129,6 +139,9 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
                 "cannot enter the agent's data directory or one of its parents)",
                 spec->command[0]);
         }
+        if (error_number == ENOENT && spec->n_command > 0 &&
+            is_in_private_tmp(spec, spec->command[0]))
+            return start_failure_of_missing(spec, "not found" PRIVATE_TMP_HINT);
         return from_exec(spec->n_command > 0 ? spec->command[0] : "", spec->cwd, error_number);
     case WARDEN_STEP_USER:
         if (spec->user == NULL)
@@ -138,8 +151,9 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
                                 "cannot switch to user '%s': %s", spec->user, why);
     case WARDEN_STEP_DIRECTORY:
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
-                                "cannot enter the working directory '%s': %s",
-                                spec->cwd != NULL ? spec->cwd : "/", why);
+                                "cannot enter the working directory '%s': %s%s",
+                                spec->cwd != NULL ? spec->cwd : "/", why,
+                                is_in_private_tmp(spec, spec->cwd) ? PRIVATE_TMP_HINT : "");
     case WARDEN_STEP_LIMITS: return from_limits(spec->limits, why);
     case WARDEN_STEP_CGROUP:
         return start_failure_of(other, true, "cannot create the cgroup: %s", why);

@@ -9,7 +9,9 @@
  * use. */
 #include "agent/runner/directory_paths.h"
 #include "agent/runner/file_user.h"
+#include "agent/runner/state_marks.h"
 #include "lib/base/each.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/ownership.h"
 #include "lib/base/files/tenancy.h"
@@ -265,10 +267,31 @@ static bool give_contents(const struct making *making, const struct ownership *w
     return true;
 }
 
+/* A backup job whose spec merely lacks `user` must not give a database's files to the default user,
+ * under which any deploy token can run programs. */
+static bool is_job_on_foreign_data(const struct making *making)
+{
+    const struct exec_context *context = making->context;
+    if (context->spec->restart != BROOD__RESTART_POLICY__TEMPORARY) return false;
+    if (context->spec->user != NULL || context->order->uid == 0) return false;
+    if (making->directory->type != BROOD__DIRECTORY__TYPE__STATE) return false;
+    if (making->found.st_uid == context->order->uid) return false;
+    if (state_marks_include(context, making->directory)) return false;
+    return directory_has_files(making->opened, ".");
+}
+
 static bool set_owner(const struct making *making)
 {
     if (making->directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION) return true;
     if (making->directory->shared && is_usable_as_found(making)) return true;
+    if (is_job_on_foreign_data(making)) {
+        *making->failure = start_failure_of(
+            BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
+            "directory '%.200s' has files of uid %u, and a job without 'user' (here uid %u) does "
+            "not take them over; set 'user' to their owner or to root",
+            making->path, (unsigned)making->found.st_uid, making->context->order->uid);
+        return false;
+    }
     struct ownership wanted = wanted_ownership(making->context);
     if (geteuid() == 0) {
         if (!give_contents(making, &wanted)) return false;

@@ -192,6 +192,23 @@ int directory_open_parent(const struct exec_context *context, const Brood__Direc
     return walk_to(&walk, inside);
 }
 
+/* Whether the directory's path, or a leading part of it, names a mount point. A link to an unused
+ * mount point, such as /srv/nfs, does not, even if /srv is a file system of its own. */
+static bool names_mount_point(struct walk *walk)
+{
+    const char *path = walk->directory->path;
+    for (size_t size = 1; size <= strlen(path); size++) {
+        if (path[size] != '/' && path[size] != '\0') continue;
+        g_autofree char *part = g_strndup(path, size);
+        int place = walk_to(walk, part);
+        if (place < 0) return false;
+        bool is_top = mount_is_top(place);
+        close(place);
+        if (is_top) return true;
+    }
+    return false;
+}
+
 enum storage directory_storage(const struct exec_context *context,
                                const Brood__Directory *directory)
 {
@@ -205,6 +222,8 @@ enum storage directory_storage(const struct exec_context *context,
     else if (mount_is_separate(nearest, top) && mount_is_separate(nearest, base))
         storage = STORAGE_MOUNTED;
     close(nearest);
+    if (storage == STORAGE_MOUNTED && directory->shared && !names_mount_point(&walk))
+        return STORAGE_SYSTEM;
     return storage;
 }
 

@@ -24,6 +24,11 @@ struct place {
     uint32_t hash;
 };
 
+static uint32_t hash_of_state(const Brood__Directory *directory)
+{
+    return (uint32_t)hash_pair("state", directory->path);
+}
+
 /* Fills `places`, which has room for DATA_MARKS_MAX, and returns their number. */
 static size_t list_places(const Brood__ChildSpec *spec, struct place *places)
 {
@@ -31,8 +36,7 @@ static size_t list_places(const Brood__ChildSpec *spec, struct place *places)
     for (size_t i = 0; i < spec->n_directories; i++) {
         const Brood__Directory *directory = spec->directories[i];
         if (directory->type == BROOD__DIRECTORY__TYPE__STATE)
-            places[count++] =
-                (struct place){directory, (uint32_t)hash_pair("state", directory->path)};
+            places[count++] = (struct place){directory, hash_of_state(directory)};
     }
     if (count > 0 || spec_is_bound(spec))
         places[count++] = (struct place){NULL, (uint32_t)hash_pair("data", "")};
@@ -77,6 +81,12 @@ static Brood__DataMark *find_mark(Brood__DataMark *const *marks, size_t count, u
     for (size_t i = 0; i < count; i++)
         if (marks[i]->path_hash == hash) return marks[i];
     return NULL;
+}
+
+bool state_marks_include(const struct exec_context *context, const Brood__Directory *directory)
+{
+    const Brood__RunnerOrder *order = context->order;
+    return find_mark(order->marks, order->n_marks, hash_of_state(directory)) != NULL;
 }
 
 /* The mark that the directory must have; NULL if any directory will do. Every child has a

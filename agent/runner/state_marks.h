@@ -9,6 +9,8 @@
 
 #include "agent/runner/exec_context.h"
 
+/* Whether an earlier start of this child has used a state directory with this path. */
+bool state_marks_include(const struct exec_context *context, const Brood__Directory *directory);
 /* NULL if the storage of all shared directories is mounted. Otherwise a reason, for g_free. This
  * needs no mark, so it also protects the first start. Changes nothing. */
 char *state_marks_find_unmounted(const struct exec_context *context);

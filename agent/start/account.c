@@ -4,6 +4,7 @@
 #include "lib/base/error.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/dynamic_user.h"
+#include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <grp.h>
 #include <pwd.h>
@@ -84,6 +85,14 @@ static bool find(const char *user, struct account *account, struct start_failure
     uint32_t uid = geteuid(), gid;
     bool by_number = name == NULL || read_number(name, &uid);
     int result = find_entry(by_number ? NULL : name, uid, &entry, &buffer, &found);
+    bool is_missing = found == NULL && (result == 0 || is_absent(result));
+    /* `brood init --dir` creates no account, but specs and tokens may still use its name. */
+    if (is_missing && g_strcmp0(name, DEFAULT_USER_NAME) == 0) {
+        uid = DEFAULT_USER_ID;
+        by_number = true;
+        result = find_entry(NULL, uid, &entry, &buffer, &found);
+        if (found != NULL) return refuse(failure, "user", name, 0); /* the id is someone else's */
+    }
     if (found == NULL && user != NULL && (!by_number || (result != 0 && !is_absent(result))))
         return refuse(failure, "user", name, result);
     gid = found != NULL ? found->pw_gid : user == NULL ? getegid() : uid;

@@ -44,3 +44,11 @@ bool mount_is_separate(int file, const char *path)
         return own.stx_mnt_id != other.stx_mnt_id;
     return own.stx_dev_major != other.stx_dev_major || own.stx_dev_minor != other.stx_dev_minor;
 }
+
+bool mount_is_top(int file)
+{
+    struct statx status;
+    if (statx(file, "", AT_EMPTY_PATH, 0, &status) != 0) return true;
+    if ((status.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) == 0) return true;
+    return (status.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+}

@@ -13,4 +13,7 @@ bool mount_is_remote(int file);
  * the placeholder of an automounter does not. False if `file` cannot be examined. */
 bool mount_is_separate(int file, const char *path);
 
+/* Whether it is the top directory of its mount. Also true if the kernel cannot tell. */
+bool mount_is_top(int file);
+
 #endif

@@ -173,6 +173,44 @@ def test_a_shared_directory_works_although_root_cannot_enter_it(cluster, start_n
     wait_problem(cluster, "data_unavailable", "has been emptied")
 
 
+@pytest.mark.cluster(servers=1, agents=0)
+def test_a_link_to_an_unused_mount_point_on_another_disk_is_not_a_share(cluster, start_node):
+    node = start_node("a")
+    make_directory(node.run / "nfs")
+    (node.state / "link").symlink_to("/run/nfs")
+    cluster.put(writer("db", "link/db", shared=True), wait=None)
+    wait_problem(cluster, "data_unavailable", "no file system is mounted")
+    share = make_directory(pathlib.Path(cluster.directory, "share"))
+    node.call("mount", "-n", "--bind", share, "/run/nfs")
+    wait_starts(share / "db", "a")
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_a_job_without_a_user_takes_over_only_its_own_data(cluster, start_node):
+    node = start_node("a")
+    cluster.put(writer("db", "db", pwd.getpwuid(0)))
+    wait_starts(node.state / "db", "a")
+
+    def job(name, user, path):
+        options = ["--attach", "--replace", user, f"--directory=state={path}"]
+        return cluster.run("run", name, *options, "--", "touch", f"/var/lib/{path}/file")
+
+    for _ in range(2):
+        assert "does not take them over" in job("backup", "--dynamic-user", "db").stderr
+    assert (node.state / "db/starts").stat().st_uid == 0
+    for user in ("--user=root", "--dynamic-user"):
+        done = job("report", user, "report")
+        assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_a_file_that_the_private_tmp_hides_is_explained(cluster, start_node):
+    start_node("a")
+    for name, fields in (("a", {"command": ["/tmp/app"]}), ("b", {"cwd": "/var/tmp/app"})):
+        cluster.put({"name": name, "dynamic_user": True, "command": ["true"], **fields}, wait=None)
+        assert "its own /tmp" in cluster.wait_state(name, "failed")["reason"]
+
+
 def deploy_token(cluster, *users):
     options = [f"--user={user.pw_name}" for user in users]
     secret = brood(cluster, "token", "create", users[0].pw_name, "--deploy", "all", *options)

@@ -113,7 +113,9 @@ def test_root_must_be_written_out_by_a_token_that_allows_it(cluster):
         assert words in cluster.run("diff", "-f", "-", stdin=manifest).stdout
     manifest = json.dumps(dict(plain, process={"supplementary_groups": ["adm"]}))
     assert "can take over" in cluster.run("apply", "--dry-run", "-f", "-", stdin=manifest).stderr
-    assert uid_of(cluster.put(plain, headers=weak)) != 0
+    uid = uid_of(cluster.put(plain, headers=weak))
+    assert uid != 0
+    assert uid_of(cluster.put(dict(plain, name="named", user="brood-child"))) == uid
     assert uid_of(cluster.put(dict(plain, name="strong", user="root"))) == 0
     cluster.put(dict(plain, name="strong"), wait=None, status=403, headers=weak)
 
