@@ -53,7 +53,8 @@ def var_lib(cluster):
     directory.chmod(0o755)
     agent = cluster.new_agent("n1")
     agent.arguments[agent.arguments.index("--data-dir") + 1] = "/var/lib/agent"
-    script = 'mount --bind "$0" /var/lib && exec "$@"'
+    # The locks in /run go by path, so they would conflict with those of concurrent tests.
+    script = 'mount --bind "$0" /var/lib && mount -n -t tmpfs -o mode=755 none /run && exec "$@"'
     agent.wrapper = ["unshare", "--mount", "sh", "-c", script, str(directory)]
     agent.start()
     try:
