@@ -44,10 +44,12 @@ static size_t find_start(char *const *arguments, size_t count)
     return count;
 }
 
-/* Whether the words before podman's subcommand make it a client of its service. */
-static bool selects_service(char *const *arguments, size_t count)
+/* Whether podman is a client of its service. `start` is the index of its subcommand. */
+static bool selects_service(char *const *arguments, size_t start, size_t count)
 {
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = start + 1; i < count && arguments[i][0] == '-'; i++)
+        if (strcmp(arguments[i], "--remote") == 0) return true;
+    for (size_t i = 0; i < start; i++) {
         if (strcmp(arguments[i], "--remote=false") == 0) continue;
         g_autofree char *name = g_strndup(arguments[i], strcspn(arguments[i], "="));
         if (IS_AMONG(name, "--remote", "-r", "--url", "--host", "-H", "--connection", "-c",
@@ -71,7 +73,7 @@ static bool note_program(const char *name, char *const *arguments, size_t count,
     if (search->is_hook && strcmp(arguments[start], "exec") == 0) return true;
 
     if (strcmp(name, "podman") != 0 || search->has_remote_variable ||
-        selects_service(arguments, start)) {
+        selects_service(arguments, start, count)) {
         search->has_client = true;
     } else if (strcmp(arguments[start], "run") == 0 && !search->has_podman_run) {
         search->has_podman_run = true;

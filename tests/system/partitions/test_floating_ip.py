@@ -83,7 +83,8 @@ class Trial:
         trap = f'trap "test -e {self.slow_flag} || exit 0" TERM; while '
         expect(recipe.count("while ") == 1, "the recipe has no loop")
         recipe = recipe.replace("192.0.2.10", ADDRESS).replace("while ", trap)
-        done = cluster.run("apply", "--no-wait", "-f", "-", stdin=recipe + "shutdown_ms: 2000\n")
+        # The deployment must end first, because it would blame the revision for the lost nodes.
+        done = cluster.run("apply", "-f", "-", timeout=120, stdin=recipe + "shutdown_ms: 2000\n")
         expect(done.returncode == 0, f"brood apply: {done.stderr}")
 
     def settle(self, after):
@@ -91,7 +92,8 @@ class Trial:
 
         def serves():
             child = self.cluster.child(NAME)
-            is_new = child["state"] == "running" and child["fence"] > after
+            expect(child["state"] == "running", f"{child['state']}: {child['reason']}")
+            is_new = child["fence"] > after
             return is_new and child["node"] in self.sampler.holders() and child
 
         child = wait_until("the address is served", serves, 60 * self.cluster.slow, 0.1)

@@ -130,7 +130,6 @@ def test_every_route_refuses_a_container_that_a_daemon_would_own(cluster):
 
 @pytest.mark.cluster(servers=1, agents=2, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_a_child_that_may_run_twice_is_neither_said_to_be_gone_nor_failed_over(cluster):
-    cluster.disable_witnesses()
     doubt = "may still be running"
     box = {"name": "box", "command": ["sleep", "infinity"], "may_run_twice": True}
     with socket.create_server(("127.0.0.1", 0)) as daemon:
@@ -143,6 +142,7 @@ def test_a_child_that_may_run_twice_is_neither_said_to_be_gone_nor_failed_over(c
     assert doubt in cluster.problems()["child_incident"]
 
     node = cluster.put({**box, "name": "held"})["node"]
+    cluster.disable_witnesses()
     cluster.kill_node(node)
     wait_until("it is held", lambda: f"confirm-dead {node}" in cluster.child("held")["reason"])
     assert cluster.child("held")["node"] == node

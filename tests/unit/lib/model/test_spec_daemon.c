@@ -110,6 +110,7 @@ static const struct {
     {"k3s server --docker", false},
     {"ctr -n a tasks start app", true},
     {"podman --remote run app", true},
+    {"podman run --rm --remote app", true},
     {"podman --url=unix:///a run app", true},
     {"env -i CONTAINER_HOST=unix:///a podman run app", true},
     {"sudo -E -u docker env A='b c' nice -n 5 docker run app", true},
