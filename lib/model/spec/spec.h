@@ -50,7 +50,8 @@ bool spec_uses_notify(const Brood__ChildSpec *spec);
 const char *spec_callee(const Brood__ChildSpec *spec, size_t i, char **supervisor);
 /* Whether the process of an assignment is subject to the fence: `fence` or `auto`. */
 bool spec_ends_with_lease(const Brood__ChildSpec *spec);
-/* The policy of a new assignment: `auto` becomes `hold` for a child that is bound to its data. */
+/* The policy of a new assignment: `auto` becomes `hold` for a child that is bound to its data, has
+ * shared storage or may run twice. */
 Brood__PartitionPolicy spec_partition(const Brood__ChildSpec *spec);
 
 /* Whether it is a state directory on the node's own storage. */

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import expect, process_alive, wait_until
 from tests.system.partitions.machines import cgroup_root, destroy
 
 pytestmark = [pytest.mark.timeout(120)]
