@@ -107,6 +107,9 @@ static bool find(const char *user, struct account *account, struct start_failure
         .groups = {gid},
         .group_count = 1,
     };
+    /* Its children must not share a home, but many programs need a writable one. */
+    if (account->uid == DEFAULT_USER_ID || g_strcmp0(name, DEFAULT_USER_NAME) == 0)
+        g_clear_pointer(&account->home, g_free);
     if (found != NULL && user != NULL) find_groups(account);
     return true;
 }

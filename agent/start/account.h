@@ -13,7 +13,7 @@
 #include <uv.h>
 
 struct account {
-    char *name, *home, *shell; /* a dynamic user has no home of its own: NULL */
+    char *name, *home, *shell; /* `home` is NULL for a dynamic user and for DEFAULT_USER_NAME */
     uint32_t uid, gid, group_count;
     uint32_t groups[WARDEN_GROUPS_MAX];
 };

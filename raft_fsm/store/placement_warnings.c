@@ -180,6 +180,9 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
     if (spec_uses_default_user(spec) && spec_process(spec)->n_supplementary_groups > 0)
         add_once(found, g_strdup("other children of the default user can take over this one, and "
                                  "so gain its supplementary groups; set 'user' or 'dynamic_user'"));
+    if (spec_has_shared_state(spec) && spec->partition == BROOD__PARTITION_POLICY__FENCE)
+        add_once(found, g_strdup("after a failover, delayed writes of the old node can overwrite "
+                                 "the shared directory, unless the program locks its files"));
     struct workload current;
     EACH_REPEATED (const char, name, spec, stop_before)
         if (state_child(survey->state, name) == NULL &&

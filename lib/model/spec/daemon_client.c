@@ -24,7 +24,7 @@ static void note_variable(const char *text, void *data)
 static bool starts_container(const char *previous, const char *word)
 {
     if (strcmp(previous, "service") == 0 && strcmp(word, "create") == 0) return true;
-    return IS_AMONG(word, "run", "start", "restart", "up", "exec", "deploy", "play");
+    return IS_AMONG(word, "run", "start", "restart", "up", "exec", "deploy", "play", "launch");
 }
 
 /* Returns the index of the client's subcommand if that starts a process, and otherwise `count`. */
@@ -64,7 +64,7 @@ static bool note_program(const char *name, char *const *arguments, size_t count,
     struct search *search = data;
     if (strcmp(name, "su") == 0) search->has_su = true;
     if (!IS_AMONG(name, "docker", "docker-compose", "nerdctl", "ctr", "crictl", "podman",
-                  "podman-remote"))
+                  "podman-remote", "kubectl", "incus", "lxc"))
         return false;
 
     size_t start = find_start(arguments, count);

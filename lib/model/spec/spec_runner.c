@@ -158,6 +158,14 @@ static bool check_each(char *const *texts, size_t count, bool (*is_good)(const c
     return true;
 }
 
+/* A child becomes the owner of its directories, and must own nothing of brood's. */
+static bool is_reserved(const char *path)
+{
+    static const char *const reserved[] = {"brood", "brood-agent", "brood-children", NULL};
+    g_autofree char *top = g_strndup(path, strcspn(path, "/"));
+    return g_strv_contains(reserved, top);
+}
+
 static bool check_directory(const Brood__Directory *directory, const struct json_path *at,
                             struct fault *fault)
 {
@@ -165,6 +173,9 @@ static bool check_directory(const Brood__Directory *directory, const struct json
         return json_path_refuse_key(
             at, "path", fault,
             "'path' must be a relative path such as \"redis\", without '.', '..' or ':'");
+    if (is_reserved(directory->path))
+        return json_path_refuse_key(at, "path", fault, "the path '%.64s' is reserved for brood",
+                                    directory->path);
     if (directory->mode != NULL && !is_mode(directory->mode))
         return json_path_refuse_key(at, "mode", fault,
                                     "invalid mode '%.64s': must be 3 or 4 octal digits",

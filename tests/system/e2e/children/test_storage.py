@@ -148,6 +148,8 @@ def test_a_job_finds_the_share_and_an_undeclared_one_is_reported(cluster, start_
     start_node("b").mount(share)
     cluster.put({**writer("job", "shared/job", shared=True), "restart": "temporary"}, wait=None)
     wait_starts(share / "job", "b")
+    fenced = {**writer("log", "shared/log", shared=True), "partition": "fence"}
+    assert "delayed writes" in str(cluster.api("POST", "/v1/apply?dry_run", fenced))
 
     brood(cluster, "node", "cordon", "a")
     cluster.put({**writer("db", "shared/db"), "placement": {"bind_to_data": False}})
@@ -269,7 +271,7 @@ def test_a_token_without_root_takes_no_directory_from_others(cluster, start_node
 
     before = files()
     token = deploy_token(cluster, USER)
-    paths = ["victim", "victim/new", "system", "system/new", "own/link", "brood-children"]
+    paths = ["victim", "victim/new", "system", "system/new", "own/link"]
     attempts = [{"path": path, "type": kind} for kind in ("state", "runtime") for path in paths]
     attempts.append({"path": "shared", "shared": True})
     names = ["victim", *(f"try-{number}" for number in range(1, len(attempts)))]

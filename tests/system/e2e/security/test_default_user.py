@@ -50,11 +50,12 @@ def test_every_command_of_a_spec_runs_without_privileges(cluster):
     notes.mkdir()
     notes.chmod(0o777)
     script = f"""set -e
-        touch "$BROOD_DATA_DIR/$1"
+        test "$HOME" = "$BROOD_DATA_DIR"
+        touch "$HOME/$1"
         test -r "$BROOD_TOKEN_FILE"
         keys=$(grep -rlsa 'PRIVATE.KEY-' {cluster.home(1)} || true)
         test -r {cluster.home(1)}/secrets.key && keys=secrets.key
-        echo $(id -u) $(id -G) $HOME $keys >>{notes}/$1
+        echo $(id -u) $(id -G) $keys >>{notes}/$1
         shift
         exec "$@"
     """
@@ -80,7 +81,7 @@ def test_every_command_of_a_spec_runs_without_privileges(cluster):
     run(cluster, "stop", "hooked")
     wait_until("all have run", lambda: have_run(*hooks, "plain-check", "hooked-check"))
     (line,) = {path.read_text().splitlines()[0] for path in notes.iterdir()}
-    assert re.fullmatch(r"[1-9]\d* [1-9]\d* /", line)
+    assert re.fullmatch(r"[1-9]\d* [1-9]\d*", line)
     assert re.search(rf"^user:? +{default_user(cluster)}$", run(cluster, "show", "plain"), re.M)
 
     secret = str(cluster.home(1) / "secrets.key")
