@@ -714,7 +714,7 @@ static const char *force_name(uint8_t force)
 void limits_in_force_set(Brood__ChildStatus *status, const uint8_t limits[WARDEN_RESOURCES])
 {
     limits_in_force_clear(status);
-    for (size_t i = 0; i < WARDEN_RESOURCES; i++) {
+    for (enum warden_resource i = 0; i < WARDEN_RESOURCES; i++) {
         if (limits[i] == WARDEN_UNLIMITED) continue;
         if (status->limits_in_force == NULL)
             status->limits_in_force = g_new0(char *, WARDEN_RESOURCES);

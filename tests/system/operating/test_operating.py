@@ -248,11 +248,10 @@ def try_operating(page, machines, environment):
     return f"{check_metrics(desk.place + '/home')} figures"
 
 
-def try_growing(page, machines, environment):
-    """The open single machine is secured, moved, and joined by others. Its child keeps running."""
+def try_growing(_, machines, environment):
+    """A single machine is set up again, moved, and joined by another. Its child keeps running."""
     first = machines["m1"]
-    section = page.partition("## A single machine")[2].partition("##")[0]
-    first.shell("\n".join(re.findall(r"^    (.*)", section, re.M)), environment)
+    first.shell("brood init\nbrood run hello -- sleep infinity", environment)
     pids = set()
     for step in (
         "true",

@@ -191,12 +191,12 @@ static void end_by_g_error(void)
 
 static void end_by_g_assert(void)
 {
-    g_assert(!"last words");
+    g_assert(false && "last words");
 }
 
 static void end_by_assert(void)
 {
-    assert(!"last words");
+    assert(false && "last words");
 }
 
 static void (*const endings[])(void) = {end_by_exit, end_by_g_error, end_by_g_assert,
