@@ -110,7 +110,8 @@ def test_the_source_builds_with_the_oldest_supported_glibc(directory):
     libraries = f"-B{root}/usr/lib64 -L{root}/usr/lib64 -L/usr/lib/{triplet}"
     run(
         *("make", "-s", "-C", directory, f"-j{os.cpu_count()}", "all", "MANS="),
-        f"CC=gcc --sysroot={root} {headers} {libraries} -Wl,--allow-shlib-undefined",
+        f"CC=gcc --sysroot={root} {headers}",
+        f"LDFLAGS={libraries} -Wl,--allow-shlib-undefined",
     )
     for program in pathlib.Path(directory).glob("brood*"):
         if program.is_file() and program.read_bytes().startswith(b"\x7fELF"):
