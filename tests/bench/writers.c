@@ -23,6 +23,7 @@
 #include <fcntl.h>
 #include <getopt.h>
 #include <inttypes.h>
+#include <linux/time_types.h>
 #include <netinet/tcp.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -32,6 +33,7 @@
 #include <strings.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -370,8 +372,8 @@ static void run(void)
         uint64_t wake = look_ns < now + PAUSE_NS ? look_ns : now + PAUSE_NS;
         if (options.rate > 0 && idle_count > 0 && due_ns(issued) < wake) wake = due_ns(issued);
         now = now_ns();
-        struct timespec wait = {.tv_nsec = wake > now ? (long)(wake - now) : 0};
-        int count = epoll_pwait2(epoll_fd, events, EVENTS, &wait, NULL);
+        struct __kernel_timespec wait = {.tv_nsec = wake > now ? (long)(wake - now) : 0};
+        int count = (int)syscall(SYS_epoll_pwait2, epoll_fd, events, EVENTS, &wait, NULL, 0L);
         for (int i = 0; i < count; i++)
             on_event(events[i].data.ptr, events[i].events);
         look_ns = look_ns < now + PAUSE_NS ? look_ns : now + PAUSE_NS;
