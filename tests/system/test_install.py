@@ -109,9 +109,10 @@ def test_the_source_builds_with_the_oldest_supported_glibc(directory):
     )
     libraries = f"-B{root}/usr/lib64 -L{root}/usr/lib64 -L/usr/lib/{triplet}"
     run(
-        *("make", "-s", "-C", directory, f"-j{os.cpu_count()}", "all", "MANS="),
+        *("make", "-s", "-C", directory, f"-j{os.cpu_count()}", "-k", "check", "TESTS=", "MANS="),
         f"CC=gcc --sysroot={root} {headers}",
-        f"LDFLAGS={libraries} -Wl,--allow-shlib-undefined",
+        # This machine's static libgcc refers to _dl_find_object.
+        f"LDFLAGS={libraries} -Wl,--allow-shlib-undefined,--defsym=_dl_find_object=0",
     )
     for program in pathlib.Path(directory).glob("brood*"):
         if program.is_file() and program.read_bytes().startswith(b"\x7fELF"):
