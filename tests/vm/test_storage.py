@@ -99,12 +99,16 @@ def test_a_purge_keeps_the_childrens_data_and_mounted_shares(cluster):
     guest = cluster.guest
     data = "/var/lib/brood-agent/data"
     export_share(guest, "no_root_squash")
+    # The agent deletes empty directories that belong to no child.
     guest.run(
-        f"""mkdir -p {data}/db {data}/bound
+        f"""systemctl stop brood-agent
+        mkdir -p {data}/db {data}/bound
         install -d -o brood-child -g brood-child -m 700 /srv/export/db /srv/bound
         {MOUNT}
-        mount --bind /var/lib/shared/db {data}/db; mount --bind /srv/bound {data}/bound"""
+        mount --bind /var/lib/shared/db {data}/db; mount --bind /srv/bound {data}/bound
+        systemctl start brood-agent"""
     )
+    cluster.wait("the node is ready", lambda: " ready " in guest.run("brood node ls"))
     script = "echo row | tee $BROOD_DATA_DIR/rows $STATE_DIRECTORY/rows; exec sleep infinity"
     for name in ("db", "bound", "plain"):
         cluster.start_child(name, "--directory", f"state={name}", "--", "sh", "-c", script)
