@@ -849,7 +849,7 @@ def test_nothing_was_written_to_the_console(trial):
         "/dash-broken - Failed to load",
     )
     # These were removed while their pages were open, so any request for them may come too late.
-    removed = re.compile(r"[/=]dash-(broken|cron|room|single|web-2)\b.* status of 404")
+    removed = re.compile(r"[/=]dash-(broken|cron|keys|room|single|web-2)\b.* status of 404")
     messages = [
         entry["message"]
         for entry in trial.browser.console()
