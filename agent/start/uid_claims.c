@@ -1,6 +1,7 @@
 #include "agent/start/uid_claims.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/new_file.h"
 #include "lib/base/hash.h"
 #include "lib/model/spec/dynamic_user.h"
 #include <errno.h>
@@ -29,17 +30,6 @@ static char *find_owner(const char *text, uint32_t uid)
     return NULL;
 }
 
-static bool sync_parent(const char *path, GError **error)
-{
-    g_autofree char *parent = g_path_get_dirname(path);
-    int directory = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return fail_errno(error, "open", parent);
-    bool synced = fsync(directory) == 0;
-    if (!synced) fail_errno(error, "sync", parent);
-    close(directory);
-    return synced;
-}
-
 /* Adds `line` after the last complete line of `text`, which is the content of `file`. */
 static bool append(int file, const char *path, const char *text, const char *line, GError **error)
 {
@@ -47,8 +37,9 @@ static bool append(int file, const char *path, const char *text, const char *lin
     off_t size = last != NULL ? last + 1 - text : 0;
     if (size == 0) {
         g_autofree char *directory = g_path_get_dirname(path);
-        if (!sync_parent(directory, error)) return false;
-        if (!sync_parent(path, error)) return false;
+        g_autofree char *parent = g_path_get_dirname(directory);
+        if (!new_file_sync_folder(parent, error)) return false;
+        if (!new_file_sync_folder(directory, error)) return false;
     }
     if (ftruncate(file, size) != 0) return fail_errno(error, "truncate", path);
     errno = ENOSPC; /* for a short write */
