@@ -166,7 +166,7 @@ const struct cli_option spec_options[] = {
      "it running and start a second process "
      "elsewhere)"},
     {"shutdown", 0, SPEC(field_shutdown, "shutdown_ms", "DURATION"),
-     "Time from the stop signal to SIGKILL; may be 0 or infinity (default: 5s)"},
+     "Time from the stop signal to SIGKILL; may be 0 or infinity (default: 35s)"},
     {"stop-signal", 0, SPEC(field_text, "stop_signal", "SIGNAL"),
      "Signal that is sent to stop the child (default: SIGTERM)"},
     {"stop-delay", 0, SPEC(field_duration, "stop_delay_ms", "DURATION"),
