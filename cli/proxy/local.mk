@@ -9,4 +9,4 @@ cli_proxy_libproxy_a_SOURCES = \
 	cli/proxy/tcp_socket.c cli/proxy/tcp_socket.h \
 	cli/proxy/upstream_pool.c cli/proxy/upstream_pool.h \
 	cli/proxy/visitors.c cli/proxy/visitors.h
-PROXY_LIBS = cli/proxy/libproxy.a $(HTTPD_LIBS) $(CLIENT_LIBS) $(HTTP_PARSER_LIBS)
+PROXY_LIBS = cli/proxy/libproxy.a $(HTTPD_LIBS) $(CLIENT_LIBS)
