@@ -473,7 +473,6 @@ static void begin_probe(struct subject *subject)
         .address = checks->address,
         .port = port_of(&watched, readiness ? ready->port : health->port),
         .path = subject->policy.means == CHECK_HTTP ? path : NULL,
-        .host = readiness ? ready->host : health->host,
         .child = checks_owner ? &subject->process_owner : NULL,
         .owners = checks->owners,
         .limit_ms = subject->policy.probe_limit_ms,

@@ -293,7 +293,6 @@ static bool check_ready(const Brood__ChildSpec *spec, const struct json_path *pa
                           .command = type == BROOD__READY__TYPE__COMMAND,
                           .port = ready->port,
                           .path = ready->path,
-                          .host = ready->host,
                           .arguments = ready->command,
                           .count = ready->n_command};
     if (probe.port == NULL && (probe.http || probe.tcp)) probe.port = spec->expose;
@@ -327,7 +326,6 @@ static bool check_health(const Brood__ChildSpec *spec, const struct json_path *p
                           .command = type == BROOD__HEALTH__TYPE__COMMAND,
                           .port = health->port,
                           .path = health->path,
-                          .host = health->host,
                           .arguments = health->command,
                           .count = health->n_command};
     return check_probe(spec, &probe, &at, fault) &&
