@@ -4,7 +4,8 @@ lib_httpd_libhttpd_a_SOURCES = \
 	lib/httpd/connections.c lib/httpd/connections.h \
 	lib/httpd/driver.c lib/httpd/driver.h \
 	lib/httpd/call_link.c lib/httpd/call_link.h \
-	lib/httpd/exec_codec.h lib/httpd/exec_stream.h \
+	lib/httpd/exec_codec.c lib/httpd/exec_codec.h \
+	lib/httpd/exec_stream.c lib/httpd/exec_stream.h \
 	lib/httpd/link_frame.c lib/httpd/link_frame.h \
 	lib/httpd/listener.c lib/httpd/listener.h \
 	lib/httpd/problem.c lib/httpd/problem.h \
