@@ -19,6 +19,7 @@ struct apply_result {
     /* Register node: which of its processes the agent keeps, and which it kills. */
     Brood__AgentRegistered *registered;
     GPtrArray *states;        /* Report: Brood__StateResponse *; freed with the result */
+    bool awaits_surge;        /* Report: as in ReportResponse */
     Brood__LeaseGrant *grant; /* of a renewal, which the leader grants without a command */
     /* Apply manifest, and dry runs that concern a deployment: Brood__PlanStep *; freed with the
      * result. */

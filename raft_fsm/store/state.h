@@ -214,6 +214,7 @@ struct node_record {
     bool eligible; /* may be given children */
     bool draining;
     bool leaving;        /* its agent has announced a clean leave, and is stopping its children */
+    bool awaits_surge;   /* with `leaving`: the children serve until surge replicas are ready */
     bool claims_ignored; /* `reason` is about labels or a weight that its agent was not granted */
     Brood__Machine__Condition condition; /* unless NONE, the node is avoided */
     /* See penalties.h. These are steady times. */

@@ -135,6 +135,7 @@ struct state {
     GTree *owned;                    /* the records that walk_owned visits, by owner and name */
     GHashTable *penalised;           /* child → set of the nodes on which it has had a penalty */
     GTree *followers;                /* see followers_new */
+    GTree *touched_surges;           /* names; empty between two commands */
     GTree *touched_followers;        /* names; empty between two commands */
     GHashTable *memory;              /* see memory_sums_new; its iteration order is never used */
     struct external_names *external; /* names of what brood does not run */
