@@ -57,8 +57,7 @@ static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view
         MESSAGE_SET(child, memory_bytes, view->spec->limits->memory_bytes);
     child->has_bound = child->bound = spec_is_bound(view->spec);
     child->has_stopping = child->stopping = view->assignment->want == BROOD__ASSIGNMENT__WANT__DOWN;
-    if (view->incarnation > view->status->good_ends + 1)
-        MESSAGE_SET(child, ends, view->incarnation - view->status->good_ends - 1);
+    if (view->status->failures > 0) MESSAGE_SET(child, ends, view->status->failures);
     return child;
 }
 

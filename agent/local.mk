@@ -36,7 +36,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/port_pool.c agent/decide/port_pool.h \
 	agent/decide/reports.c agent/decide/reports.h \
 	agent/decide/quota.c agent/decide/quota.h \
-	agent/decide/restart_policy.c agent/decide/restart_policy.h \
+	agent/decide/child_exit.c agent/decide/child_exit.h \
 	agent/decide/secret_mask.c agent/decide/secret_mask.h \
 	agent/decide/state_writer.c agent/decide/state_writer.h \
 	agent/decide/start_failure.c agent/decide/start_failure.h \

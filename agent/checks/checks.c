@@ -3,7 +3,6 @@
 #include "agent/checks/notify_socket.h"
 #include "agent/checks/probe.h"
 #include "agent/decide/check_policy.h"
-#include "agent/decide/restart_policy.h"
 #include "agent/decide/secret_mask.h"
 #include "agent/decide/supervisor/supervisor_child.h"
 #include "agent/start/runner_order.h"
@@ -12,6 +11,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
+#include "lib/model/restart_policy.h"
 #include "lib/model/spec/spec.h"
 #include <inttypes.h>
 #include <string.h>
@@ -551,7 +551,8 @@ void child_checks_drain(struct child_checks *checks, const struct warden_identit
     struct subject *subject = find_again(checks, identity);
     if (subject == NULL || subject->notify == NULL) return;
     struct supervisor_watched watched = checks->hooks.watched(identity->name, checks->hooks.data);
-    if (watched.status != NULL && watched.status->runner != NULL) notify_drain(subject->notify);
+    bool has_runner = watched.status != NULL && watched.status->runner != NULL;
+    if (has_runner || watched.watch == WATCH_READINESS) notify_drain(subject->notify);
 }
 
 void child_checks_set_address(struct child_checks *checks, const char *address)

@@ -32,7 +32,7 @@ void child_checks_update(struct child_checks *checks, const char *name);
 /* Takes ownership of a process's NOTIFY_SOCKET. */
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
                          int socket);
-/* Immediately feeds the final reports of a runner that has exited. */
+/* Immediately feeds what an exited process sent last: a runner's reports, or READY=1. */
 void child_checks_drain(struct child_checks *checks, const struct warden_identity *identity);
 
 /* The CONNECTION_KEY (port_listener.h) of each connection that a check has open, as a set that the

@@ -75,14 +75,15 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
         return out_of_memory(spec, exit->oom);
     }
     g_autofree char *how = how_it_ended(exit);
-    if (restart_exit_is_unfinished(spec, exit) && !exit->stopped) {
+    if (child_exit_is_unfinished(spec, exit) && !exit->stopped) {
         *failure = BROOD__CHILD_STATUS__FAILURE__UNFINISHED;
         return g_strdup_printf("%s, but its subprocesses (%s) had not finished and were stopped; "
                                "the job must wait for them",
                                how, exit->left_names);
     }
     GString *text = g_string_new(how);
-    if (restart_exit_is_success(spec, exit)) return g_string_free(text, FALSE);
+    if (child_exit_is_success(spec, exit)) return g_string_free(text, FALSE);
+    if (exit->before_ready) g_string_append(text, " before it was ready");
     if (exit->taken_port != NULL) {
         g_string_append_printf(text, " (%s)", exit->taken_port);
         if (is_about_a_port(exit->last_words)) *failure = BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN;

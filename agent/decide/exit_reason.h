@@ -2,7 +2,7 @@
 #ifndef BROOD_AGENT_DECIDE_EXIT_REASON_H
 #define BROOD_AGENT_DECIDE_EXIT_REASON_H
 
-#include "agent/decide/restart_policy.h"
+#include "agent/decide/child_exit.h"
 #include "lib/model/schema/status.pb-c.h"
 
 /* For g_free. Sets `failure` even for a successful end; the caller clears it then. */

@@ -292,7 +292,7 @@ static bool await_daemon(struct runner *runner)
     uint64_t end_ms = runner->report.executed_ms + (uint64_t)limit_ms;
     while (runner->main.pid > 0 && is_wanted(runner) && runner_wait(runner, end_ms)) {}
     struct child_exit exit = exit_of(&runner->main);
-    if (!restart_exit_is_success(spec, &exit)) return false;
+    if (!child_exit_is_success(spec, &exit)) return false;
     runner->has_workers =
         spec->process->pid_file == NULL && descendants_count_children(getpid()) > 1;
     while (is_wanted(runner) && clock_boot_ms() < end_ms) {

@@ -218,10 +218,6 @@ static void make_job(struct draft *child)
     child->is_job = true;
     if (!json_is(child->spec, "restart", "transient")) return;
     draft_set_text(child, "restart", "temporary", "a timer or path unit starts the service");
-    if (json_number(json_member(child->spec, "backoff"), "min_ms") > LIMIT_RESTART_WAIT_MS)
-        draft_lose(child, LOSS_LOST, "RestartSec",
-                   "the delay before a job is retried is limited to %ds",
-                   LIMIT_RESTART_WAIT_MS / 1000);
     if (json_member(child->spec, "retries") != NULL) return;
     draft_withdraw_loss(child, "StartLimitBurst");
     draft_set_number(child, "retries", 4,

@@ -1,4 +1,5 @@
 #include "controlplane/decide/convergence.h"
+#include "lib/model/restart_policy.h"
 
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
@@ -28,8 +29,7 @@ static int64_t specified_ms(const struct child_record *child, enum difference di
     switch (difference) {
     case DIFFERENCE_WORKING: return spec->time_limit_ms;
     case DIFFERENCE_PAUSED:
-        return LIMIT_RESTART_WAIT_MS +
-               (spec->backoff != NULL ? MAX(spec->backoff->min_ms, spec->backoff->max_ms) : 0);
+        return CONVERGENCE_UNSPECIFIED_MS + (int64_t)restart_longest_delay_ms(spec);
     case DIFFERENCE_STOPPING:
         return spec->stop_delay_ms + handoff_ms + hooks_ms(hooks.after_stop, hooks.n_after_stop) +
                (spec->shutdown_ms < 0 ? UNLIMITED : spec->shutdown_ms);

@@ -56,16 +56,15 @@
 #define LIMIT_RECEIPT_MS 600000 /* how long a sleeping worker keeps them */
 #define LIMIT_LIST_DEFAULT 100
 #define LIMIT_LIST_MAX 1000
-#define LIMIT_RESTART_WAIT_MS 300000 /* delay after the restart budget is exhausted */
-#define LIMIT_TRIED_NODES 3          /* nodes that try a child that cannot be started */
-#define LIMIT_WAIT_MS 600000         /* a blocking query */
-#define LIMIT_EVENTS 8192            /* kept for clients that resume */
-#define LIMIT_CHILD_EVENTS 10        /* older ones that are kept for a child */
-#define LIMIT_EVENT_CHILDREN 10000   /* children that have such events: about 2 KiB each */
-#define LIMIT_SERVERS 9              /* of the control plane: each write waits for a majority */
-#define LIMIT_AGENT_HANGS_MS 60000   /* its main loop; then its warden starts another one */
-#define LIMIT_AGENT_STARTS 16        /* earlier starts that an agent lists when it registers */
-#define LIMIT_WINDOW_RESTARTS 1000   /* of max_restarts: that many times are remembered */
+#define LIMIT_TRIED_NODES 3        /* nodes that try a child that cannot be started */
+#define LIMIT_WAIT_MS 600000       /* a blocking query */
+#define LIMIT_EVENTS 8192          /* kept for clients that resume */
+#define LIMIT_CHILD_EVENTS 10      /* older ones that are kept for a child */
+#define LIMIT_EVENT_CHILDREN 10000 /* children that have such events: about 2 KiB each */
+#define LIMIT_SERVERS 9            /* of the control plane: each write waits for a majority */
+#define LIMIT_AGENT_HANGS_MS 60000 /* its main loop; then its warden starts another one */
+#define LIMIT_AGENT_STARTS 16      /* earlier starts that an agent lists when it registers */
+#define LIMIT_WINDOW_RESTARTS 1000 /* of max_restarts: that many times are remembered */
 /* The earlier specs of one child, kept as differences; the oldest go first. */
 #define LIMIT_GENERATIONS 20
 #define LIMIT_HISTORY_BYTES (16u * 1024)

@@ -11,6 +11,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/message_check.c lib/model/message_check.h \
 	lib/model/nearest.c lib/model/nearest.h \
 	lib/model/outcome.c lib/model/outcome.h \
+	lib/model/restart_policy.c lib/model/restart_policy.h \
 	lib/model/stop_order.c lib/model/stop_order.h \
 	lib/model/stored_state.c lib/model/stored_state.h \
 	lib/model/auth/renewal.c lib/model/auth/renewal.h \

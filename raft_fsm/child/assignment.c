@@ -1,5 +1,6 @@
 #include "raft_fsm/child/assignment.h"
-#include "lib/model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/restart_policy.h"
 #include "lib/model/spec/daemon_client.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
@@ -19,21 +20,8 @@
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
-/* A child whose local restart budget was spent waits before it is tried again, longer each time. */
-#define EXHAUSTED_WAIT_MS 2000
-/* After this time without exhausting the budget again, the delay is reset. */
+/* After this time without reaching its restart_limit again, a child counts as settled. */
 #define EXHAUSTED_FORGET_MS 600000
-
-/* A child that cannot start at all is retried sooner: what is missing may return at any time. */
-#define UNSTARTABLE_WAIT_MAX_MS 30000
-
-static uint64_t exhausted_wait_ms(uint32_t times, uint64_t max_ms)
-{
-    uint64_t wait_ms = EXHAUSTED_WAIT_MS;
-    for (uint32_t i = 1; i < times && wait_ms < max_ms; i++)
-        wait_ms *= 2;
-    return MIN(wait_ms, max_ms);
-}
 
 bool child_was_displaced(const struct state *state, const struct child_record *child)
 {
@@ -53,7 +41,6 @@ struct consequence {
 static void release_to_restart(struct state *state, struct child_record *next, uint32_t ends,
                                struct consequence *consequence)
 {
-    bool often = false;
     shared_string_set(&next->reason, next->reported_reason);
     consequence->limit = child_count_restarts(state, next, ends);
     if (consequence->limit != RESTARTS_KEPT) {
@@ -66,24 +53,22 @@ static void release_to_restart(struct state *state, struct child_record *next, u
         child_give_up(state, next, out_of_retries);
         return;
     }
-    uint64_t min_wait_ms = child_min_wait_ms(next);
+    uint32_t streak = next->rare->streak;
     if (next->ordered) {
-        uint64_t wait_ms = child_wait_ms(next, &often);
+        message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
         child_transition(next, ON_RELEASED);
         consequence->restart = true;
-        consequence->wait_ms = MAX(wait_ms, min_wait_ms);
-        if (often) string_set(&next->rare->avoid_node, next->previous_node);
+        consequence->wait_ms = child_restart_delay_ms(next, streak, 0);
+        if (restart_is_looping(spec, streak))
+            string_set(&next->rare->avoid_node, next->previous_node);
         return;
     }
     string_set(&next->rare->avoid_node, next->previous_node);
     if (!child_was_displaced(state, next)) next->rare->exhausted = 0;
     next->rare->exhausted += 1;
     child_transition(next, ON_CRASHED);
-    uint64_t wait_ms = exhausted_wait_ms(next->rare->exhausted, child_may_start_later(next)
-                                                                    ? UNSTARTABLE_WAIT_MAX_MS
-                                                                    : LIMIT_RESTART_WAIT_MS);
-    next->rare->not_before_ms = state->steady_ms + MAX(wait_ms, min_wait_ms);
-    next->rare->restart_at_ms = state_date_of(state, next->rare->not_before_ms);
+    uint64_t delay_ms = child_restart_delay_ms(next, streak, next->rare->exhausted);
+    child_set_restart_time(state, next, state->steady_ms + delay_ms);
 }
 
 /* The agent ended the assignment: the child completed, failed, spent its budget or was fenced. */
@@ -181,9 +166,9 @@ static void release_to_place(const struct state *state, const struct child_recor
         return;
     }
     next->failure = old->failure;
-    next->rare->not_before_ms =
-        MIN(old->rare->restart_steady_ms, state->steady_ms + LIMIT_RESTART_WAIT_MS);
-    next->rare->restart_at_ms = state_date_of(state, next->rare->not_before_ms);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
+    uint64_t latest_ms = state->steady_ms + restart_longest_delay_ms(spec);
+    child_set_restart_time(state, next, MIN(old->rare->restart_steady_ms, latest_ms));
     shared_string_set(&next->reason, old->reported_reason);
 }
 

@@ -8,16 +8,14 @@
 /* Clears the restart history of the child and its supervisor, after a manual start or a new
  * spec. */
 void child_reset_restarts(struct state *state, struct child_record *next);
-/* Counts the exits that are new in `status` and call for a restart, and returns their number. */
+/* Takes over the failure counts of `status`, and returns the number of new failures. */
 uint32_t child_note_ends(struct child_record *next, const struct child_record *old,
                          const Brood__ChildStatus *status);
-/* The back-off after the child's last exit. Sets `often` if its streak exceeds
- * restart_limit.max. */
-uint64_t child_wait_ms(const struct child_record *child, bool *often);
-/* The delay before a job's next attempt, after the given number of failed attempts. */
-uint64_t child_retry_wait_ms(const struct child_record *child, uint32_t attempts);
-/* The child's backoff.min_ms, capped at the servers' maximum delay. */
-uint64_t child_min_wait_ms(const struct child_record *child);
+/* restart_delay_ms for the child's spec, with a jitter that is the same on every server. */
+uint64_t child_restart_delay_ms(const struct child_record *child, uint32_t streak,
+                                uint32_t reschedules);
+/* Keeps the child from being placed before the steady time `at_ms`. */
+void child_set_restart_time(const struct state *state, struct child_record *next, uint64_t at_ms);
 /* If its streak exceeds its `retries`, the reason for giving up, for g_free; otherwise NULL. An
  * agent applies the same rule to the restarts that it decides on. */
 char *child_out_of_retries(const struct child_record *child);

@@ -327,8 +327,9 @@ static void await_retry(const struct state *state, struct child_record *next, co
     child_transition(next, ON_RETRIED);
     STRINGS_CLEAR(next->rare, tried_nodes);
     next->rare->ended_at_ms = 0;
-    next->rare->not_before_ms = state->steady_ms + child_retry_wait_ms(next, run->attempts);
-    next->rare->restart_at_ms = state_date_of(state, next->rare->not_before_ms);
+    /* Unlike the first restart of other children, the first retry of a job waits. */
+    uint64_t delay_ms = child_restart_delay_ms(next, run->attempts + 1, 0);
+    child_set_restart_time(state, next, state->steady_ms + delay_ms);
 }
 
 static void end_with_child(const struct state *state, struct child_record *next, Brood__Run *run)

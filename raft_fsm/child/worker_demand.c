@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/stored_state.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/changes.h"
@@ -17,9 +18,7 @@
 #define DEMAND_MIN_MS 3000
 /* The longest delay is below the default timeout of a call, so that the first call after a repair
  * succeeds. */
-#define RETRY_FIRST_MS UINT64_C(1000)
-#define RETRY_DOUBLINGS_MAX 2u
-#define RETRY_MAX_MS (RETRY_FIRST_MS << RETRY_DOUBLINGS_MAX)
+#define RETRY_MAX_MS 4000
 /* Well below WORKER_SETTLE_MS, so that a program near either limit does not seem to have changed.
  */
 #define AT_ONCE_MS 1000
@@ -64,22 +63,16 @@ bool worker_needs_request(const struct child_record *worker, uint64_t now_ms)
            worker->rare->wanted_until_ms < now_ms + demand_ms(worker);
 }
 
-static void set_start_time(const struct state *state, struct child_record *next, uint64_t at_ms)
-{
-    next->rare->not_before_ms = at_ms;
-    next->rare->restart_at_ms = state_date_of(state, at_ms);
-}
-
 void worker_delay_retry(const struct state *state, struct child_record *next, uint64_t failed_ms)
 {
     if (next->rare->worker_failure == NULL || next->state != CHILD(PENDING)) return;
-    uint32_t doublings = MIN(next->rare->worker_retries, RETRY_DOUBLINGS_MAX);
-    uint64_t at_ms = failed_ms + (RETRY_FIRST_MS << doublings);
-    next->rare->worker_retries = doublings + 1;
+    next->rare->worker_retries += 1;
+    uint64_t delay_ms = child_restart_delay_ms(next, 0, next->rare->worker_retries);
+    uint64_t at_ms = failed_ms + MIN(delay_ms, RETRY_MAX_MS);
     if (at_ms <= state->steady_ms) return;
     child_transition(next, ON_DELAYED);
     shared_string_set(&next->reason, next->rare->worker_failure);
-    set_start_time(state, next, at_ms);
+    child_set_restart_time(state, next, at_ms);
 }
 
 void worker_note_request(struct state *state, struct child_record *next)
@@ -92,7 +85,7 @@ void worker_note_request(struct state *state, struct child_record *next)
         child_make_pending(state, next);
         worker_delay_retry(state, next, failed_ms);
     } else if (waits_too_long(next, state->steady_ms)) {
-        set_start_time(state, next, state->steady_ms + RETRY_MAX_MS);
+        child_set_restart_time(state, next, state->steady_ms + RETRY_MAX_MS);
     }
 }
 

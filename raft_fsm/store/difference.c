@@ -1,5 +1,6 @@
 #include "raft_fsm/store/difference.h"
 #include "lib/base/message.h"
+#include "lib/model/restart_policy.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/runs.h"
@@ -64,16 +65,16 @@ static void note_exit(struct child_record *next, bool has_failed, uint64_t now_m
 {
     Brood__ChildRare *rare = next->rare;
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-    Brood__Backoff backoff =
-        spec->backoff != NULL ? *spec->backoff : (Brood__Backoff)BROOD__BACKOFF__INIT;
+    const Brood__Backoff *backoff = restart_backoff(spec);
     /* A periodic process proves itself by succeeding, however briefly it runs. */
-    bool has_succeeded = backoff.min_ms > 0 && next->has_exit && next->exit_code == 0;
+    bool has_succeeded = backoff->min_ms > 0 && next->has_exit && next->exit_code == 0 &&
+                         !(has_failed && next->spec->has_readiness);
     if (has_succeeded) rare->has_probation_ms = false;
     if (has_succeeded || !has_failed) return;
     uint64_t span_ms = now_ms - rare->failed_before_ms;
     if (rare->streak < 3 && rare->failed_before_ms != 0 && span_ms <= RECENT_MS)
         MESSAGE_SET(rare, probation_ms, span_ms);
-    else if (rare->streak > 1) MESSAGE_SET(rare, probation_ms, (uint64_t)backoff.reset_after_ms);
+    else if (rare->streak > 1) MESSAGE_SET(rare, probation_ms, (uint64_t)backoff->reset_after_ms);
     else if (next->spec->has_readiness) MESSAGE_SET(rare, probation_ms, 0);
     rare->failed_before_ms = rare->failed_ms;
     rare->failed_ms = now_ms;
@@ -89,9 +90,6 @@ void difference_track(const struct state *state, const struct child_record *old,
     if (old == NULL || spec_is_job(next->spec)) return;
     if (!child_is_on_probation(old, state->steady_ms)) next->rare->has_probation_ms = false;
     bool has_failed = next->rare->streak > 0 && child_new_failures(old, next) > 0;
-    /* The agent counts a late exit with code 0 as a success, even if the child was never ready. */
-    has_failed |= has_exited && old->state == CHILD(STARTING) && next->spec->has_readiness &&
-                  next->failure == FAILURE(NONE);
     if (has_failed || (has_exited && next->rare->has_probation_ms))
         note_exit(next, has_failed, state->steady_ms);
 }

@@ -5,8 +5,8 @@
 #ifndef BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_H
 #define BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_H
 
+#include "agent/decide/child_exit.h"
 #include "agent/decide/lease.h"
-#include "agent/decide/restart_policy.h"
 #include "agent/decide/start_failure.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>

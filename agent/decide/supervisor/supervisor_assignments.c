@@ -3,6 +3,7 @@
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/restart_policy.h"
 #include "lib/model/spec/spec.h"
 
 /* Begins an epoch that has no process yet. */
@@ -77,7 +78,11 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
             supervisor_await_dependents(supervisor, child);
         supervisor_stop(supervisor, child);
     } else {
+        uint64_t latest_ms = supervisor->now_ms + restart_longest_delay_ms(now->spec);
+        bool shortens_backoff = child->state == CHILD_BACKOFF && child->retry_ms > latest_ms;
+        if (shortens_backoff) child->retry_ms = latest_ms;
         supervisor_enter(supervisor, child, LIFE_CHANGED);
+        if (shortens_backoff) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
         supervisor_await_ready(supervisor, child); /* with the new spec */
     }
     if (later && child->state == CHILD_STOPPING && !was_up)

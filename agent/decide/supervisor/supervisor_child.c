@@ -1,6 +1,7 @@
 #include "agent/decide/supervisor/supervisor_child.h"
 #include "agent/decide/exit_reason.h"
 #include "lib/base/message.h"
+#include "lib/model/restart_policy.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
@@ -31,7 +32,7 @@ void child_free(struct child *child)
     message_free(child->assignment);
     message_free(child->next);
     message_free(child->status);
-    restart_history_clear(&child->history);
+    message_free(child->window);
     g_free(child->failing_why);
     g_free(child->unready_why);
     g_free(child->why);
@@ -134,6 +135,7 @@ void child_set_text(struct child *child, const char *text)
 static void forget_checks(struct child *child)
 {
     child->passed_ms = 0;
+    child->was_running = false;
     child->announced_stop = false;
     g_clear_pointer(&child->unready_why, g_free);
     child->failing = BROOD__CHILD_STATUS__FAILURE__NONE;
@@ -151,7 +153,7 @@ uint64_t child_stable_ms(const struct child *child)
 {
     if (child->assignment == NULL) return 0;
     const Brood__ChildSpec *spec = child->assignment->spec;
-    bool loops = spec->service != NULL && child->history.streak >= LOOP_CRASHES;
+    bool loops = spec->service != NULL && child->status->streak >= LOOP_CRASHES;
     return (uint64_t)MAX(spec->ready != NULL ? spec->ready->stable_ms : 0,
                          loops ? LOOP_STABLE_MS : 0);
 }
@@ -245,16 +247,17 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     status->has_reloaded_index = FALSE;
     status->reloaded_index = 0;
     DATA_MARKS_COPY(status, assignment);
-    restart_history_clear(&child->history);
-    child->history.streak = assignment->streak;
+    g_clear_pointer(&child->window, message_free);
+    status->streak = assignment->streak;
+    status->has_streak = status->streak > 0;
     free_ports(status);
     g_clear_pointer(&status->last_exit, message_free);
     hide_pid(status);
     limits_in_force_clear(status);
     status->has_started_at = status->has_restart_at = FALSE;
     /* If the record was lost, only the failures that the servers know of count as failures. */
-    status->good_ends = incarnation - MIN(assignment->ends, incarnation);
-    status->has_good_ends = status->good_ends > 0;
+    status->failures = assignment->ends;
+    status->has_failures = status->failures > 0;
     status->has_epoch = status->has_incarnation = TRUE;
     status->epoch = assignment->epoch;
     status->incarnation = incarnation;
@@ -344,13 +347,6 @@ void child_note_exit(struct child *child, const struct child_exit *exit, uint64_
     }
 }
 
-void child_note_good_end(struct child *child)
-{
-    child->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
-    child->status->has_good_ends = TRUE;
-    child->status->good_ends += 1;
-}
-
 void child_note_failure(struct child *child, const struct start_failure *failure)
 {
     child->failure = failure->class;
@@ -378,14 +374,14 @@ void child_note_given_up(struct child *child)
                   child->assignment->spec->retries, last);
 }
 
-void child_note_limit(struct child *child, const struct restart_decision *decision)
+void child_note_limit(struct child *child)
 {
+    const Brood__RestartLimit *limit = restart_limit(child->assignment->spec);
     g_autofree char *last = g_steal_pointer(&child->why);
-    const char *times = decision->restarts == 1 ? "time" : "times";
-    bool seconds = decision->within_ms % 1000 == 0;
-    child_set_why(child, "restarted %u %s in %" G_GINT64_FORMAT " %s; last reason: %s",
-                  decision->restarts, times, decision->within_ms / (seconds ? 1000 : 1),
-                  seconds ? "s" : "ms", last);
+    const char *times = limit->max == 1 ? "time" : "times";
+    bool seconds = limit->within_ms % 1000 == 0;
+    child_set_why(child, "restarted %u %s in %" G_GINT64_FORMAT " %s; last reason: %s", limit->max,
+                  times, limit->within_ms / (seconds ? 1000 : 1), seconds ? "s" : "ms", last);
 }
 
 void child_begin(struct child *child, uint64_t now_ms)
@@ -621,11 +617,7 @@ uint8_t *child_pack_record(const struct child *child, size_t *size)
     Brood__AgentRecord record = BROOD__AGENT_RECORD__INIT;
     record.assignment = child->assignment;
     record.status = child->status;
-    if (child->history.restarts_ms != NULL) {
-        record.n_crashes_ms = child->history.restarts_ms->len;
-        record.crashes_ms = (uint64_t *)(void *)child->history.restarts_ms->data;
-    }
-    MESSAGE_SET(&record, streak, child->history.streak);
+    record.window = child->window;
     record.has_retry_ms = child->state == CHILD_BACKOFF || child->state == CHILD_WAITING;
     record.retry_ms = child->retry_ms;
     record.has_failing = child->failing != BROOD__CHILD_STATUS__FAILURE__NONE;
@@ -681,12 +673,7 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
         child->delay_began_ms = record->delay_began_ms;
         if (record->has_stop_by_ms) child->stop_by_ms = record->stop_by_ms;
         child->retry_ms = record->retry_ms;
-        child->history.streak = record->streak;
-        if (record->n_crashes_ms > 0) {
-            child->history.restarts_ms = g_array_new(FALSE, FALSE, sizeof(uint64_t));
-            g_array_append_vals(child->history.restarts_ms, record->crashes_ms,
-                                (guint)record->n_crashes_ms);
-        }
+        if (record->window != NULL) child->window = message_copy(&record->window->base);
     }
     return child;
 }

@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_CHILD_H
 #define BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_CHILD_H
 
-#include "agent/decide/restart_policy.h"
+#include "agent/decide/child_exit.h"
 #include "agent/decide/start_failure.h"
 #include "agent/decide/supervisor/supervisor_life.h"
 #include "agent/warden/protocol.h"
@@ -34,12 +34,13 @@ struct child {
     uint64_t stop_by_ms;       /* the deadline for that delay and the stop together */
     uint64_t signal_seen;      /* last signal_index that was delivered or skipped */
     uint64_t reload_requested; /* the reload_index that was sent to its runner */
-    uint64_t handoff_requested; /* the Assignment.handoff whose response is awaited, or 0 */
-    uint64_t conflict_sent;     /* index of the state that was or is being delivered */
-    bool conflict;              /* replaced: its state is requested, then it is killed */
-    struct restart_history history;
-    bool watched;                        /* it had checks at the last transition */
-    uint64_t passed_ms;                  /* when it passed its readiness check; 0: not yet */
+    uint64_t handoff_requested;   /* the Assignment.handoff whose response is awaited, or 0 */
+    uint64_t conflict_sent;       /* index of the state that was or is being delivered */
+    bool conflict;                /* replaced: its state is requested, then it is killed */
+    Brood__RestartWindow *window; /* its restarts in this epoch, or NULL */
+    bool was_running;             /* its process has reached CHILD_RUNNING */
+    bool watched;                 /* it had checks at the last transition */
+    uint64_t passed_ms;           /* when it passed its readiness check; 0: not yet */
     Brood__ChildStatus__Failure failing; /* the check that its process has failed; NONE */
     char *failing_why;
     char *unready_why; /* why its health check has marked it unready; recorded in `status` */
@@ -87,8 +88,6 @@ bool child_wants_up(const struct child *child);
 
 /* Records an exit in `why`, last_exit and `failure`. */
 void child_note_exit(struct child *child, const struct child_exit *exit, uint64_t wall_ms);
-/* After child_note_exit: that end was not a failure. */
-void child_note_good_end(struct child *child);
 /* Records that the main process has exited while other processes of the child are alive. */
 void child_note_left(struct child *child, const struct child_exit *exit);
 void child_note_failure(struct child *child, const struct start_failure *failure);
@@ -106,7 +105,8 @@ uint64_t child_stable_ms(const struct child *child);
 bool child_is_checked(const struct child *child);
 /* Adds to the reason that no retry is left. */
 void child_note_given_up(struct child *child);
-void child_note_limit(struct child *child, const struct restart_decision *decision);
+/* Adds to the reason that its restart_limit is reached. */
+void child_note_limit(struct child *child);
 void child_set_why(struct child *child, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 

@@ -2,6 +2,7 @@
  * and does its end lead to a restart, a back-off or a final state? */
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "lib/base/message.h"
+#include "lib/model/restart_policy.h"
 #include "lib/model/spec/spec.h"
 
 #define INCARNATION_MAX 65535u /* a fencing token holds the incarnation in 16 bits */
@@ -42,33 +43,59 @@ static uint64_t run_time_ms(const struct supervisor *supervisor, const struct ch
     return child->executed && ended_ms > child->started_ms ? ended_ms - child->started_ms : 0;
 }
 
-/* Decides between restarting and giving up. `exit` has already been recorded. */
-static enum life_event decide_by_policy(struct supervisor *supervisor, struct child *child,
-                                        const struct child_exit *exit)
+static void record_run_time(const struct supervisor *supervisor, struct child *child)
+{
+    MESSAGE_SET(child->status, ran_ms, run_time_ms(supervisor, child));
+    if (restart_run_ends_streak(child->assignment->spec, child->status->ran_ms))
+        child->status->streak = 0;
+}
+
+/* Decides when the agent restarts the child, unless a limit forbids that. */
+static enum life_event decide_local_restart(const struct supervisor *supervisor,
+                                            struct child *child, bool has_failed)
 {
     const Brood__ChildSpec *spec = child->assignment->spec;
-    uint64_t ran_ms = run_time_ms(supervisor, child);
-    if (restart_end_is_good(spec, exit, ran_ms)) child_note_good_end(child);
-    /* The control plane restarts it, after stopping its siblings. */
-    if (child->assignment->ordered && restart_is_wanted(spec, exit)) return LIFE_END_EXHAUSTED;
-    uint64_t seed = restart_seed(child->name, child->live_epoch, child->live_incarnation);
-    struct restart_decision decision =
-        restart_decide(spec, exit, ran_ms, &child->history, seed, supervisor->now_ms);
-    child->retry_ms = decision.at_ms;
-    if (child->status->incarnation >= INCARNATION_MAX &&
-        (decision.verdict == RESTART_NOW || decision.verdict == RESTART_LATER)) {
+    const Brood__RestartLimit *limit = restart_limit(spec);
+    uint64_t now_ms = supervisor->now_ms;
+    if (restart_is_out_of_retries(spec, child->status->streak)) {
+        child_note_given_up(child);
+        return LIFE_END_FAILED;
+    }
+    size_t recent = restart_window_count(child->window, (uint64_t)limit->within_ms, now_ms);
+    if (has_failed && recent >= limit->max) {
+        child_note_limit(child);
+        return LIFE_END_EXHAUSTED;
+    }
+    if (child->status->incarnation >= INCARNATION_MAX) {
         child_set_why(child, "reached the limit of %u starts on this node", INCARNATION_MAX);
         return LIFE_END_EXHAUSTED;
     }
-    switch (decision.verdict) {
-    case RESTART_NOW: return restart_or_wait(supervisor, child);
-    case RESTART_LATER: return LIFE_END_RETRY;
-    case RESTART_COMPLETED: return LIFE_END_COMPLETED;
-    case RESTART_FAILED: return LIFE_END_FAILED;
-    case RESTART_GIVEN_UP: child_note_given_up(child); return LIFE_END_FAILED;
-    case RESTART_EXHAUSTED: child_note_limit(child, &decision); return LIFE_END_EXHAUSTED;
+    uint64_t seed = restart_seed(child->name, child->live_epoch, child->live_incarnation);
+    child->retry_ms = now_ms + restart_delay_ms(spec, child->status->streak, 0, seed);
+    if (has_failed) restart_window_add(&child->window, child->retry_ms);
+    return child->retry_ms > now_ms ? LIFE_END_RETRY : restart_or_wait(supervisor, child);
+}
+
+/* Counts an unrequested exit or a failed start, and decides what follows. The servers take the
+ * counts from the status. */
+static enum life_event decide_by_policy(struct supervisor *supervisor, struct child *child,
+                                        bool has_succeeded)
+{
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    Brood__ChildStatus *status = child->status;
+    if (!restart_is_wanted(spec, has_succeeded))
+        return has_succeeded ? LIFE_END_COMPLETED : LIFE_END_FAILED;
+    bool has_failed = !has_succeeded || restart_success_is_early(spec, status->ran_ms);
+    if (has_failed) {
+        MESSAGE_SET(status, failures, status->failures + 1);
+        MESSAGE_SET(status, streak, status->streak + 1);
+    } else {
+        child->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+        status->streak = 0;
     }
-    g_assert_not_reached();
+    /* The control plane restarts it, after stopping its siblings. */
+    if (child->assignment->ordered) return LIFE_END_EXHAUSTED;
+    return decide_local_restart(supervisor, child, has_failed);
 }
 
 /* A disowned child has ended. Is another epoch waiting? */
@@ -95,7 +122,6 @@ static enum life_event decide_next(struct supervisor *supervisor, struct child *
 /* The child did not cause this exit, so it counts towards neither the back-off nor any limit. */
 static enum life_event decide_interrupted(const struct supervisor *supervisor, struct child *child)
 {
-    child_note_good_end(child);
     child->failure = BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
     if (assignment_is_temporary(child->assignment)) return LIFE_END_FAILED;
     if (child->assignment->ordered || child->status->incarnation >= INCARNATION_MAX)
@@ -115,23 +141,19 @@ static enum life_event decide_after_check(struct supervisor *supervisor, struct 
                     child->failing == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT;
     if (child->status->runner != NULL && !child->status->has_started_at && !may_pass)
         return LIFE_END_FAILED;
-    return decide_by_policy(supervisor, child,
-                            &(struct child_exit){.known = true, .started = true, .code = -1});
+    return decide_by_policy(supervisor, child, false);
 }
 
-/* A worker sleeps after a successful exit. If it was never ready, the request that waits for it
- * would wake it again at once, without any back-off. */
-static enum life_event decide_own_exit(struct supervisor *supervisor, struct child *child,
-                                       const struct child_exit *exit)
+/* Whether the process exited before it had passed its readiness check and run for ready.stable_ms.
+ * A child with neither is ready once it is executed. A job's result is its exit code. */
+static bool has_exited_before_ready(const struct supervisor *supervisor, const struct child *child)
 {
-    bool is_worker = child->assignment->key != NULL;
-    bool was_never_ready = child_checks_readiness(child) && child->passed_ms == 0;
-    if (!is_worker || !was_never_ready || restart_is_wanted(child->assignment->spec, exit))
-        return decide_by_policy(supervisor, child, exit);
-    child->failure = BROOD__CHILD_STATUS__FAILURE__CRASH;
-    child_set_why(child, "exited before it was ready");
-    return decide_by_policy(supervisor, child,
-                            &(struct child_exit){.known = true, .started = true, .code = -1});
+    if (child->was_running || assignment_is_temporary(child->assignment)) return false;
+    if (child_checks_readiness(child) && child->passed_ms == 0) return true;
+    const Brood__Ready *ready = child->assignment->spec->ready;
+    if (ready == NULL || ready->stable_ms == 0) return false;
+    uint64_t ready_ms = MAX(child->started_ms, child->passed_ms) + (uint64_t)ready->stable_ms;
+    return child->started_ms + run_time_ms(supervisor, child) < ready_ms;
 }
 
 enum life_event supervisor_decide_end(struct supervisor *supervisor, struct child *child,
@@ -141,13 +163,17 @@ enum life_event supervisor_decide_end(struct supervisor *supervisor, struct chil
     if (child->state == CHILD_DISOWNED) return decide_next(supervisor, child);
     if (child->cleaning && !exit->known) return supervisor_decide_missing(supervisor, child);
     struct child_exit of_program = child_exit_of_program(child, exit);
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    if (child_wants_up(child) && !exit->stopped && child_exit_is_success(spec, &of_program))
+        of_program.before_ready = has_exited_before_ready(supervisor, child);
     child_note_exit(child, &of_program, supervisor->wall_ms);
-    MESSAGE_SET(child->status, ran_ms, run_time_ms(supervisor, child));
+    record_run_time(supervisor, child);
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
     if (exit->fenced || child->conflict) return LIFE_END_FENCED;
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
         return decide_after_check(supervisor, child);
-    if (!exit->stopped) return decide_own_exit(supervisor, child, &of_program);
+    if (!exit->stopped)
+        return decide_by_policy(supervisor, child, child_exit_is_success(spec, &of_program));
     child_set_why(child, "stopped by the node's warden"); /* in a shutdown, without the agent */
     return decide_interrupted(supervisor, child);
 }
@@ -157,15 +183,12 @@ enum life_event supervisor_decide_not_started(struct supervisor *supervisor, str
 {
     if (child->state == CHILD_DISOWNED) return decide_next(supervisor, child);
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
-    if (failure->postponed) {
-        if (!failure->unused) child_note_good_end(child); /* it has used an incarnation */
-        return LIFE_END_WAIT;
-    }
+    if (failure->postponed) return LIFE_END_WAIT;
     child_note_failure(child, failure);
     /* If the child has already run in this epoch, the spec is valid and the failure may be
      * temporary. */
     if (!failure->retry && !child->status->has_started_at) return LIFE_END_FAILED;
-    return decide_by_policy(supervisor, child, &(struct child_exit){.known = true, .code = -1});
+    return decide_by_policy(supervisor, child, false);
 }
 
 /* The child has a record, but the warden does not list it. A warden remembers every end until an
@@ -185,7 +208,7 @@ enum life_event supervisor_decide_missing(struct supervisor *supervisor, struct 
         child->executed = true;
         child->started_ms = supervisor->now_ms - ago_ms; /* the best estimate */
     }
-    MESSAGE_SET(child->status, ran_ms, run_time_ms(supervisor, child));
+    record_run_time(supervisor, child);
     if (!child->had_been_up) child_set_why(child, "the node was restarted");
     else if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
         return decide_after_check(supervisor, child);

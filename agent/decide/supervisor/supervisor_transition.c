@@ -134,6 +134,7 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
     if (was_alive) supervisor->alive -= 1;
     if (child->state == CHILD_WAITING) g_tree_remove(supervisor->waiting, child->name);
     child->state = rule->next;
+    if (child->state == CHILD_RUNNING) child->was_running = true;
     if (child_state_is_alive(child->state)) supervisor->alive += 1;
     else if (supervisor->order_review_ms != NO_DEADLINE)
         supervisor->order_review_ms =

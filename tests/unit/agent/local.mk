@@ -39,7 +39,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/decide/test_local_status.c \
 	tests/unit/agent/decide/test_notify_message.c \
 	tests/unit/agent/decide/test_reports.c \
-	tests/unit/agent/decide/test_restart_policy.c \
+	tests/unit/agent/decide/test_child_exit.c \
 	tests/unit/agent/decide/test_secret_mask.c \
 	tests/unit/agent/decide/test_supervisor.c \
 	tests/unit/agent/decide/test_supervisor_adoption.c \

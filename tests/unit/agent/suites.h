@@ -5,7 +5,7 @@
 #include <check.h>
 
 Suite *suite_life(void);
-Suite *suite_restart_policy(void);
+Suite *suite_child_exit(void);
 Suite *suite_lease(void);
 Suite *suite_usage(void);
 Suite *suite_supervisor(void);

@@ -4,7 +4,7 @@
 int main(void)
 {
     Suite *(*const suites[])(void) = {
-        suite_life,           suite_restart_policy,
+        suite_life,           suite_child_exit,
         suite_lease,          suite_supervisor,
         suite_wanted,         suite_handoff,
         suite_state_writer,   suite_walk,

@@ -33,7 +33,7 @@ void put(const char *fields)
 const char *place(void)
 {
     GPtrArray *reasons = g_ptr_array_new();
-    round_at(state_steady_ms(state) + LIMIT_RESTART_WAIT_MS);
+    round_at(state_steady_ms(state) + 30000);
     reconciler_flush_reasons(reconciler, reasons);
     for (guint i = 0; i < reasons->len; i++)
         must(reasons->pdata[i]);

@@ -85,7 +85,7 @@ static void exit_with(const char *name, int code)
     MESSAGE_SET(status->last_exit, at, now_ms);
     MESSAGE_SET(status, ran_ms, now_ms - status->started_at);
     if (code != 0) MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
-    else MESSAGE_SET(status, good_ends, 1);
+    else MESSAGE_SET(status, failures, 0);
     submit(command);
 }
 
@@ -269,7 +269,7 @@ START_TEST(a_child_that_exits_with_code_0_before_it_is_ready_is_down)
     exit_with("a", 0);
     ck_problems("child/a=child_down");
     Brood__Command *ready = start("a", CHILD(RUNNING));
-    MESSAGE_SET(status_in(ready), good_ends, 1);
+    MESSAGE_SET(status_in(ready), failures, 0);
     submit(ready);
     ck_problems("");
 }

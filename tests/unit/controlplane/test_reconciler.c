@@ -74,7 +74,7 @@ START_TEST(a_clock_that_is_ahead_does_not_change_a_backoff)
     MESSAGE_SET(command, steady_ms, 10000);
     apply_code(state, command);
     ck_assert_uint_eq(round_at(10000), 0);
-    ck_assert_uint_eq(round_at(10000 + LIMIT_RESTART_WAIT_MS), 1);
+    ck_assert_uint_eq(round_at(10000 + 30000), 1);
     ck_assert_str_eq(state_child(state, "web")->node, "n2");
 }
 END_TEST

@@ -543,9 +543,24 @@ Brood__Command *report_delivered(const struct state *state, const char *name)
 
 void (*after_apply)(const struct state *state);
 
+/* Unless the test says otherwise, every earlier process of the epoch has failed after a short run.
+ */
+static void count_failures(const struct state *state, Brood__ChildStatus *status)
+{
+    const struct child_record *child = state_child(state, status->name);
+    if (child == NULL || status->has_failures || status->incarnation == 0) return;
+    bool has_failed = status->state == BROOD__CHILD_STATE__BACKOFF;
+    MESSAGE_SET(status, failures, has_failed ? status->incarnation : status->incarnation - 1);
+    uint32_t added = status->failures - MIN(child->rare->ends, status->failures);
+    if (!status->has_streak) MESSAGE_SET(status, streak, child->rare->streak + added);
+}
+
 struct apply_result apply(struct state *state, Brood__Command *command)
 {
     struct apply_result result;
+    if (command->kind_case == BROOD__COMMAND__KIND_REPORT)
+        EACH_REPEATED (Brood__ChildStatus, status, command->report->report, children)
+            count_failures(state, status);
     state_apply(state, command, &result);
     brood__command__free_unpacked(command, NULL);
     ck_assert_msg(state_check_invariants(state) == NULL, "%s", state_check_invariants(state));

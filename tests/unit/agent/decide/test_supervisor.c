@@ -209,7 +209,7 @@ START_TEST(clean_exits_are_counted_and_use_no_restart_budget)
             g_string_truncate(s->text, 0);
         const Brood__ChildStatus *status = supervisor_status(s->supervisor, "web");
         ck_assert_int_eq(status->state, BROOD__CHILD_STATE__RUNNING);
-        ck_assert_uint_eq(status->good_ends, run);
+        ck_assert_uint_eq(status->failures, 0);
     }
 }
 END_TEST
@@ -383,7 +383,7 @@ START_TEST(a_start_that_the_warden_refuses_for_the_lease_is_no_crash)
                                      .failure = {.retry = true, .postponed = true}};
     step(s, &event), expect(s, "report web starting");
     lease_until(s, 9000), expect(s, "start web 1.2; report web starting");
-    ck_assert_uint_eq(status_of(s, "web")->good_ends, 1);
+    ck_assert_uint_eq(status_of(s, "web")->failures, 0);
 }
 END_TEST
 

@@ -79,7 +79,7 @@ START_TEST(a_missing_child_is_stopping_until_it_is_cleaned_up)
     feed_about_web(EVENT_CLEANING, 1), listed(s), expect(s, "report web stopping");
     ck_assert(!status_of(s, "web")->has_pid && supervisor_any_alive(s->supervisor));
     feed_about_web(EVENT_EMPTY, 1), expect(s, "start web 5.2; report web starting");
-    ck_assert_uint_eq(status_of(s, "web")->good_ends, 1);
+    ck_assert_uint_eq(status_of(s, "web")->failures, 0);
 }
 END_TEST
 
@@ -108,7 +108,7 @@ START_TEST(the_death_of_a_warden_is_no_crash)
     for (uint32_t deaths = 1; deaths <= 3; deaths++) {
         agent_restarts(s, true), listed(s);
         ck_assert(started(s, "web", 1));
-        ck_assert_uint_eq(status_of(s, "web")->good_ends, deaths);
+        ck_assert_uint_eq(status_of(s, "web")->failures, 0);
     }
 }
 END_TEST
@@ -118,7 +118,7 @@ START_TEST(a_stop_by_the_warden_is_neither_a_crash_nor_a_completion)
     running("job restart=transient max=0", "job", 1);
     emptied(s, "job", &(struct child_exit){.stopped = true, .code = _i});
     expect(s, "start job 1.2; report job starting");
-    ck_assert_uint_eq(status_of(s, "job")->good_ends, 1);
+    ck_assert_uint_eq(status_of(s, "job")->failures, 0);
 }
 END_TEST
 
@@ -126,7 +126,7 @@ START_TEST(a_lost_record_adds_no_failures)
 {
     want_up(s, "web incarnation=5 ends=2");
     ck_assert_uint_eq(status_of(s, "web")->incarnation, 6);
-    ck_assert_uint_eq(status_of(s, "web")->good_ends, 3);
+    ck_assert_uint_eq(status_of(s, "web")->failures, 0);
 }
 END_TEST
 
