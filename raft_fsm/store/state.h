@@ -36,6 +36,7 @@ struct spec {
     bool hands_off;             /* see spec_hands_off */
     uint32_t wait_for_sleep_ms; /* of on_demand */
     char **blobs;               /* that its artifacts name; NULL-terminated, or NULL */
+    char **stop_before;         /* NULL-terminated, or NULL */
     char **groups;
     uint32_t group_count;
     uint8_t level;        /* see SPEC_LEVEL */

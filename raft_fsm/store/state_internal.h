@@ -147,6 +147,7 @@ struct state {
     struct name_set *impaired;           /* a child_map: see walk_impaired */
     uint64_t pruned_ms;                  /* see difference_prune; not replicated */
     struct waiting_moves *waiting_moves;
+    struct dependents *dependents;
     struct events *events;
     GTree *child_events; /* name of a child → GPtrArray of its events that have left the ring */
     struct string_cache *strings; /* of children and events */
