@@ -570,6 +570,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);
     agent->owner_changes = job_pool_open(&agent->loop, 1);
+    agent->execs = exec_sessions_open(&agent->loop, agent->supervisor, agent->launch);
     open_channels(agent);
     open_artifacts(agent);
     if (!check_warden(error)) return false;
@@ -589,6 +590,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     http_hooks.states = agent->states;
     http_hooks.exposure = agent->exposure;
     http_hooks.instance = store_identity(agent->store)->instance;
+    http_hooks.execs = agent->execs;
     http_hooks.usage = agent->usage;
     agent->http =
         agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);
@@ -621,6 +623,7 @@ void agent_close(struct agent *agent)
     certificate_renewal_close(agent->certificate);
     api_files_close(agent->api_files);
     agent_http_close(agent->http);
+    exec_sessions_close(agent->execs);
     usage_close(agent->usage);
     process_watch_close(agent->process_watch);
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */

@@ -21,11 +21,11 @@
 /* Requests for logs and files. The other connections remain for the links of servers and proxies.
  */
 #define READERS_MAX 640u
+#define READERS_PER_EXEC 4u        /* a command needs as many descriptors as this many readers */
 #define REPORT_US_PER_TICK 500000u /* of CPU time */
 #define CONNECTION_BYTES ((size_t)32 * 1024)
 #define TICK_MS 1000
 #define PATH_BEGIN "/v1/children/"
-#define PATH_END "/logs"
 #define PATH_DATA "/v1/data"
 #define PATH_USAGE "/v1/usage"
 #define PATH_METRICS "/metrics"
@@ -43,12 +43,13 @@ struct agent_http {
     bool closing;
 };
 
-/* The request in progress on a connection: `log`, `link`, `proxy`, or else one for PATH_DATA. */
+/* The request in progress on a connection: `log`, `link`, `proxy`, `exec`, or else PATH_DATA. */
 struct pending {
     struct log_request *log;
     bool is_known; /* the child of `log` exists on this node */
     struct server_link *link;
     struct proxy_link *proxy;
+    struct exec_session *exec;
     char *reader; /* the client in whose quota it counts; NULL for a link */
     struct agent_http *http;
     struct MHD_Connection *suspended; /* while it waits for child_files.h */
@@ -110,12 +111,17 @@ static void wake(void *data)
     http_driver_wake(http->driver);
 }
 
-/* The name in /v1/children/{name}/logs, newly allocated; NULL when it is another path. */
-static char *name_in_path(const char *path)
+/* The name in /v1/children/{name}SUFFIX, newly allocated; NULL when it is another path. */
+static char *name_in_path(const char *path, const char *suffix)
 {
-    if (!g_str_has_prefix(path, PATH_BEGIN) || !g_str_has_suffix(path, PATH_END)) return NULL;
-    size_t length = strlen(path), around = strlen(PATH_BEGIN) + strlen(PATH_END);
+    if (!g_str_has_prefix(path, PATH_BEGIN) || !g_str_has_suffix(path, suffix)) return NULL;
+    size_t length = strlen(path), around = strlen(PATH_BEGIN) + strlen(suffix);
     return length > around ? g_strndup(path + strlen(PATH_BEGIN), length - around) : NULL;
+}
+
+static unsigned weight_of(const struct pending *pending)
+{
+    return pending->exec != NULL ? READERS_PER_EXEC : 1;
 }
 
 static struct pending *pending_open(struct agent_http *http, struct MHD_Connection *connection,
@@ -124,7 +130,7 @@ static struct pending *pending_open(struct agent_http *http, struct MHD_Connecti
     struct pending *pending = g_memdup2(&values, sizeof values);
     if (pending->link == NULL && pending->proxy == NULL) {
         pending->reader = g_strdup(client_name(connection));
-        quota_acquire(http->readers, pending->reader, 1);
+        quota_acquire(http->readers, pending->reader, weight_of(pending));
     }
     g_hash_table_add(http->requests, pending);
     connections_find(connection)->request = pending;
@@ -193,6 +199,29 @@ static enum MHD_Result continue_logs(const struct pending *pending,
     return log_request_respond(pending->log);
 }
 
+static bool knows_instance(const struct agent_http *http, struct MHD_Connection *connection)
+{
+    const char *given = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "instance");
+    size_t size = strlen(http->hooks.instance);
+    return given != NULL && strlen(given) == size &&
+           gnutls_memcmp(given, http->hooks.instance, size) == 0;
+}
+
+static enum MHD_Result begin_exec(struct agent_http *http, struct MHD_Connection *connection,
+                                  const char *name, void **slot)
+{
+    if (!knows_instance(http, connection))
+        return respond_problem(connection, FAULT_FORBIDDEN, "", "the agent is not registered");
+    if (!quota_has_room(http->readers, client_name(connection)))
+        return respond_overloaded(connection);
+    struct fault fault;
+    struct exec_session *session =
+        exec_session_open(http->hooks.execs, connection, name, wake, http, &fault);
+    if (session == NULL) return respond_fault(connection, &fault);
+    *slot = pending_open(http, connection, (struct pending){.exec = session});
+    return MHD_YES;
+}
+
 static void on_files(const Brood__NodeData *list, const struct fault *fault, void *data)
 {
     struct pending *pending = data;
@@ -206,10 +235,8 @@ static void on_files(const Brood__NodeData *list, const struct fault *fault, voi
 static enum MHD_Result begin_files(struct agent_http *http, struct MHD_Connection *connection,
                                    const char *method, void **slot)
 {
-    const char *given = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "instance");
     const char *name = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "name");
-    size_t size = strlen(http->hooks.instance);
-    if (given == NULL || strlen(given) != size || gnutls_memcmp(given, http->hooks.instance, size))
+    if (!knows_instance(http, connection))
         return respond_problem(connection, FAULT_FORBIDDEN, "", "the agent is not registered");
     if (strcmp(method, name != NULL ? MHD_HTTP_METHOD_DELETE : MHD_HTTP_METHOD_GET) != 0)
         return respond_problem(connection, FAULT_NOT_ALLOWED, "", "method not allowed");
@@ -313,14 +340,16 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     if (strcmp(path, PATH_DATA) == 0) return begin_files(http, connection, method, slot);
     bool is_live = strcmp(path, "/livez") == 0, is_usage = strcmp(path, PATH_USAGE) == 0;
     bool is_metrics = strcmp(path, PATH_METRICS) == 0;
-    g_autofree char *name = name_in_path(path);
-    if (!is_live && !is_usage && !is_metrics && name == NULL)
+    g_autofree char *name = name_in_path(path, "/logs");
+    g_autofree char *exec_name = name_in_path(path, "/exec");
+    if (!is_live && !is_usage && !is_metrics && name == NULL && exec_name == NULL)
         return respond_problem(connection, FAULT_NOT_FOUND, "", "path not found");
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0)
         return respond_problem(connection, FAULT_NOT_ALLOWED, "",
                                "method not allowed: only GET is supported");
     if (is_live) return respond_text(connection, MHD_HTTP_OK, "text/plain", "ok\n");
     if (is_usage || is_metrics) return respond_report(http, connection, is_usage);
+    if (exec_name != NULL) return begin_exec(http, connection, exec_name, slot);
     return begin_logs(http, connection, name, slot);
 }
 
@@ -336,7 +365,8 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     if (pending->log != NULL) log_request_close(pending->log);
     else if (pending->link != NULL) server_link_free(pending->link);
     else if (pending->proxy != NULL) proxy_link_free(pending->proxy);
-    if (pending->reader != NULL) quota_release(http->readers, pending->reader, 1);
+    if (pending->reader != NULL) quota_release(http->readers, pending->reader, weight_of(pending));
+    if (pending->exec != NULL) exec_session_free(pending->exec);
     g_free(pending->reader);
     g_free(pending);
     *slot = NULL;
@@ -471,6 +501,7 @@ void agent_http_close(struct agent_http *http)
         if (pending->log != NULL) log_request_end(pending->log);
         else if (pending->link != NULL) server_link_end(pending->link);
         else if (pending->proxy != NULL) proxy_link_end(pending->proxy);
+        else if (pending->exec != NULL) exec_session_end(pending->exec);
         else if (pending->suspended != NULL) MHD_resume_connection(pending->suspended);
     }
     http_driver_close(http->driver);

@@ -3,6 +3,7 @@
  * libmicrohttpd without a thread, driven by the loop. Loop thread only.
  *
  *     GET /v1/children/{name}/logs?stream=stdout|stderr|both&tail=100&follow&epoch=N&until=N
+ *     GET /v1/children/{name}/exec?instance=ID&..., a WebSocket: see exec_session.h
  *     GET /v1/messages, which upgrades the connection: see server_link.h
  *     GET /v1/routes, likewise for a proxy, which needs no certificate: see exposure.h
  *     GET /v1/usage?name=CHILD&history=0|1
@@ -19,6 +20,7 @@
 #define BROOD_AGENT_AGENT_HTTP_H
 
 #include "agent/child_files.h"
+#include "agent/exec/exec_session.h"
 #include "agent/exposure.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/channel.h"
@@ -40,6 +42,7 @@ struct agent_http_hooks {
     struct channels *channels;
     struct states *states;
     struct exposed_ports *exposure;
+    struct exec_sessions *execs;
     const struct usage *usage;
     const char *instance; /* only its servers know it, which protects the data even without TLS */
     struct child_files *files; /* none of its callbacks may follow agent_http_close */

@@ -55,6 +55,7 @@ struct agent {
     bool in_burst;          /* more than a batch of assignments or starts is being handled */
     bool looks_up_default;  /* default_lookup is in progress */
     struct child_checks *checks;
+    struct exec_sessions *execs;
     struct artifact_needs *artifacts;
     struct logs *logs;
     struct child_files *files;

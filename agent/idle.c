@@ -53,10 +53,11 @@ bool agent_keep_awake(const char *name, uint64_t epoch, void *data)
     return supervisor_admits_calls(agent->supervisor, name);
 }
 
-/* Whether a request to or from the worker is in progress. */
+/* Whether a request to or from the worker, or a `brood exec`, is in progress. */
 static bool is_in_use_now(struct agent *agent, const char *name)
 {
-    return channel_is_in_use(agent->channels, name) || exposure_is_in_use(agent->exposure, name);
+    return channel_is_in_use(agent->channels, name) || exposure_is_in_use(agent->exposure, name) ||
+           exec_sessions_use(agent->execs, name);
 }
 
 /* Counts the last data on the connections to the worker's ports as use. `*silences` caches the

@@ -26,6 +26,8 @@ agent_libagent_a_SOURCES = \
 	agent/checks/port_listener.c agent/checks/port_listener.h \
 	agent/checks/notify_socket.c agent/checks/notify_socket.h \
 	agent/checks/probe.c agent/checks/probe.h \
+	agent/exec/exec_process.c agent/exec/exec_process.h \
+	agent/exec/exec_session.c agent/exec/exec_session.h \
 	agent/decide/assignment_events.c agent/decide/assignment_events.h \
 	agent/decide/check_policy.c agent/decide/check_policy.h \
 	agent/decide/environment.c agent/decide/environment.h \
@@ -91,6 +93,8 @@ agent_libagent_a_SOURCES = \
 	agent/start/notify_path.c agent/start/notify_path.h \
 	agent/start/owner_change.c agent/start/owner_change.h \
 	agent/start/port_owner.c agent/start/port_owner.h \
+	agent/start/command_order.c agent/start/command_order.h \
+	agent/start/command_spawn.c agent/start/command_spawn.h \
 	agent/start/runner_order.c agent/start/runner_order.h \
 	agent/store/agent_identity.c agent/store/agent_identity.h \
 	agent/store/record_file.c agent/store/record_file.h \

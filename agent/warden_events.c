@@ -27,6 +27,7 @@ static void on_hello(const struct warden_hello *message, void *data)
     g_strlcpy(agent->cgroup, message->cgroup, sizeof agent->cgroup);
     const char *cgroup = agent->weak ? NULL : agent->cgroup;
     child_checks_set_cgroup(agent->checks, cgroup, warden_fenced_prefix(message->protocol));
+    exec_sessions_set_cgroup(agent->execs, cgroup, warden_fenced_prefix(message->protocol));
     usage_start(agent->usage, cgroup, warden_fenced_prefix(message->protocol));
     process_watch_start(agent->process_watch, cgroup, warden_fenced_prefix(message->protocol));
     /* A new warden has no lease. Give it the one that was saved when the previous warden died. */

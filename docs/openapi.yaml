@@ -4303,6 +4303,7 @@ components:
         children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildStatus"}}
         leaving: {"type": "boolean", "description": "All children have exited. The node becomes `left`."}
         shutting_down: {"type": "boolean", "description": "The agent is about to stop all children. The node becomes `leaving`, and its children `stopping`."}
+        can_await_surge: {"type": "boolean", "description": "With `shutting_down`: the children keep running, and stay in discovery, for as long as responses have `awaits_surge`."}
         sequence: {"type": "integer", "format": "int64", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored."}
         states: {"type": "array", "items": {"$ref": "#/components/schemas/StateRequest"}, "description": "Applied before the statuses."}
     ApiAccess:
@@ -4347,6 +4348,7 @@ components:
         signal: {"type": "string", "nullable": true, "description": "A signal to deliver, once, when signal_index is new."}
         signal_index: {"type": "integer", "format": "int64", "nullable": true}
         reload_index: {"type": "integer", "format": "int64", "nullable": true, "description": "When a reload was last requested."}
+        check_index: {"type": "integer", "format": "int64", "nullable": true, "description": "When the health check last changed without a restart."}
         incarnation: {"type": "integer", "format": "int64", "nullable": true, "description": "The newest known incarnation of this epoch. The next start has a higher one."}
         ordered: {"type": "boolean", "nullable": true, "description": "The servers restart the child together with its siblings."}
         streak: {"type": "integer", "format": "int64", "nullable": true, "description": "Consecutive crashes before this epoch. The back-off continues from there."}
@@ -4388,7 +4390,8 @@ components:
         spec_digest: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies the spec. The agent returns it when it registers."}
         keeps_spec: {"type": "boolean", "nullable": true, "description": "A recovery has lost the spec of this epoch. `spec` has only the name, and the agent keeps the spec that it has."}
         adopted: {"type": "boolean", "nullable": true, "description": "The servers have learned of this epoch from the agent, and need its status."}
-        stops_in_order: {"type": "boolean", "nullable": true, "description": "With DOWN: the node is being emptied, so the stop waits for the stops of the children that depend on this one."}
+        awaits_dependents: {"type": "boolean", "nullable": true, "description": "With DOWN: children that depend on this one are still stopping, so a ready process is not signalled yet."}
+        stops_in_order: {"type": "boolean", "nullable": true, "description": "Set only by an agent that shuts down. It then orders the stops on its node itself, and ignores `awaits_dependents`."}
         per_node: {"type": "boolean", "nullable": true}
         order_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With `ordered`: siblings start in the order of this index, then of `order_place`, then of their names."}
         order_place: {"type": "integer", "format": "int64", "nullable": true}
@@ -4407,7 +4410,7 @@ components:
       properties:
         initial_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 100, "description": "The delay before the second restart."}
         factor: {"type": "number", "minimum": 1, "maximum": 100, "x-default": 2, "description": "The factor for each further delay."}
-        max_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 30000, "description": "The longest delay."}
+        max_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 30000, "description": "The longest delay, also when the child is rescheduled."}
         jitter: {"type": "number", "minimum": 0, "maximum": 1, "x-default": 0.2, "description": "The fraction by which a delay varies randomly."}
         reset_after_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 10000, "description": "Running this long resets the delay."}
         min_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "The minimum delay before every restart, including the first."}
@@ -4495,7 +4498,7 @@ components:
         unkillable: {"type": "boolean", "description": "One of the child's processes has survived SIGKILL; see reason."}
         handoff: {"type": "string", "enum": ["asked", null], "nullable": true, "description": "Set while a planned stop waits for the process's state."}
         handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, or lost its state in its last planned stop."}
-        waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness", "dependents", "sleep"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
+        waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness", "dependents", "sleep", "surge"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
         reload:
           type: "object"
           description: "The newest reload in the current epoch."
@@ -4552,11 +4555,13 @@ components:
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user.", "example": "www-data:adm"}
         dynamic_user: {"type": "boolean", "x-default": false, "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
+        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same supervisor, which requires the right to deploy that workload. `brood run --like` sets it."}
         umask: {"type": "string", "x-default": "0022", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`.", "example": {"DB_PASSWORD": "correct horse"}}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
+        local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
@@ -4570,9 +4575,9 @@ components:
         restart_limit: {"$ref": "#/components/schemas/RestartLimit"}
         stop_signal: {"type": "string", "x-default": "SIGTERM", "description": "The signal that stops the child."}
         stop_mode: {"type": "string", "enum": ["main", "all"], "x-default": "main", "description": "With `main`, the main process gets the signal first, and the other processes get it after the main process has exited. With `all`, all processes get it at once."}
-        shutdown_ms: {"type": "integer", "format": "int64", "minimum": -1, "maximum": 2592000000, "x-default": 5000, "description": "How long the processes have to exit before they are killed. `shutdown_ms: -1` waits without a limit. A change also applies to a stop in progress."}
+        shutdown_ms: {"type": "integer", "format": "int64", "minimum": -1, "maximum": 2592000000, "x-default": 35000, "description": "How long the processes have to exit before they are killed. `shutdown_ms: -1` waits without a limit. A change also applies to a stop in progress."}
         stop_delay_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a ready child keeps running after it is removed from discovery, so that clients can switch to other replicas. The stop hooks and the signal follow. There is no delay after a failed check or when the lease expires, and a drain's deadline shortens it."}
-        stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. When its node is drained or shuts down, those on the same node are stopped after it. In a manifest, the default is derived from `after`."}
+        stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. If they are stopped together with it, they are signalled after it has exited. In a manifest, the default is derived from `after`."}
         ready: {"$ref": "#/components/schemas/ReadyCheck"}
         health: {"$ref": "#/components/schemas/HealthCheck"}
         time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "A job's attempt that runs longer is stopped and fails."}
@@ -4618,6 +4623,8 @@ components:
         restart_in_ms: {"type": "integer", "format": "int64"}
         ran_ms: {"type": "integer", "format": "int64"}
         ready: {"type": "boolean", "x-default": false}
+        awaits_health: {"type": "boolean", "description": "It is starting, and has passed its `ready` check but not yet its health check."}
+        checked_index: {"type": "integer", "format": "int64"}
         status_text: {"type": "string"}
         user: {"type": "string", "description": "The user of its newest process. A report omits it if the spec or the node's registration names that user."}
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook"], "x-default": "none"}
@@ -4626,7 +4633,8 @@ components:
         unkillable: {"type": "boolean", "x-default": false}
         limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "The mechanism that enforces each limit while it runs: \"memory:cgroup1\", \"cpu:cgroup2\", \"pids:none\"."}
         replaced_file: {"type": "string", "description": "A program or library that one of its processes still runs, although the file has been replaced."}
-        good_ends: {"type": "integer", "format": "int64"}
+        failures: {"type": "integer", "format": "int64", "description": "The exits and failed starts of this epoch that count as failures and call for a restart."}
+        streak: {"type": "integer", "format": "int64", "description": "The consecutive failures, including those of earlier epochs."}
         fetched: {"type": "integer", "format": "int64"}
         fetch_trouble: {"type": "string"}
         handoff:
@@ -4652,6 +4660,7 @@ components:
             in_use: {"type": "boolean"}
         last_failure: {"type": "string", "nullable": true, "description": "While the child is starting again: how its previous process ended."}
         stop_trouble: {"type": "string"}
+        stop_failure: {"type": "string"}
         runner:
           type: "object"
           description: "All that a runner (agent/runner/) reports. Each report replaces the one before."
@@ -4684,6 +4693,7 @@ components:
         leftovers: {"type": "string"}
         reloaded_index: {"type": "integer", "format": "int64"}
         reload_trouble: {"type": "string"}
+        reloading: {"type": "boolean"}
         marks:
           type: "array"
           items:
@@ -4853,7 +4863,7 @@ components:
         reason: {"type": "string", "maxLength": 1024}
     Deployment:
       type: "object"
-      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "state_lost", "discard_state", "workloads"]
+      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads"]
       properties:
         id: {"type": "string", "example": "d-17"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -4894,7 +4904,7 @@ components:
             required: ["name", "action", "state", "reason", "revision", "unplaced", "service", "surge", "canary"]
             properties:
               name: {"type": "string"}
-              action: {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}
+              action: {"type": "string", "enum": ["none", "create", "update", "delete", "restart", "reload"]}
               state: {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}
               reason: {"type": "string"}
               revision: {"type": "integer", "format": "int64", "nullable": true}
@@ -4904,7 +4914,7 @@ components:
               canary: {"type": "boolean", "description": "The child was given the new spec ahead of the promotion."}
           description: "The children that the deployment changes or watches."
         supersedes: {"type": "string", "nullable": true}
-        kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove"], "description": "What caused the deployment."}
+        kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove", "reload"], "description": "What caused the deployment."}
         release: {"type": "boolean", "description": "The deployment changes, adds or removes the spec of something other than a job, or its supervisor's settings."}
         awaits_promotion: {"type": "boolean", "description": "The deployment is paused because its canaries have passed."}
         halt: {"type": "string", "enum": ["none", "nodes_lost", "nothing_passed"], "description": "Why brood has paused the deployment to limit a new revision. nodes_lost: see `lost_nodes`; nothing_passed: the replicas that had the revision were removed before any of them passed."}
@@ -4914,6 +4924,7 @@ components:
         outcome: {"allOf": [{"$ref": "#/components/schemas/Outcome"}], "description": "`pending` while it is running, or paused on request."}
         status_text: {"type": "string", "description": "Its state for people, such as \"rolling back\"."}
         killed: {"type": "string", "nullable": true, "description": "The first of its children that did not stop in time and was killed."}
+        stop_failure: {"type": "string", "nullable": true, "description": "Describes the first of its children that exited unsuccessfully when it was stopped."}
         state_lost: {"type": "string", "nullable": true, "description": "The first of its children whose hand-off failed."}
         discard_state: {"type": "boolean", "description": "Its children are stopped without a hand-off."}
         workloads: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that it changes."}
@@ -4962,7 +4973,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The revision of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "deployment", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), hook_failed, rebind, rebound (after a recovery), data_left_behind, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -5011,19 +5022,20 @@ components:
     HealthCheck:
       type: "object"
       nullable: true
-      description: "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures."
+      description: "A periodic check, which must pass once before the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures."
       additionalProperties: false
       properties:
         type: {"type": "string", "enum": ["http", "tcp", "command", "notify"], "x-default": "http", "description": "As in `ready`, except that `notify` expects `WATCHDOG=1` at least every `interval_ms` times `failures`."}
         port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "For `http` and `tcp`: a label from `ports`, or a number. The listener must belong to the child."}
         path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
-        host: {"type": "string", "nullable": true, "description": "The `Host` header, by default `localhost:PORT`."}
+        headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`.", "example": {"X-Forwarded-Proto": "https"}}
+        status: {"type": "integer", "format": "int64", "minimum": 200, "maximum": 599, "nullable": true, "description": "The HTTP status that passes. By default, any status from 200 to 299 does."}
         command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "x-default": 5000, "description": "The time between checks."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 1000, "description": "The timeout of one check."}
         failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 3, "description": "After this many consecutive failures, `on_failure` applies."}
         on_failure: {"type": "string", "enum": ["stop", "unready"], "x-default": "stop", "description": "`stop` stops the child, and its restart policy applies. `unready` marks it not ready until a check passes."}
-        start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 0, "description": "Failures are ignored for this long after the start, or until a check passes. Not allowed with `notify`."}
+        start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 0, "description": "Added to `ready.timeout_ms` as time for the first successful check. Not allowed with `notify`."}
     Hook:
       type: "object"
       description: "A command that runs beside the program, with its environment, attributes and cgroup. See docs/guides/daemons.md."
@@ -5247,7 +5259,7 @@ components:
         unkillable: {"type": "boolean", "description": "One of the child's processes has survived SIGKILL; see reason."}
         handoff: {"type": "string", "enum": ["asked", null], "nullable": true, "description": "Set while a planned stop waits for the process's state."}
         handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, or lost its state in its last planned stop."}
-        waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness", "dependents", "sleep"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
+        waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness", "dependents", "sleep", "surge"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
         reload:
           type: "object"
           description: "The newest reload in the current epoch."
@@ -5323,11 +5335,13 @@ components:
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user."}
         dynamic_user: {"type": "boolean", "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
+        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same supervisor, which requires the right to deploy that workload. `brood run --like` sets it."}
         umask: {"type": "string", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`."}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
+        local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
@@ -5343,7 +5357,7 @@ components:
         stop_mode: {"type": "string", "enum": ["main", "all"], "description": "With `main`, the main process gets the signal first, and the other processes get it after the main process has exited. With `all`, all processes get it at once."}
         shutdown_ms: {"type": "integer", "format": "int64", "minimum": -1, "maximum": 2592000000, "description": "How long the processes have to exit before they are killed. `shutdown_ms: -1` waits without a limit. A change also applies to a stop in progress."}
         stop_delay_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long a ready child keeps running after it is removed from discovery, so that clients can switch to other replicas. The stop hooks and the signal follow. There is no delay after a failed check or when the lease expires, and a drain's deadline shortens it."}
-        stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. When its node is drained or shuts down, those on the same node are stopped after it. In a manifest, the default is derived from `after`."}
+        stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. If they are stopped together with it, they are signalled after it has exited. In a manifest, the default is derived from `after`."}
         ready: {"$ref": "#/components/schemas/StoredReadyCheck"}
         health: {"$ref": "#/components/schemas/StoredHealthCheck"}
         time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "A job's attempt that runs longer is stopped and fails."}
@@ -5469,12 +5483,13 @@ components:
         rebind: {"type": "boolean", "description": "Allows moving a child that is bound to its data. The data stays behind, and the child is bound to whatever data the target node has. The target may be the child's current node. Requires the right `deploy`."}
     Name:
       type: "object"
-      required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "service", "key", "groups", "external"]
+      required: ["name", "node", "address", "ports", "local_ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "service", "key", "groups", "external"]
       properties:
         name: {"type": "string"}
         node: {"type": "string", "nullable": true}
         address: {"type": "string", "nullable": true}
-        ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number."}
+        ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number, for the ports at `address`."}
+        local_ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "The same for the ports that are reachable only on the loopback interface of `node`."}
         epoch: {"type": "integer", "format": "int64", "nullable": true}
         fence: {"type": "integer", "format": "int64", "nullable": true}
         pid: {"type": "integer", "format": "int64", "nullable": true}
@@ -5739,13 +5754,14 @@ components:
         failed: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
     ReadyCheck:
       type: "object"
-      description: "When the child counts as running. none: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies."
+      description: "When the child counts as running. notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx; tcp: once its port accepts a connection; command: once the command exits with 0. Its health check, if any, must then pass too. A child that is not ready within timeout_ms is stopped, and its restart policy applies."
       additionalProperties: false
       properties:
-        type: {"type": "string", "enum": ["none", "notify", "http", "tcp", "command"], "x-default": "none", "description": "The child is ready when it has started (`none`), sends `READY=1` (`notify`), returns a status from 200 to 399 (`http`), accepts a connection (`tcp`) or passes a `command`. The default becomes `command` if a command is given, and `http` if a port is."}
+        type: {"type": "string", "enum": ["none", "notify", "http", "tcp", "command"], "x-default": "none", "description": "The check passes when the child sends `READY=1` (`notify`), answers a request (`http`), accepts a connection (`tcp`) or passes a `command`. With `none`, only the health check applies. The default becomes `command` if a command is given, and `http` if a port is."}
         port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "For `http` and `tcp`: a label from `ports`, or a number. The listener must belong to the child."}
         path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
-        host: {"type": "string", "nullable": true, "description": "The `Host` header, by default `localhost:PORT`."}
+        headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`.", "example": {"X-Forwarded-Proto": "https"}}
+        status: {"type": "integer", "format": "int64", "minimum": 200, "maximum": 599, "nullable": true, "description": "The HTTP status that passes. By default, any status from 200 to 299 does."}
         command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 30000, "description": "The start fails if the child is not ready by then."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long the child must run after passing the check."}
@@ -5784,6 +5800,7 @@ components:
         commands: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that `brood reload` runs first."}
         signal: {"type": "string", "nullable": true, "description": "A signal that is then sent to the main process."}
         config_version: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Any text; changing it reloads the child. Requires `commands` or `signal`."}
+        settle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "nullable": true, "description": "How long the program may take to begin its reload. Readiness is checked after this time, or after `RELOADING=1`. The default is 2 seconds, or 10 seconds with `ready: notify`."}
     Replies:
       type: "object"
       description: "The response to a call of a group."
@@ -5803,10 +5820,11 @@ components:
         delivered: {"type": "string", "description": "If the status is not ok: `no` if the child has not received the message, otherwise `unknown`."}
     ReportResponse:
       type: "object"
-      required: ["index", "states"]
+      required: ["index", "states", "awaits_surge"]
       properties:
         index: {"type": "integer", "format": "int64"}
         states: {"type": "array", "items": {"$ref": "#/components/schemas/StateResponse"}, "description": "One for each request of the report, unless the report was ignored."}
+        awaits_surge: {"type": "boolean", "nullable": true, "description": "The node's shutdown waits for surge replicas to become ready. The agent repeats its report until this is absent."}
     ResealResponse:
       type: "object"
       description: "The response to POST /v1/secrets/reseal."
@@ -6013,7 +6031,7 @@ components:
     Selection:
       type: "object"
       description: "What a name means."
-      required: ["kind", "name", "workloads"]
+      required: ["kind", "name", "workloads", "stop_rank"]
       properties:
         kind: {"type": "string", "enum": ["service", "child", "rollout", "supervisor", "node"]}
         name: {"type": "string"}
@@ -6021,12 +6039,14 @@ components:
           type: "array"
           items:
             type: "object"
-            required: ["name", "job", "finished"]
+            required: ["name", "job", "finished", "stop_rank"]
             properties:
               name: {"type": "string"}
               job: {"type": "boolean", "description": "It runs to completion, once or on a schedule."}
               finished: {"type": "boolean", "description": "It is a job without a schedule that has completed or failed."}
+              stop_rank: {"type": "integer", "format": "int64", "nullable": true, "description": "As `stop_rank` of the selection."}
           description: "The services and single children of a supervisor. Empty for other kinds."
+        stop_rank: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service or child: the length of the longest chain of running children that depend on it, if there are any. To stop several workloads in order, send the requests by ascending rank. There is no need to wait between them."}
     Self:
       type: "object"
       description: "A server's identity: stored in server.json, and sent to the other initial servers of its cluster."
@@ -6183,14 +6203,14 @@ components:
       properties:
         initial_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The delay before the second restart."}
         factor: {"type": "number", "minimum": 1, "maximum": 100, "description": "The factor for each further delay."}
-        max_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The longest delay."}
+        max_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The longest delay, also when the child is rescheduled."}
         jitter: {"type": "number", "minimum": 0, "maximum": 1, "description": "The fraction by which a delay varies randomly."}
         reset_after_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Running this long resets the delay."}
         min_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "The minimum delay before every restart, including the first."}
     StoredChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
-      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "dynamic_user", "umask", "env", "env_files", "secrets", "ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
+      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "dynamic_user", "dynamic_user_of", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
       properties:
         name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
         supervisor: {"type": "string", "description": "The supervisor: a set of children with a common restart strategy."}
@@ -6203,11 +6223,13 @@ components:
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the node's `default-user`, or else the agent's user."}
         dynamic_user: {"type": "boolean", "description": "Runs the workload, or each key of an on-demand service, as a user of its own. Excludes `user`."}
+        dynamic_user_of: {"type": "string", "nullable": true, "description": "With `dynamic_user`: shares the user of this workload in the same supervisor, which requires the right to deploy that workload. `brood run --like` sets it."}
         umask: {"type": "string", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`."}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
+        local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
@@ -6223,7 +6245,7 @@ components:
         stop_mode: {"type": "string", "enum": ["main", "all"], "description": "With `main`, the main process gets the signal first, and the other processes get it after the main process has exited. With `all`, all processes get it at once."}
         shutdown_ms: {"type": "integer", "format": "int64", "minimum": -1, "maximum": 2592000000, "description": "How long the processes have to exit before they are killed. `shutdown_ms: -1` waits without a limit. A change also applies to a stop in progress."}
         stop_delay_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long a ready child keeps running after it is removed from discovery, so that clients can switch to other replicas. The stop hooks and the signal follow. There is no delay after a failed check or when the lease expires, and a drain's deadline shortens it."}
-        stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. When its node is drained or shuts down, those on the same node are stopped after it. In a manifest, the default is derived from `after`."}
+        stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. If they are stopped together with it, they are signalled after it has exited. In a manifest, the default is derived from `after`."}
         ready: {"$ref": "#/components/schemas/StoredReadyCheck"}
         health: {"$ref": "#/components/schemas/StoredHealthCheck"}
         time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "A job's attempt that runs longer is stopped and fails."}
@@ -6245,19 +6267,20 @@ components:
     StoredHealthCheck:
       type: "object"
       nullable: true
-      description: "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures."
-      required: ["type", "port", "path", "host", "command", "interval_ms", "timeout_ms", "failures", "on_failure", "start_period_ms"]
+      description: "A periodic check, which must pass once before the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures."
+      required: ["type", "port", "path", "headers", "status", "command", "interval_ms", "timeout_ms", "failures", "on_failure", "start_period_ms"]
       properties:
         type: {"type": "string", "enum": ["http", "tcp", "command", "notify"], "description": "As in `ready`, except that `notify` expects `WATCHDOG=1` at least every `interval_ms` times `failures`."}
         port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "For `http` and `tcp`: a label from `ports`, or a number. The listener must belong to the child."}
         path: {"type": "string", "description": "The path of the HTTP request."}
-        host: {"type": "string", "nullable": true, "description": "The `Host` header, by default `localhost:PORT`."}
+        headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`."}
+        status: {"type": "integer", "format": "int64", "minimum": 200, "maximum": 599, "nullable": true, "description": "The HTTP status that passes. By default, any status from 200 to 299 does."}
         command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "description": "The time between checks."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The timeout of one check."}
         failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "After this many consecutive failures, `on_failure` applies."}
         on_failure: {"type": "string", "enum": ["stop", "unready"], "description": "`stop` stops the child, and its restart policy applies. `unready` marks it not ready until a check passes."}
-        start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Failures are ignored for this long after the start, or until a check passes. Not allowed with `notify`."}
+        start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Added to `ready.timeout_ms` as time for the first successful check. Not allowed with `notify`."}
     StoredHook:
       type: "object"
       description: "A command that runs beside the program, with its environment, attributes and cgroup. See docs/guides/daemons.md."
@@ -6375,13 +6398,14 @@ components:
         rlimits: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Maps a resource of prlimit(1) to `LIMIT` or `SOFT:HARD`: numbers or `infinity`, lowered to what the node allows."}
     StoredReadyCheck:
       type: "object"
-      description: "When the child counts as running. none: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies."
-      required: ["type", "port", "path", "host", "command", "timeout_ms", "stable_ms"]
+      description: "When the child counts as running. notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx; tcp: once its port accepts a connection; command: once the command exits with 0. Its health check, if any, must then pass too. A child that is not ready within timeout_ms is stopped, and its restart policy applies."
+      required: ["type", "port", "path", "headers", "status", "command", "timeout_ms", "stable_ms"]
       properties:
-        type: {"type": "string", "enum": ["none", "notify", "http", "tcp", "command"], "description": "The child is ready when it has started (`none`), sends `READY=1` (`notify`), returns a status from 200 to 399 (`http`), accepts a connection (`tcp`) or passes a `command`. The default becomes `command` if a command is given, and `http` if a port is."}
+        type: {"type": "string", "enum": ["none", "notify", "http", "tcp", "command"], "description": "The check passes when the child sends `READY=1` (`notify`), answers a request (`http`), accepts a connection (`tcp`) or passes a `command`. With `none`, only the health check applies. The default becomes `command` if a command is given, and `http` if a port is."}
         port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "For `http` and `tcp`: a label from `ports`, or a number. The listener must belong to the child."}
         path: {"type": "string", "description": "The path of the HTTP request."}
-        host: {"type": "string", "nullable": true, "description": "The `Host` header, by default `localhost:PORT`."}
+        headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`."}
+        status: {"type": "integer", "format": "int64", "minimum": 200, "maximum": 599, "nullable": true, "description": "The HTTP status that passes. By default, any status from 200 to 299 does."}
         command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The start fails if the child is not ready by then."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long the child must run after passing the check."}
@@ -6389,11 +6413,12 @@ components:
       type: "object"
       nullable: true
       description: "How the child is reloaded."
-      required: ["commands", "signal", "config_version"]
+      required: ["commands", "signal", "config_version", "settle_ms"]
       properties:
         commands: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that `brood reload` runs first."}
         signal: {"type": "string", "nullable": true, "description": "A signal that is then sent to the main process."}
         config_version: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Any text; changing it reloads the child. Requires `commands` or `signal`."}
+        settle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "nullable": true, "description": "How long the program may take to begin its reload. Readiness is checked after this time, or after `RELOADING=1`. The default is 2 seconds, or 10 seconds with `ready: notify`."}
     StoredRestartLimit:
       type: "object"
       description: "The child moves to another node after more restarts than this within the window."
@@ -6638,11 +6663,12 @@ components:
     Verdict:
       type: "object"
       description: "Whether a write has achieved what it was meant to (docs/reference/outcomes.md)."
-      required: ["outcome", "detail", "notes", "on_timeout", "bounded", "epoch", "exit_status", "failed_child"]
+      required: ["outcome", "detail", "notes", "warnings", "on_timeout", "bounded", "epoch", "exit_status", "failed_child"]
       properties:
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "A human-readable explanation; empty for `succeeded`."}
         notes: {"type": "array", "items": {"type": "string"}, "description": "Further remarks for people, such as what a release has not verified."}
+        warnings: {"type": "array", "items": {"type": "string"}, "description": "What went wrong without preventing the requested state, such as an unsuccessful exit during a stop."}
         on_timeout: {"allOf": [{"$ref": "#/components/schemas/Outcome"}], "description": "With `pending`: the outcome for a client that stops waiting now."}
         bounded: {"type": "boolean", "description": "With `pending`: the current phase has a time limit of its own, so a default timeout should not run."}
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`: the epoch of its last attempt, which selects its output."}

@@ -1,7 +1,6 @@
 #include "agent/checks/check_command.h"
 #include "agent/decide/last_words.h"
-#include "agent/warden/kernel/process_tag.h"
-#include "agent/warden/kernel/spawn.h"
+#include "agent/start/command_spawn.h"
 #include "lib/base/deadline.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
@@ -10,18 +9,13 @@
 #include <glib.h>
 #include <signal.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #define KILLED_MS 1000           /* a killed process has ended by then, or hangs in the kernel */
 #define OWN_CGROUP "brood-check" /* below the child's */
-#define EXIT_NOT_RUN 127         /* as a shell reports it */
 #define READS_MAX 16             /* enough to drain a pipe */
-
-/* The pid_t of killed commands. Waiting for one could block forever. */
-static GArray *unreaped;
 
 enum stage { RUNNING, IN_GRACE, KILLED };
 
@@ -31,7 +25,7 @@ struct check_command {
     uv_timer_t limit;
     unsigned open_handles;
     enum stage stage;
-    pid_t pid; /* 0: reaped, or among `unreaped` */
+    pid_t pid; /* 0: reaped, or left to command_reap_later */
     int pidfd, output_fd;
     int start_errno; /* why the command could not be started */
     uint64_t limit_ms, end_ms;
@@ -63,39 +57,18 @@ static void close_handles(struct check_command *command)
 
 /* ---------------------------------------------------------------- ending */
 
-/* The cgroup does not exist yet if the command has only just been forked. */
-static void kill_cgroup(const struct check_command *command)
-{
-    if (command->cgroup == NULL) return;
-    g_autofree char *path = g_build_filename(command->cgroup, "cgroup.kill", NULL);
-    int file = open(path, O_WRONLY | O_CLOEXEC);
-    if (file < 0) return;
-    if (write(file, "1", 1) != 1 && errno != ENODEV)
-        g_warning("cannot write %s: %s", path, g_strerror(errno));
-    close(file);
-}
-
 /* Without cgroups, the process is a runner, which kills its descendants on SIGTERM. */
 static void kill_all(const struct check_command *command)
 {
-    kill_cgroup(command);
+    command_kill_cgroup(command->cgroup);
     kill(command->pid, command->cgroup != NULL ? SIGKILL : SIGTERM);
-}
-
-static void reap(void)
-{
-    for (guint i = unreaped != NULL ? unreaped->len : 0; i > 0; i--)
-        if (waitpid(g_array_index(unreaped, pid_t, i - 1), NULL, WNOHANG) != 0)
-            g_array_remove_index_fast(unreaped, i - 1);
 }
 
 /* For a killed command: a later check reaps it. */
 static void reap_later(struct check_command *command)
 {
-    if (unreaped == NULL) unreaped = g_array_new(FALSE, FALSE, sizeof(pid_t));
-    g_array_append_val(unreaped, command->pid);
+    command_reap_later(command->pid);
     command->pid = 0;
-    reap();
 }
 
 /* False if the pipe is empty or closed. */
@@ -151,7 +124,7 @@ static void on_ended(uv_poll_t *poll, int failed, int events)
         return;
     }
     command->pid = 0;
-    kill_cgroup(command);
+    command_kill_cgroup(command->cgroup);
     /* If it is not empty yet, the next check or the child's end removes it. */
     if (command->cgroup != NULL) rmdir(command->cgroup);
     for (unsigned i = 0; i < READS_MAX && read_output(command); i++) {}
@@ -180,64 +153,6 @@ static void on_limit(uv_timer_t *timer)
     }
 }
 
-/* ---------------------------------------------------------------- between fork and exec */
-
-/* The agent has threads, so only async-signal-safe calls are allowed here. */
-
-static void print_error(const char *text)
-{
-    ssize_t ignored = write(STDERR_FILENO, text, strlen(text));
-    (void)ignored; /* there is nowhere to report it */
-}
-
-static _Noreturn void exit_with_error(const char *what)
-{
-    const char *why = strerrordesc_np(errno);
-    print_error(what);
-    print_error(": ");
-    print_error(why != NULL ? why : "unknown error");
-    _exit(EXIT_NOT_RUN);
-}
-
-static void set_descriptors(int output)
-{
-    int null = open("/dev/null", O_RDONLY);
-    if (dup2(null, STDIN_FILENO) < 0 || dup2(output, STDOUT_FILENO) < 0 ||
-        dup2(output, STDERR_FILENO) < 0)
-        _exit(EXIT_NOT_RUN);
-    syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, 0);
-}
-
-static void enter_cgroup(const char *cgroup)
-{
-    if (mkdir(cgroup, 0755) != 0 && errno != EEXIST) exit_with_error("cannot create the cgroup");
-    int directory = open(cgroup, O_RDONLY | O_DIRECTORY);
-    int processes = openat(directory, "cgroup.procs", O_WRONLY);
-    if (processes < 0 || write(processes, "0", 1) != 1) exit_with_error("cannot join the cgroup");
-    close(processes);
-    close(directory);
-}
-
-static _Noreturn void become_command(const struct launch_order *order, pid_t parent)
-{
-    static const char *const steps[] = {[WARDEN_STEP_USER] = "cannot switch to the child's user",
-                                        [WARDEN_STEP_DIRECTORY] =
-                                            "cannot enter the working directory",
-                                        [WARDEN_STEP_LIMITS] = "cannot set the resource limits",
-                                        [WARDEN_STEP_CLONE] = "cannot start the process"};
-    const struct warden_start *start = &order->message;
-    const char *directory = order->directory != NULL ? order->directory : "/";
-    enum warden_step step;
-    /* Otherwise that user could not open /dev/stderr. */
-    if (start->set_user && fchown(STDERR_FILENO, start->uid, start->gid) != 0 && errno != EPERM)
-        exit_with_error("cannot change the owner of the output pipe");
-    for (int number = 1; number < NSIG; number++)
-        signal(number, SIG_DFL); /* ignored signals would stay ignored after exec */
-    if (!spawn_become(start, directory, parent, &step)) exit_with_error(steps[step]);
-    spawn_exec(order->arguments, order->variables);
-    exit_with_error("cannot execute the command");
-}
-
 /* ---------------------------------------------------------------- starting */
 
 static void on_not_run(uv_timer_t *timer)
@@ -263,24 +178,6 @@ static bool watch(struct check_command *command, uv_poll_t *poll, int fd, uv_pol
     return true;
 }
 
-/* Signals stay blocked in the new process: a handler that ran there would wake the agent's loop. */
-static pid_t spawn(const struct launch_order *order, const char *cgroup, int output)
-{
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    pid_t agent = getpid(), pid = fork();
-    if (pid == 0) {
-        setsid();
-        process_tag_set(order->tag);
-        set_descriptors(output);
-        if (cgroup != NULL) enter_cgroup(cgroup);
-        become_command(order, agent);
-    }
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return pid;
-}
-
 static bool start(struct check_command *command, const struct launch_order *order)
 {
     int ends[2];
@@ -289,9 +186,10 @@ static bool start(struct check_command *command, const struct launch_order *orde
         return false;
     }
     command->output_fd = ends[0];
+    const int standard[] = {-1, ends[1], ends[1]};
     pid_t pid = -1;
     if (watch(command, &command->output, ends[0], on_output))
-        pid = spawn(order, command->cgroup, ends[1]);
+        pid = command_spawn(order, command->cgroup, standard, G_N_ELEMENTS(standard));
     if (pid < 0) command->start_errno = errno;
     close(ends[1]);
     if (pid < 0) return false;
@@ -311,7 +209,6 @@ struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_o
                                           void *data)
 {
     struct check_command *command = g_new0(struct check_command, 1);
-    reap();
     command->program = g_strdup(program);
     command->cgroup = cgroup != NULL ? g_build_filename(cgroup, OWN_CGROUP, NULL) : NULL;
     command->limit_ms = limit_ms;

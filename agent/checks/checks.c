@@ -5,7 +5,7 @@
 #include "agent/decide/check_policy.h"
 #include "agent/decide/secret_mask.h"
 #include "agent/decide/supervisor/supervisor_child.h"
-#include "agent/start/runner_order.h"
+#include "agent/start/command_order.h"
 #include "agent/warden/kernel/process_tag.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
@@ -22,133 +22,6 @@
 #define TURN_MS 20
 /* libuv would run a timer that is due at once before it polls any socket. */
 #define PAUSE_MS 2
-
-/* ---------------------------------------------------------------- orders for commands */
-
-/* The launch order for the check commands of one process. Worker threads prepare it, so a stalled
- * name service or disk delays only the checks. */
-struct check_order {
-    uv_loop_t *loop;
-    uv_work_t work;
-    struct launch *launch;
-    struct account_lookup *lookup; /* NULL: none is in progress */
-    struct account account;        /* no name: the default user */
-    Brood__Assignment *assignment; /* the order borrows from it */
-    Brood__ChildStatus *status;
-    struct launch_order order;
-    char *program; /* of the command; `order` may start a runner instead */
-    bool weak;     /* the node has no cgroups */
-    struct start_failure failure;
-    bool is_done, is_good, is_unwanted;
-    void (*found)(const struct launch_order *order, const char *failure, void *data);
-    void *data;
-};
-
-static void order_dispose(struct check_order *order)
-{
-    if (order->is_good) launch_order_clear(&order->order);
-    message_free(order->assignment);
-    message_free(order->status);
-    account_clear(&order->account);
-    g_free(order->program);
-    g_free(order);
-}
-
-static void order_prepare(uv_work_t *work)
-{
-    struct check_order *order = work->data;
-    const struct account *account = order->account.name != NULL ? &order->account : NULL;
-    order->is_good = launch_prepare(order->launch, order->assignment, order->status, account,
-                                    &order->order, &order->failure);
-    if (!order->is_good) return;
-    order->program = g_strdup(order->order.arguments[0]);
-    if (order->weak || order->status->runner != NULL)
-        runner_order_of_check(&order->order, order->assignment->spec, order->status->pid,
-                              order->weak);
-}
-
-/* Returns NULL while the order is being prepared, or if that failed. */
-static const struct launch_order *check_order_get(const struct check_order *order)
-{
-    return order->is_done && order->is_good ? &order->order : NULL;
-}
-
-static void order_finish(struct check_order *order)
-{
-    order->is_done = true;
-    order->found(check_order_get(order), order->failure.reason, order->data);
-}
-
-static void on_order_prepared(uv_work_t *work, int status)
-{
-    struct check_order *order = work->data;
-    (void)status;
-    if (order->is_unwanted) order_dispose(order);
-    else order_finish(order);
-}
-
-static void on_account(const struct account *account, const struct start_failure *failure,
-                       void *data)
-{
-    struct check_order *order = data;
-    order->lookup = NULL;
-    if (account != NULL) {
-        account_copy(&order->account, account);
-        uv_queue_work(order->loop, &order->work, order_prepare, on_order_prepared);
-    } else {
-        order->failure = *failure;
-        order_finish(order);
-    }
-}
-
-static Brood__Assignment *with_command(const Brood__Assignment *assignment, char **command,
-                                       size_t count)
-{
-    Brood__Assignment other = *assignment;
-    Brood__ChildSpec spec = *assignment->spec;
-    spec.n_command = count;
-    spec.command = command;
-    spec.ready = NULL;
-    spec.health = NULL;
-    spec.channel = false;
-    other.spec = &spec;
-    return assignment_copy(&other);
-}
-
-/* Prepares the child's launch order, but with `command` instead of the child's command and without
- * its sockets. Borrows `launch` and `accounts`, and copies the rest. The loop calls `found` once,
- * either with an order that the check_order owns, or with NULL and the reason. */
-static struct check_order *
-check_order_begin(uv_loop_t *loop, struct launch *launch, struct job_pool *accounts,
-                  const Brood__Assignment *assignment, const Brood__ChildStatus *status,
-                  char **command, size_t count, bool weak,
-                  void (*found)(const struct launch_order *order, const char *failure, void *data),
-                  void *data)
-{
-    struct check_order *order = g_new0(struct check_order, 1);
-    order->loop = loop;
-    order->launch = launch;
-    order->assignment = with_command(assignment, command, count);
-    order->status = message_copy(&status->base);
-    order->weak = weak;
-    order->found = found;
-    order->data = data;
-    order->work.data = order;
-    if (!spec_uses_default_user(assignment->spec))
-        order->lookup = account_lookup_begin(accounts, assignment, launch_agent_directory(launch),
-                                             on_account, order);
-    else uv_queue_work(loop, &order->work, order_prepare, on_order_prepared);
-    return order;
-}
-
-/* `found` is not called any more. Accepts NULL. */
-static void check_order_free(struct check_order *order)
-{
-    if (order == NULL) return;
-    order->is_unwanted = true;
-    if (order->lookup != NULL) account_lookup_cancel(order->lookup);
-    if (order->is_done || order->lookup != NULL) order_dispose(order);
-}
 
 /* ---------------------------------------------------------------- checked processes */
 
@@ -175,9 +48,9 @@ struct subject {
     struct notify *notify;
     struct probe *probe;
     struct check_command *command;
-    struct check_order *order; /* NULL: no command was run yet */
-    bool order_is_old;         /* its spec may have another command now */
-    bool owns_port;            /* the child itself is known to listen there */
+    struct command_order *order; /* NULL: no command was run yet */
+    bool order_is_old;           /* its spec may have another command now */
+    bool owns_port;              /* the child itself is known to listen there */
     struct process_owner process_owner;
 };
 
@@ -208,7 +81,7 @@ static void arm_timer(struct child_checks *checks)
 
 static void forget_order(struct subject *subject)
 {
-    check_order_free(g_steal_pointer(&subject->order));
+    command_order_free(g_steal_pointer(&subject->order));
     subject->order_is_old = false;
 }
 
@@ -216,7 +89,7 @@ static void cancel_probe(struct subject *subject)
 {
     probe_cancel(g_steal_pointer(&subject->probe));
     check_command_cancel(g_steal_pointer(&subject->command));
-    if (subject->order != NULL && check_order_get(subject->order) == NULL) forget_order(subject);
+    if (subject->order != NULL && command_order_get(subject->order) == NULL) forget_order(subject);
 }
 
 static void subject_free(void *data)
@@ -431,8 +304,8 @@ static void run_command(const struct launch_order *order, const char *failure, v
     struct launch_order tagged = *order;
     tagged.tag = process_tag_get(subject->process_owner.pid);
     subject->command =
-        check_command_begin(subject->checks->loop, &tagged, subject->order->program, cgroup,
-                            subject->policy.probe_limit_ms, on_probe_done, subject);
+        check_command_begin(subject->checks->loop, &tagged, command_order_program(subject->order),
+                            cgroup, subject->policy.probe_limit_ms, on_probe_done, subject);
 }
 
 static void begin_command(struct subject *subject, const struct supervisor_watched *watched,
@@ -441,11 +314,17 @@ static void begin_command(struct subject *subject, const struct supervisor_watch
     struct child_checks *checks = subject->checks;
     if (subject->order_is_old) forget_order(subject);
     if (subject->order == NULL) {
-        subject->order = check_order_begin(checks->loop, checks->launch, checks->accounts,
-                                           watched->assignment, watched->status, command, count,
-                                           checks->cgroup == NULL, run_command, subject);
+        struct command_request request = {
+            .assignment = watched->assignment,
+            .status = watched->status,
+            .command = command,
+            .count = count,
+            .weak = checks->cgroup == NULL,
+        };
+        subject->order = command_order_begin(checks->loop, checks->launch, checks->accounts,
+                                             &request, run_command, subject);
     } else {
-        run_command(check_order_get(subject->order), NULL, subject);
+        run_command(command_order_get(subject->order), NULL, subject);
     }
 }
 

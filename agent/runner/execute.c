@@ -68,6 +68,12 @@ static char **list_variables(GHashTable *variables)
 static char **list_arguments(const struct exec_context *context, const Brood__ChildSpec *spec,
                              char *const *variables)
 {
+    if (context->order->attached) {
+        char **literal = g_new0(char *, spec->n_command + 1);
+        for (size_t i = 0; i < spec->n_command; i++)
+            literal[i] = g_strdup(spec->command[i]);
+        return literal;
+    }
     /* Every user can read a command line, so references to secrets are left unexpanded. */
     for (size_t i = 0; i < spec->n_secrets; i++) {
         const char *name = spec->secrets[i]->key;

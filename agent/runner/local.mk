@@ -2,6 +2,7 @@
 pkglibexec_PROGRAMS += brood-runner
 brood_runner_SOURCES = \
 	agent/runner/state_marks.c agent/runner/state_marks.h \
+	agent/runner/attached.c \
 	agent/runner/descendants.c agent/runner/descendants.h \
 	agent/runner/directories.c \
 	agent/runner/directory_paths.c agent/runner/directory_paths.h \

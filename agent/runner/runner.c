@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #define PIPE_BYTES 65536
+#define KILL_AGAIN_MS 20 /* a kill misses a process that is just being forked */
 
 static const struct task no_task = {.pidfd = -1, .outcome = -1};
 
@@ -186,6 +187,14 @@ bool runner_wait(struct runner *runner, uint64_t until_ms)
     if (runner->report_unsent) runner_report(runner);
     notify_relay_run(runner, main_pid);
     return true;
+}
+
+void runner_kill_all(struct runner *runner)
+{
+    while (runner->has_children) {
+        descendants_signal(getpid(), SIGKILL);
+        runner_wait(runner, clock_boot_ms() + KILL_AGAIN_MS);
+    }
 }
 
 /* ---------------------------------------------------------------- opening */

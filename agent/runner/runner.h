@@ -66,4 +66,11 @@ bool notify_relay_open(struct runner *runner);
  * the last reaping, or 0: what it has sent counts even if it has ended since. Never blocks. */
 void notify_relay_run(struct runner *runner, pid_t main_pid);
 
+/* Kills all descendants, and waits until they have exited. */
+void runner_kill_all(struct runner *runner);
+
+/* attached.c: runs a command of `brood exec`. Returns the wait status with which the runner must
+ * exit, once none of the command's processes is left. */
+int attached_run(struct runner *runner);
+
 #endif

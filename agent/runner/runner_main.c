@@ -7,7 +7,7 @@
  * If it is killed, another one is started only to clean up: docs/decisions/0031-cleanup.md.
  *
  * The agent also starts it for a check command that needs the child's sandbox, or that has no
- * cgroup to contain it. */
+ * cgroup to contain it, and for `brood exec` (attached.c). */
 #include "agent/decide/exit_reason.h"
 #include "agent/decide/formats/runner_program.h"
 #include "agent/runner/descendants.h"
@@ -26,7 +26,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define POLL_MS 20 /* for polling a pid file, or a process that a kill has missed */
+#define POLL_MS 20 /* for polling a pid file */
 #define PID_FILE_BYTES 4096
 #define DATA_POLL_MS 500    /* for a state directory that is missing */
 #define DATA_ROUND_MS 20000 /* until other nodes are searched for a shared directory again */
@@ -47,14 +47,6 @@ static void enter(struct runner *runner, Brood__RunnerReport__Stage stage)
     MESSAGE_SET(&runner->report, stage, stage);
     if (runner->main.pid > 0) MESSAGE_SET(&runner->report, main_pid, runner->main.pid);
     runner_report(runner);
-}
-
-static void kill_all(struct runner *runner)
-{
-    while (runner->has_children) {
-        descendants_signal(getpid(), SIGKILL);
-        runner_wait(runner, clock_boot_ms() + POLL_MS);
-    }
 }
 
 /* ---------------------------------------------------------------- the main process */
@@ -279,7 +271,7 @@ static bool prepare(struct runner *runner)
     if (runner->report.n_marks > 0) runner_report(runner); /* before a hook writes there */
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), before_start), is_wanted))
         return false;
-    kill_all(runner); /* leftovers of the hooks would be mistaken for the daemon */
+    runner_kill_all(runner); /* leftovers of the hooks would be mistaken for the daemon */
     return true;
 }
 
@@ -447,7 +439,7 @@ static void stop_processes(struct runner *runner, bool started)
     stop_main(runner, &stop);
     if (runner->main.pid == 0) stop_leftovers(runner, &stop);
     MESSAGE_SET(&runner->report, late, runner->has_children);
-    kill_all(runner);
+    runner_kill_all(runner);
 }
 
 /* With the variables that systemd gives to ExecStopPost=. */
@@ -470,7 +462,7 @@ static void clean_up(struct runner *runner)
         if (runner->report.hook_trouble == NULL)
             runner->report.hook_trouble = g_steal_pointer(&why);
     }
-    kill_all(runner);
+    runner_kill_all(runner);
     state_marks_refresh(&runner->context, &runner->report, runner->ended_well);
     if (sandbox_leave(&runner->context, &failure)) directories_remove(&runner->context);
     sandbox_remove(&runner->context);
@@ -542,7 +534,7 @@ static _Noreturn void supervise_check(struct runner *runner)
     runner->has_children = true;
     while (runner->main.pid > 0 && !runner->kill)
         runner_wait(runner, RUNNER_FOREVER);
-    kill_all(runner);
+    runner_kill_all(runner);
     exit_as(runner->main.status);
 }
 
@@ -564,6 +556,7 @@ int main(void)
         exit_with_error(EXIT_FAILURE, "this program must be started by the brood agent");
     if (!runner_open(&runner, order))
         exit_with_errno(EXIT_FAILURE, "set up signal handling and output pipes");
+    if (order->attached) exit_as(attached_run(&runner));
     if (order->has_check_of && !order->weak) become_check(&runner.context, getppid());
     if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) exit_with_errno(EXIT_FAILURE, "become a subreaper");
     if (order->has_check_of) supervise_check(&runner);

@@ -155,3 +155,12 @@ void runner_order_of_check(struct launch_order *order, const Brood__ChildSpec *s
     MESSAGE_SET(inner, check_of, child);
     wrap(order, inner, weak);
 }
+
+void runner_order_of_attached(struct launch_order *order, const Brood__ChildSpec *spec, pid_t child,
+                              bool weak)
+{
+    message_autofree Brood__RunnerOrder *inner = inner_order_new(order, spec);
+    MESSAGE_SET(inner, check_of, child);
+    MESSAGE_SET(inner, attached, true);
+    wrap(order, inner, weak);
+}

@@ -26,6 +26,10 @@ void runner_order_of_cleanup(struct launch_order *order, const Brood__OwedCleanu
  * the runner stays, to kill whatever the command leaves behind. */
 void runner_order_of_check(struct launch_order *order, const Brood__ChildSpec *spec, pid_t child,
                            bool weak);
+/* The same for a command of `brood exec`. The runner always stays, and needs the descriptors that
+ * runner_program.h lists. */
+void runner_order_of_attached(struct launch_order *order, const Brood__ChildSpec *spec, pid_t child,
+                              bool weak);
 /* Returns how long a runner may outlive the stop timeout, in milliseconds. */
 uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec);
 

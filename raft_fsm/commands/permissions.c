@@ -165,6 +165,25 @@ static bool may_delegate_api(struct trial *trial, const char *name, const Brood_
     return true;
 }
 
+/* A process can read the files, secrets and token of the workload whose dynamic user it shares. The
+ * files outlast that workload. */
+static bool may_share_user(struct trial *trial, const Brood__ChildSpec *spec)
+{
+    const char *name = spec->dynamic_user_of;
+    if (name == NULL) return true;
+    struct workload owner;
+    bool exists = state_workload(trial->state, name, &owner);
+    if (!exists || strcmp(owner.newest.spec->supervisor, spec->supervisor) != 0) {
+        struct subject absent = {.name = name, .supervisor = spec->supervisor};
+        if (token_allows(trial->token, DEPLOY, &absent)) return true;
+        return token_lacks(trial->token, DEPLOY, "the workload", name, trial->fault);
+    }
+    message_autofree Brood__ChildSpec *shared = spec_unpack(owner.newest.spec);
+    struct subject sharer = access_subject(name, owner.newest.spec, owner.child);
+    if (!may_delegate_api(trial, name, shared->api)) return false;
+    return may_run(trial, shared, &sharer);
+}
+
 /* A new spec inherits the child's secrets and its data directory, and a rollback would hand that
  * directory back to the present user. */
 static bool may_replace(struct trial *trial, const char *name, const struct spec *present,
@@ -174,6 +193,7 @@ static bool may_replace(struct trial *trial, const char *name, const struct spec
     ARENA_SCOPE(arena);
     const Brood__ChildSpec *spec = spec_unpack_in(present, &arena.allocator);
     if (!may_delegate_api(trial, name, spec->api)) return false;
+    if (!may_share_user(trial, spec)) return false;
     const char *user = find_root_field(trial->state, spec) != NULL ? "root" : spec->user;
     return token_allows_user(trial->token, &subject, user) ||
            fault_set(
@@ -291,6 +311,7 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
         return blame(trial, "/placement/same_node_as");
     if (!may_delegate_calls(trial, spec)) return blame(trial, "/may_call");
     if (!may_delegate_api(trial, spec->name, spec->api)) return blame(trial, "/api");
+    if (!may_share_user(trial, spec)) return blame(trial, "/dynamic_user_of");
     if (!may_take_directories(trial, spec, &subject)) return false;
     /* The replicas of a service are found in the group of its name. */
     if (spec->service != NULL && state_service(trial->state, spec->name) == NULL &&
@@ -799,6 +820,16 @@ bool access_command(const struct state *state, const Brood__Command *command, st
     if (token_allows_all(token, ADMIN) && !command_permission(command)->restricts_admins)
         return true;
     return may_propose(state, token, command, fault);
+}
+
+bool access_exec(const struct state *state, const Brood__Token *token,
+                 const struct child_record *child, struct fault *fault)
+{
+    if (token == NULL) return true;
+    struct trial trial = {state, token, fault, NULL};
+    if (!may_alter(&trial, child->name)) return false;
+    /* While artifacts are fetched, the process still has the previous spec. */
+    return may_replace(&trial, child->name, child_assigned_spec(child), child);
 }
 
 bool access_is_preview(const struct state *state, const Brood__Command *command)

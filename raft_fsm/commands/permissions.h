@@ -19,6 +19,10 @@ extern const struct permission permit_admin, permit_apply_manifest, permit_child
  * the credentials have been revoked. Checked before a command is proposed, so that a refusal costs
  * no log entry; and again when it is applied, so that nothing can change in between. */
 bool access_command(const struct state *state, const Brood__Command *command, struct fault *fault);
+/* May the token (NULL: unrestricted) run a command in the context of the child's process? That
+ * requires the same rights as replacing the child's spec. */
+bool access_exec(const struct state *state, const Brood__Token *token,
+                 const struct child_record *child, struct fault *fault);
 /* A preview is a dry run of a manifest by a token that has no right to deploy. For a command that
  * writes specs, returns whether it has such a token. Such a command is never applied. */
 bool access_is_preview(const struct state *state, const Brood__Command *command);

@@ -43,7 +43,8 @@ Brood__DynamicUser *child_dynamic_user(const struct child_record *child, const c
         offset = (keyed_hash(route_key, "") + user->key_number) % KEY_UIDS;
     } else {
         g_autofree char *workload = child_workload_name(child);
-        user->owner = g_strjoin("/", child_assigned_spec(child)->supervisor, workload, NULL);
+        message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
+        user->owner = g_strjoin("/", spec->supervisor, spec->dynamic_user_of ?: workload, NULL);
         offset = KEY_UIDS + keyed_hash(route_key, user->owner) % WORKLOAD_UIDS;
     }
     MESSAGE_SET(user, uid, DYNAMIC_UID_FIRST + offset);

@@ -7,4 +7,16 @@
 #define RUNNER_PROGRAM "brood-runner"
 #define RUNNER_ORDER_VARIABLE "BROOD_RUNNER_ORDER"
 
+/* The runner of an attached command (`brood exec`) gets two more descriptors. It exits with the
+ * command's code, or with 128 plus the number of its signal. If it had to kill the command, it dies
+ * of SIGKILL. */
+enum {
+    /* A pipe from the agent. A byte ends the command's input, and end of file kills the command. */
+    RUNNER_CONTROL_FD = 3,
+    /* The writing end of the command's input. The runner keeps it open, so that the command cannot
+     * mistake the loss of its client or agent for the end of a complete input. */
+    RUNNER_INPUT_FD,
+    RUNNER_ATTACHED_FDS
+};
+
 #endif

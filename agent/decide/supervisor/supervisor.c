@@ -302,6 +302,18 @@ bool supervisor_is_alive(const struct supervisor *supervisor, const char *name, 
     return child != NULL && child_state_is_alive(child->state) && child->live_epoch == epoch;
 }
 
+bool supervisor_admits_exec(const struct supervisor *supervisor, const char *name, uint64_t epoch)
+{
+    const struct child *child = g_tree_lookup(supervisor->children, name);
+    if (child == NULL || child->live_epoch != epoch) return false;
+    bool runs =
+        child->state == CHILD_RUNNING || (child->state == CHILD_STARTING && child->executed);
+    return runs && child_wants_up(child) &&
+           child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__EXECUTING) &&
+           (child->status->runner == NULL ||
+            child->status->runner->stage != BROOD__RUNNER_REPORT__STAGE__ENDING);
+}
+
 size_t supervisor_count(const struct supervisor *supervisor)
 {
     return (size_t)g_tree_nnodes(supervisor->children);

@@ -191,6 +191,9 @@ bool supervisor_any_alive(const struct supervisor *supervisor);
 bool supervisor_awaits_dependents(const struct supervisor *supervisor);
 /* Whether a process of this epoch is alive or being started. */
 bool supervisor_is_alive(const struct supervisor *supervisor, const char *name, uint64_t epoch);
+/* Whether a command may join the process of this epoch: its program has been executed, so its
+ * sandbox is complete, and it is not being stopped. */
+bool supervisor_admits_exec(const struct supervisor *supervisor, const char *name, uint64_t epoch);
 size_t supervisor_count(const struct supervisor *supervisor);
 
 /* Whether the status shows a running process that its health check has marked unready. */

@@ -11,6 +11,9 @@ bool dynamic_user_check_keys(const Brood__ChildSpec *spec, const struct json_pat
                              struct fault *fault)
 {
     if (!spec->dynamic_user) return true;
+    if (spec->dynamic_user_of != NULL)
+        return json_path_refuse_key(at, "dynamic_user_of", fault,
+                                    "the keys of an on-demand service cannot share a user");
     struct json_path list = json_path_key(at, "directories");
     for (size_t i = 0; i < spec->n_directories; i++) {
         const Brood__Directory *directory = spec->directories[i];

@@ -166,6 +166,21 @@ static bool check_umask(const char *umask, const struct json_path *at, struct fa
         umask);
 }
 
+static bool check_dynamic_user(const Brood__ChildSpec *spec, const struct json_path *at,
+                               struct fault *fault)
+{
+    if (spec->dynamic_user && spec->user != NULL)
+        return json_path_refuse_key(at, "dynamic_user", fault,
+                                    "'dynamic_user' and 'user' cannot be used together");
+    if (spec->dynamic_user_of == NULL) return true;
+    if (!name_is_valid(spec->dynamic_user_of))
+        return json_path_refuse_key(at, "dynamic_user_of", fault, "invalid workload name");
+    if (!spec->dynamic_user)
+        return json_path_refuse_key(at, "dynamic_user_of", fault,
+                                    "'dynamic_user_of' requires 'dynamic_user'");
+    return true;
+}
+
 static bool check_process(const Brood__ChildSpec *spec, const struct json_path *at,
                           struct fault *fault)
 {
@@ -183,11 +198,8 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
             "has artifacts",
             spec->cwd);
     }
+    if (!check_dynamic_user(spec, at, fault)) return false;
     if (spec->user != NULL) {
-        if (spec->dynamic_user) {
-            return json_path_refuse_key(at, "dynamic_user", fault,
-                                        "'dynamic_user' and 'user' cannot be used together");
-        }
         if (spec->user[0] == '\0' || has_control_character(spec->user)) {
             return json_path_refuse_key(at, "user", fault,
                                         "'user' must not be empty or contain control characters; "

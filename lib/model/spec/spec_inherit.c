@@ -89,6 +89,10 @@ Brood__ChildSpec *spec_inherit(const Brood__ChildSpec *own, const Brood__ChildSp
     drop_overridden(spec->env, &spec->n_env);
     drop_overridden(spec->ports, &spec->n_ports);
     if (spec->process != NULL) drop_overridden(spec->process->rlimits, &spec->process->n_rlimits);
+    bool shares_user = spec->dynamic_user && source->dynamic_user &&
+                       strcmp(spec->supervisor, source->supervisor) == 0;
+    if (shares_user && spec->dynamic_user_of == NULL)
+        spec->dynamic_user_of = g_strdup(source->dynamic_user_of ?: source->name);
     if (!spec_check(spec, "", fault)) return NULL;
     spec_canonicalise(spec);
     return g_steal_pointer(&spec);

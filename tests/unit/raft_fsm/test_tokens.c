@@ -3,6 +3,7 @@
 #include "lib/model/auth/child_token.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/commands/exec_target.h"
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/deployments.h"
@@ -367,6 +368,86 @@ START_TEST(a_token_cannot_control_a_child_with_more_rights)
 }
 END_TEST
 
+static void start_on_node(const char *name)
+{
+    if (state_node(state, "n1") == NULL) DO(register_node("n1", "id", "boot"));
+    DO(assign(state, name, "n1"));
+    DO(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
+}
+
+static enum fault_code exec_code(const char *token_id, const char *name, const char *key)
+{
+    g_autoptr(token_scope) record = state_caller_token(state, token_id);
+    struct fault fault = {0};
+    const struct child_record *child = exec_target_find(state, record->token, name, key, &fault);
+    ck_assert((child != NULL) == (fault.code == FAULT_NONE));
+    return fault.code;
+}
+
+START_TEST(exec_requires_the_rights_of_the_childs_own_token)
+{
+    DO(put_with("web", delegations[_i].fields));
+    start_on_node("web");
+    ck_assert_int_eq(exec_code(ci, "web", NULL), delegations[_i].code);
+}
+END_TEST
+
+START_TEST(exec_requires_the_right_to_deploy_as_the_user_of_the_running_process)
+{
+    g_autofree char *operator_id =
+        made(create_token("{'name':'ops','rules':[{'right':'operate','scope':'all'}]}"));
+    DO(put_with("web", "'user':'www'"));
+    start_on_node("web");
+    ck_assert_int_eq(exec_code(ci, "web", NULL), FAULT_NONE);
+    ck_assert_int_eq(exec_code(operator_id, "web", NULL), FAULT_FORBIDDEN);
+
+    DO(put_with("db", "'user':'root'"));
+    start_on_node("db");
+    ck_assert_int_eq(exec_code(ci, "db", NULL), FAULT_FORBIDDEN);
+    /* The root process keeps running while the artifact is fetched. */
+    g_autofree char *sum = g_strnfill(64, 'a');
+    DO(put_blob(sum, state_revision(state)));
+    DO(with_blob(put_with("db", "'user':'www'"), sum));
+    ck_assert_ptr_nonnull(state_child(state, "db")->prefetch);
+    ck_assert_int_eq(exec_code(ci, "db", NULL), FAULT_FORBIDDEN);
+    DO(put_with("db", "'user':'www'"));
+    ck_assert_int_eq(exec_code(ci, "db", NULL), FAULT_CONFLICT);
+}
+END_TEST
+
+START_TEST(exec_chooses_a_replica_that_runs)
+{
+    ck_assert_int_eq(exec_code(ci, "web", NULL), FAULT_NOT_FOUND);
+    DO(apply_manifest(WEB_MANIFEST, WWW "'count':2,'update':{'max_parallel':0}"));
+    ck_assert_int_eq(exec_code(ci, "web", NULL), FAULT_CONFLICT);
+    start_on_node("web-1");
+    ck_assert_ptr_eq(exec_target_find(state, NULL, "web", NULL, &(struct fault){0}),
+                     state_child(state, "web-1"));
+    ck_assert_int_eq(exec_code(ci, "web-0", NULL), FAULT_CONFLICT);
+    ck_assert_int_eq(exec_code(ci, "web", "key"), FAULT_NOT_FOUND);
+}
+END_TEST
+
+START_TEST(sharing_a_dynamic_user_requires_the_right_to_deploy_its_workload)
+{
+    g_autofree char *narrow =
+        made(create_token("{'name':'narrow','rules':[{'right':'deploy','scope':'prefix:job'}]}"));
+    const char *sharing = "'dynamic_user':true,'dynamic_user_of':'web'";
+    DO(by_token(narrow, put_with("job", "'dynamic_user':true")));
+    ck_assert_int_eq(apply_code(state, by_token(narrow, put_with("job", sharing))),
+                     FAULT_FORBIDDEN);
+    DO(put_with("web", "'dynamic_user':true"));
+    ck_assert_int_eq(apply_code(state, by_token(narrow, put_with("job", sharing))),
+                     FAULT_FORBIDDEN);
+    DO(by_token(ci, put_with("job", sharing)));
+    start_on_node("job");
+    ck_assert_int_eq(exec_code(narrow, "job", NULL), FAULT_FORBIDDEN);
+    ck_assert_int_eq(exec_code(ci, "job", NULL), FAULT_NONE);
+    DO(put_with("web", "'dynamic_user':true,'api':{'read':'all'}"));
+    ck_assert_int_eq(exec_code(ci, "job", NULL), FAULT_FORBIDDEN);
+}
+END_TEST
+
 START_TEST(a_rollback_restores_no_right_that_its_caller_lacks)
 {
     DO(apply_manifest(WEB_MANIFEST, delegations[_i].fields));
@@ -432,6 +513,11 @@ Suite *suite_tokens(void)
                         G_N_ELEMENTS(bad_requests));
     tcase_add_loop_test(tests, a_child_gets_no_right_that_its_deployer_lacks, 0,
                         G_N_ELEMENTS(delegations));
+    tcase_add_loop_test(tests, exec_requires_the_rights_of_the_childs_own_token, 0,
+                        G_N_ELEMENTS(delegations));
+    tcase_add_test(tests, exec_requires_the_right_to_deploy_as_the_user_of_the_running_process);
+    tcase_add_test(tests, exec_chooses_a_replica_that_runs);
+    tcase_add_test(tests, sharing_a_dynamic_user_requires_the_right_to_deploy_its_workload);
     tcase_add_loop_test(tests, a_token_cannot_control_a_child_with_more_rights, 0,
                         G_N_ELEMENTS(delegations));
     tcase_add_loop_test(tests, a_rollback_restores_no_right_that_its_caller_lacks, 0,

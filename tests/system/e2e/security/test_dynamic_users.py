@@ -127,16 +127,19 @@ def test_two_keys_cannot_reach_each_other(cluster, var_lib):
 
 
 @pytest.mark.cluster(servers=1, agents=2)
-def test_replicas_share_a_user_on_all_nodes_and_a_similar_job_has_its_own(cluster):
+def test_replicas_and_a_similar_job_share_a_user_on_all_nodes(cluster):
     deploy(cluster, "app", count="per_node")
     uid = uid_of(cluster, APP + "-n1")
     assert uid == uid_of(cluster, APP + "-n2")
     like = ("run", "--like", "app")
-    assert uid != int(brood(cluster, *like, "--", "id", "-u")) >= FIRST_UID
+    assert uid == int(brood(cluster, *like, "--", "id", "-u")) >= FIRST_UID
     assert brood(cluster, *like, "--user", "nobody", "--", "id", "-un") == "nobody\n"
 
     refusal = deploy(cluster, "both", status=400, user="nobody")
     assert refusal["field"] == "/dynamic_user", refusal
+    for name, fields in (("room", {}), ("plain", {"dynamic_user": False})):
+        refusal = deploy(cluster, name, status=400, dynamic_user_of="app", **fields)
+        assert refusal["field"] == "/dynamic_user_of", refusal
     refusal = deploy(cluster, "room", status=400, directories=[{"path": "common"}])
     assert refusal["field"] == "/directories/0/path", refusal
 

@@ -1,0 +1,81 @@
+#include "raft_fsm/commands/exec_target.h"
+#include "lib/model/manifest/worker_key.h"
+#include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/store/access.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/exposed.h"
+#include "raft_fsm/store/keys.h"
+
+#define LIKE_HINT "use 'brood run --like %s' to run the command as a job"
+
+/* A child that is being stopped may already have the spec of its successor. */
+static bool has_process(const struct child_record *child)
+{
+    if (child->node == NULL || child->want_down) return false;
+    if (child->state == BROOD__CHILD_STATE__STARTING) return child->pid != 0;
+    return child->state == BROOD__CHILD_STATE__RUNNING;
+}
+
+static bool check_process(const struct child_record *child, struct fault *fault)
+{
+    if (child_is_asleep(child))
+        return fault_set(fault, FAULT_CONFLICT, "", "worker '%s' is asleep: wake it first",
+                         child->name);
+    if (child_runs_lost_spec(child))
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "the spec of '%s' was lost in a recovery: apply it again first",
+                         child->name);
+    if (has_process(child)) return true;
+    g_autofree char *workload = child_workload_name(child);
+    return fault_set(fault, FAULT_CONFLICT, "", "child '%s' is not running: " LIKE_HINT,
+                     child->name, workload);
+}
+
+/* Returns the name of one of the service's children, for g_free, or NULL with a fault. */
+static char *choose_child(const struct state *state, const struct service_record *service,
+                          const char *key, struct fault *fault)
+{
+    if (key != NULL) {
+        if (!worker_key_check(key, fault)) return NULL;
+        return worker_name(service->name, key);
+    }
+    if (service->count == COUNT_ON_DEMAND) {
+        fault_set(fault, FAULT_INVALID, "key", "'%s' is an on-demand service: specify a key",
+                  service->name);
+        return NULL;
+    }
+    const char *unready = NULL;
+    EACH_CHILD (replica, walk_replicas(state, service->name, NULL)) {
+        if (!has_process(replica)) continue;
+        if (replica->ready) return g_strdup(replica->name);
+        if (unready == NULL) unready = replica->name;
+    }
+    if (unready == NULL)
+        fault_set(fault, FAULT_CONFLICT, "", "no replica of '%s' is running: " LIKE_HINT,
+                  service->name, service->name);
+    return g_strdup(unready);
+}
+
+const struct child_record *exec_target_find(const struct state *state, const Brood__Token *token,
+                                            const char *name, const char *key, struct fault *fault)
+{
+    if (!access_name(state, token, BROOD__RULE__RIGHT__DEPLOY, name, fault)) return NULL;
+    const struct service_record *service = state_service(state, name);
+    if (key != NULL && (service == NULL || service->count != COUNT_ON_DEMAND)) {
+        fault_set(fault, FAULT_NOT_FOUND, "", "on-demand service '%s' not found", name);
+        return NULL;
+    }
+    g_autofree char *chosen = NULL;
+    if (service != NULL) chosen = choose_child(state, service, key, fault);
+    else chosen = g_strdup(name);
+    if (chosen == NULL) return NULL;
+
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, chosen);
+    if (child == NULL) {
+        state_no_child(state, chosen, "", fault);
+        return NULL;
+    }
+    if (!access_exec(state, token, child, fault)) return NULL;
+    if (!check_process(child, fault)) return NULL;
+    return state_child(state, chosen);
+}
