@@ -62,6 +62,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/verdict/deployment_verdict.c \
 	controlplane/decide/verdict/drain_verdict.c \
 	controlplane/decide/verdict/judges.h \
+	controlplane/decide/verdict/stop_verdict.c \
 	controlplane/decide/verdict/verdict.c controlplane/decide/verdict/verdict.h \
 	controlplane/decide/fair_share.c controlplane/decide/fair_share.h \
 	controlplane/decide/waiters.c controlplane/decide/waiters.h \

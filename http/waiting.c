@@ -197,7 +197,10 @@ static void respond_failure(struct request *request, const Brood__Verdict *verdi
 static void respond_success(struct request *request, const struct wait *wait, const char *body,
                             const char *result)
 {
-    g_autoptr(cJSON) sentence = cJSON_CreateString(wait->verdict->detail);
+    const Brood__Verdict *verdict = wait->verdict;
+    bool shows_warning = verdict->outcome == OUTCOME(SUCCEEDED) && verdict->n_warnings > 0;
+    g_autoptr(cJSON) sentence =
+        cJSON_CreateString(shows_warning ? verdict->warnings[0] : verdict->detail);
     g_autofree char *detail = cJSON_PrintUnformatted(sentence);
     g_autofree char *outcome = outcome_json(wait->verdict->outcome);
     g_autofree char *head =

@@ -205,6 +205,7 @@ function titleOf(one, state) {
     element('strong', {}, one.supervisor ? `${one.supervisor} ${one.id}` : one.id),
     ...one.workloads.map((name) => element('a', {href: workloadAddress(name)}, name)), state,
     one.killed && element('span', {class: 'tag'}, `${one.killed} was killed`),
+    one.stop_failure && element('span', {class: 'tag', title: one.stop_failure}, 'a stop failed'),
     one.state_lost && element('span', {class: 'tag'}, `${one.state_lost} lost its state`),
     one.kind !== 'apply' && element('span', {class: 'tag'}, one.kind),
     message && element('span', {}, message),

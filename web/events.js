@@ -5,6 +5,7 @@ import {absoluteTime, childLink, clockTime, element, formatNumber, nodeAddress, 
 
 const page_size = 100;
 const failure_types = new Set([
+  'stop_failed',
   'killed', 'hook_failed', 'reload_failed', 'handoff_failed', 'unkillable', 'overlap', 'conflict',
   'limit', 'job_interrupted', 'confirmed_dead'
 ]);

@@ -101,6 +101,16 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
     return g_string_free(text, FALSE);
 }
 
+bool stop_has_failed(const Brood__ChildSpec *spec, const struct child_exit *exit)
+{
+    if (!exit->known || !exit->started || exit->fenced || exit->late) return false;
+    if (child_exit_is_success(spec, exit) || child_exit_is_unfinished(spec, exit)) return false;
+    /* Shells and the JVM exit with 128 plus the number of the signal. */
+    int signal = exit->signal != 0 ? exit->signal : exit->code - 128;
+    if (signal == SIGKILL && exit->oom != WARDEN_OOM_NONE) return true;
+    return is_own_doing(signal) && signal != signal_from_name(spec->stop_signal);
+}
+
 char *stop_reason_of_kill(const Brood__ChildSpec *spec, const struct child_exit *exit)
 {
     if (!exit->late) return NULL;

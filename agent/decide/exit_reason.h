@@ -9,6 +9,10 @@
 char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
                   Brood__ChildStatus__Failure *failure);
 
+/* Whether a program that was being stopped has reported a failure, or crashed. Ending by the stop
+ * signal is normal, and a kill after the stop timeout is reported separately. */
+bool stop_has_failed(const Brood__ChildSpec *spec, const struct child_exit *exit);
+
 /* Describes a child that was killed after its stop timeout. For g_free; NULL if it was not. */
 char *stop_reason_of_kill(const Brood__ChildSpec *spec, const struct child_exit *exit);
 /* Describes a program that daemonised, which counts as an exit. For g_free; NULL if it did not. */

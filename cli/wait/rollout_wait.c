@@ -315,7 +315,7 @@ static void watch(struct api *api, struct wait *wait, struct api_response *respo
 
 int rollout_await(struct api *api, struct wait wait, cJSON *report)
 {
-    static const char *const members[] = {"outcome", "detail", "notes"};
+    static const char *const members[] = {"outcome", "detail", "notes", "warnings"};
     g_auto(api_response) response = {0};
     watch(api, &wait, &response);
     if (has_bar()) fputs("\r\033[K", stdout);

@@ -121,6 +121,10 @@ Brood__Verdict *wait_verdict(struct api *api, const struct wait *wait,
 
 int wait_report(const Brood__Verdict *verdict)
 {
+    EACH_REPEATED (const char, warning, verdict, warnings) {
+        g_autofree char *text = text_for_terminal(warning);
+        fprintf(stderr, "warning: %s\n", text);
+    }
     enum exit_code exit_code = exit_code_of_outcome(verdict->outcome);
     if (exit_code == EXIT_DONE) return EXIT_DONE;
     g_autofree char *detail = text_for_terminal(verdict->detail);

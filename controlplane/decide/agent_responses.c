@@ -12,6 +12,7 @@
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/sealed_secrets.h"
+#include "raft_fsm/store/stop_settings.h"
 #include <string.h>
 
 #define STATES_BYTES (4u * 1024 * 1024) /* in one response */
@@ -123,7 +124,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
                                         const struct agent_assignments *collected)
 {
     Brood__Assignment *assignment = message_new(&brood__assignment__descriptor);
-    assignment->spec = child_unpack_spec(child, child_assigned_spec(child), NULL);
+    assignment->spec = child_unpack_stop_spec(child);
     spec_fill_defaults(assignment->spec);
     assignment->key = g_strdup(child_key(child));
     if (child->is_worker) MESSAGE_SET(assignment, key_index, child->create_index);

@@ -7,6 +7,7 @@
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/stop_settings.h"
 
 #define UNLIMITED (INT64_MAX / 2) /* leaves room for additions */
 #define FIRST_RESPONSE_MS 1000
@@ -22,7 +23,7 @@ static int64_t hooks_ms(Brood__Hook *const *hooks, size_t count)
 /* The sum of the limits that the spec sets for this phase of the child's life. */
 static int64_t specified_ms(const struct child_record *child, enum difference difference)
 {
-    message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
+    message_autofree Brood__ChildSpec *spec = child_unpack_stop_spec(child);
     Brood__Hooks hooks = spec->hooks != NULL ? *spec->hooks : (Brood__Hooks)BROOD__HOOKS__INIT;
     Brood__Ready ready = spec->ready != NULL ? *spec->ready : (Brood__Ready)BROOD__READY__INIT;
     int64_t handoff_ms = spec->channel ? 2 * spec->handoff_timeout_ms : 0;

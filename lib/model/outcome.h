@@ -10,6 +10,8 @@
 
 /* How long `unplaced` and `blocked` must last to become final, because a node may be joining. */
 #define OUTCOME_GRACE_MS 5000
+/* The warning about an unsuccessful exit during a stop. Takes the child's name and the reason. */
+#define STOP_FAILURE_FORMAT "%s did not stop cleanly: %s"
 
 enum goal {
     GOAL_NONE,

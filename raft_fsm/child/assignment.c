@@ -1,5 +1,6 @@
 #include "raft_fsm/child/assignment.h"
 #include "lib/base/message.h"
+#include "lib/model/outcome.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/daemon_client.h"
 #include "raft_fsm/child/lifecycle.h"
@@ -201,6 +202,17 @@ static const char *hook_error(const Brood__ChildStatus *status)
     return status != NULL && status->runner != NULL ? status->runner->hook_trouble : NULL;
 }
 
+static void record_stop_failure(struct state *state, const struct child_record *child,
+                                const char *reason)
+{
+    state_note_child(state, child, "stop_failed", reason);
+    const struct step *step = state_step(state, child->name);
+    if (step == NULL || step->state == STEP(WAITING)) return;
+    if (step->change->deployment->head->stop_failure != NULL) return;
+    Brood__Deployment *head = deployment_edit(state, step->change->deployment)->head;
+    head->stop_failure = g_strdup_printf(STOP_FAILURE_FORMAT, child->name, reason);
+}
+
 /* A reload, a failed hook of a stop, and processes that a stop had to end get events, because
  * the child's reason is soon overwritten or removed. Returns whether the child was killed. */
 static bool note_outcomes(struct state *state, const struct child_record *child,
@@ -223,6 +235,7 @@ static bool note_outcomes(struct state *state, const struct child_record *child,
                         status->leftovers, NULL);
         state_note_child(state, child, "leftovers_stopped", text);
     }
+    if (status->stop_failure != NULL) record_stop_failure(state, child, status->stop_failure);
     if (status->stop_trouble == NULL) return false;
     state->kills += 1;
     state_note_child(state, child, "killed", status->stop_trouble);
@@ -251,6 +264,7 @@ static void release_stopped(const struct child_record *child, struct child_recor
 {
     const char *error = status != NULL ? status->stop_trouble : NULL;
     const char *warning = error != NULL ? error : hook_error(status);
+    if (warning == NULL && status != NULL) warning = status->stop_failure;
     if (warning == NULL && may_run_twice(child)) warning = DAEMON_CLIENT_DOUBT;
     g_autofree char *reason =
         g_strconcat(REASON_STOPPED, warning != NULL ? ", but " : NULL, warning, NULL);

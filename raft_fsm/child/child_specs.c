@@ -16,6 +16,7 @@
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/stop_settings.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
 
@@ -82,6 +83,8 @@ static struct child_record *successor_of(struct state *state, const struct child
                                          struct spec *spec)
 {
     struct child_record *next = child_copy(removed);
+    message_autofree Brood__ChildSpec *running = spec_unpack(child_assigned_spec(removed));
+    stop_settings_keep(next, running);
     replace_spec(state, next, spec);
     next->removing = next->has_run = next->deployed = false;
     next->rare->start_first = false;
@@ -252,6 +255,10 @@ void child_update(struct state *state, const struct child_record *old,
     bool is_new_work = restarts && spec_is_new_work(before, message);
     bool changes_life = restarts || spec_changes_life(before, message);
     replace_spec(state, next, spec);
+    if (restarts) stop_settings_keep(next, before);
+    else if (!old->want_down) g_clear_pointer(&next->assigned->stop_settings, message_free);
+    if (old->assigned->stop_settings != NULL && !spec_needs_restart(stored, message))
+        stop_settings_update(next, stored, message);
     update_lineage(state, next, old);
     if (restarts) next->rare->falls_asleep = false; /* the rollout counts on it to try the spec */
     if (restarts) child_keep_folder(next, before);

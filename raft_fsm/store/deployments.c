@@ -7,6 +7,7 @@
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/step_index.h"
+#include "raft_fsm/store/stop_settings.h"
 #include "raft_fsm/store/tokens.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
@@ -347,12 +348,13 @@ bool deployment_only_watches(const struct deployment *deployment)
 uint64_t deployment_grace_ms(const struct state *state, const struct deployment *deployment)
 {
     int64_t grace_ms = 0;
-    const struct spec *seen = NULL;
+    const struct child_record *seen = NULL;
     EACH_STEP (step, deployment, STEPS_STARTING) {
         const struct child_record *child = state_child(state, step->name);
-        if (child == NULL || !child->want_down || child->spec == seen) continue;
-        seen = child->spec;
-        message_autofree Brood__ChildSpec *spec = spec_unpack(seen);
+        if (child == NULL || !child->want_down) continue;
+        if (seen != NULL && stop_settings_are_shared(seen, child)) continue;
+        seen = child;
+        message_autofree Brood__ChildSpec *spec = child_unpack_stop_spec(child);
         grace_ms = MAX(grace_ms, spec->stop_delay_ms + MAX(spec->shutdown_ms, 0));
     }
     return (uint64_t)grace_ms;

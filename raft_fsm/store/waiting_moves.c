@@ -4,6 +4,7 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/stop_settings.h"
 #include "raft_fsm/store/worker_health.h"
 
 /* Allows for the leader's tick, the commit, and delivery to the agent. */
@@ -162,7 +163,7 @@ uint64_t drain_due_ms(const struct node_record *node, const struct child_record 
     if (child_is_left_to_finish(child))
         return node->drain_until_ms - MIN(node->drain_until_ms, DUE_MARGIN_MS);
     const struct spec *spec = child->spec;
-    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    message_autofree Brood__ChildSpec *message = child_unpack_stop_spec(child);
     int64_t needed_ms = message->stop_delay_ms +
                         (message->shutdown_ms < 0 ? UNLIMITED_STOP_MS : message->shutdown_ms);
     /* Calls in progress and the response each have the timeout. The stop keeps at most half. */

@@ -241,6 +241,7 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     g_clear_pointer(&child->why, g_free);
     forget_checks(child);
     g_clear_pointer(&status->stop_trouble, g_free);
+    g_clear_pointer(&status->stop_failure, g_free);
     g_clear_pointer(&status->leftovers, g_free);
     g_clear_pointer(&status->runner, message_free);
     g_clear_pointer(&status->reload_trouble, g_free);
@@ -330,6 +331,12 @@ void child_note_exit(struct child *child, const struct child_exit *exit, uint64_
     Brood__ChildStatus *status = child->status;
     g_free(child->why);
     child->why = exit_reason(child->assignment->spec, exit, &child->failure);
+    g_clear_pointer(&status->stop_failure, g_free);
+    bool program_ran = status->runner == NULL || status->runner->main_pid > 0;
+    bool was_planned =
+        !child_wants_up(child) && child->failing == BROOD__CHILD_STATUS__FAILURE__NONE;
+    if (program_ran && was_planned && stop_has_failed(child->assignment->spec, exit))
+        status->stop_failure = g_strdup(child->why);
     note_stop(child, exit);
     if (status->runner != NULL && status->runner->hook_trouble != NULL)
         append_why(child, status->runner->hook_trouble);

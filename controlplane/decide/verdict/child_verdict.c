@@ -214,16 +214,6 @@ static void judge_replica(const struct child_record *replica, struct judgement *
         judge_child(judgement, replica, expected->goal);
 }
 
-/* Events do not name a child's service, so a removed replica is recognised by its name. */
-static bool is_about(const struct state *state, const struct event *event, const char *name)
-{
-    if (!g_str_has_prefix(event->name, name)) return false;
-    const char *rest = event->name + strlen(name);
-    return *rest == '\0' ||
-           (*rest == '-' && state_child(state, event->name) == NULL &&
-            (replica_index(name, event->name) >= 0 || g_strcmp0(rest + 1, event->node) == 0));
-}
-
 static void judge_removal(struct judgement *judgement, const struct child_record *child)
 {
     const struct expectation *expected = judgement->expected;
@@ -231,16 +221,6 @@ static void judge_removal(struct judgement *judgement, const struct child_record
         judge_child(judgement, child, GOAL_REMOVED);
     EACH_CHILD (each, walk_replicas(judgement->state, expected->name, NULL))
         judge_replica(each, judgement);
-    if (!outcome_is_reached(judgement->verdict->outcome)) return;
-    /* Only events remain of a removed child. */
-    const struct events *ring = state_events(judgement->state);
-    for (uint64_t at = events_after(ring, expected->since); at < events_end_position(ring); at++) {
-        const struct event *event = events_at(ring, at);
-        if (strcmp(event->type, "killed") == 0 &&
-            is_about(judgement->state, event, expected->name) &&
-            access_event(judgement->state, expected->token, event))
-            judgement_find(judgement, OUTCOME(KILLED), 0, "%s: %s", event->name, event->reason);
-    }
 }
 
 /* Workers that have stopped are asleep by now. Their keys say whether a stop went wrong. */

@@ -198,9 +198,10 @@ void judge_deployment(struct judgement *judgement)
     Brood__Verdict__Outcome outcome = deployment_outcome(state, deployment);
     if (outcome == OUTCOME(ROLLED_BACK) && expected->goal == GOAL_ROLLED_BACK)
         outcome = outcome_of_stops(head);
-    if (outcome_is_reached(outcome) && head->kind != DEPLOYMENT_KIND(RESTART) &&
-        head->modify_index < expected->since)
-        outcome = OUTCOME(SUCCEEDED); /* a repeated apply has stopped nothing */
+    /* A repeated apply has stopped nothing. */
+    bool is_repeated =
+        head->kind != DEPLOYMENT_KIND(RESTART) && head->modify_index < expected->since;
+    if (outcome_is_reached(outcome) && is_repeated) outcome = OUTCOME(SUCCEEDED);
     /* A request to one service can join a deployment that also changes others. */
     bool is_visible = access_deployment(state, expected->token, BROOD__RULE__RIGHT__READ,
                                         expected->deployment, NULL);
@@ -210,6 +211,8 @@ void judge_deployment(struct judgement *judgement)
     if (is_visible && head->state_lost != NULL && !outcome_is_reached(outcome) &&
         outcome != OUTCOME(PENDING))
         judgement_note(judgement, "the state of %s was lost", head->state_lost);
+    if (is_visible && head->stop_failure != NULL && !is_repeated)
+        judgement_warn(judgement, "%s", head->stop_failure);
     verdict->bounded = head->state == DEPLOYMENT(RUNNING); /* by its deadline_ms */
     if (outcome == OUTCOME(PENDING) && only_lacks_nodes(state, deployment))
         verdict->on_timeout = OUTCOME(UNPLACED);

@@ -23,6 +23,8 @@ void judgement_find(struct judgement *judgement, Brood__Verdict__Outcome outcome
                     const char *format, ...) G_GNUC_PRINTF(4, 5);
 /* Adds a remark for people. Only the first few are kept. */
 void judgement_note(struct judgement *judgement, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* The same for something that went wrong without changing the outcome. */
+void judgement_warn(struct judgement *judgement, const char *format, ...) G_GNUC_PRINTF(2, 3);
 
 void judge_child(struct judgement *judgement, const struct child_record *child, enum goal goal);
 /* The child of the expected name, or the replicas of that service. */
@@ -34,5 +36,8 @@ void judge_server_joined(struct judgement *judgement);
 void judge_server_removed(struct judgement *judgement);
 /* Finds whether a stop since the request has killed the child or lost its state. */
 void judge_last_stop(struct judgement *judgement, const struct child_record *child);
+/* Warns of unsuccessful exits in the stops since the request, and finds the kills of removed
+ * children. Cost: O(events since the request), so it is called once the goal has been reached. */
+void judge_stop_events(struct judgement *judgement);
 
 #endif

@@ -36,6 +36,16 @@ void judgement_note(struct judgement *judgement, const char *format, ...)
     va_end(arguments);
 }
 
+void judgement_warn(struct judgement *judgement, const char *format, ...)
+{
+    Brood__Verdict *verdict = judgement->verdict;
+    if (verdict->n_warnings == NOTES_MAX) return;
+    va_list arguments;
+    va_start(arguments, format);
+    MESSAGE_APPEND(verdict, warnings, g_strdup_vprintf(format, arguments));
+    va_end(arguments);
+}
+
 static void judge(struct judgement *judgement)
 {
     const struct expectation *expected = judgement->expected;
@@ -97,5 +107,6 @@ Brood__Verdict *verdict_judge(const struct state *state, const struct expectatio
         .state = state, .expected = expected, .verdict = verdict, .steady_ms = steady_ms};
     judge(&judgement);
     confirm(&judgement, seen, now_ms);
+    if (outcome_is_reached(verdict->outcome)) judge_stop_events(&judgement);
     return verdict;
 }

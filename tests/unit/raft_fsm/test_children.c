@@ -1,4 +1,5 @@
 #include "lib/model/limits.h"
+#include "raft_fsm/store/stop_settings.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
@@ -176,6 +177,41 @@ START_TEST(a_stopping_child_accepts_signals_and_a_new_stop_timeout)
 }
 END_TEST
 
+static void put_with_stop(const char *program, const char *signal, int64_t shutdown_ms)
+{
+    Brood__Command *command = put_child("web", program);
+    command->put_child->spec->stop_signal = g_strdup(signal);
+    MESSAGE_SET(command->put_child->spec, shutdown_ms, shutdown_ms);
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+}
+
+static void expect_stop_by(const char *signal, int64_t shutdown_ms)
+{
+    message_autofree Brood__ChildSpec *spec = child_unpack_stop_spec(state_child(state, "web"));
+    ck_assert_str_eq(spec->stop_signal, signal);
+    ck_assert_int_eq(spec->shutdown_ms, shutdown_ms);
+}
+
+START_TEST(a_process_is_stopped_by_the_spec_that_started_it)
+{
+    bool is_removed_first = _i == 1;
+    run_child(state, "web", "n1");
+    put_with_stop("/bin/true", "SIGQUIT", -1);
+    expect_stop_by("SIGQUIT", -1);
+    if (is_removed_first)
+        ck_assert_int_eq(apply_code(state, child_request("web", KIND(REMOVE), NULL)), FAULT_NONE);
+    put_with_stop("/bin/second", "SIGINT", 200);
+    expect_stop_by("SIGQUIT", -1);
+    put_with_stop("/bin/third", "SIGHUP", 300);
+    expect_stop_by("SIGQUIT", -1);
+    put_with_stop("/bin/third", "SIGHUP", 400);
+    expect_stop_by("SIGQUIT", 400);
+    ck_assert_int_eq(apply_code(state, report(state, "web", BROOD__CHILD_STATE__STOPPED, true)),
+                     FAULT_NONE);
+    expect_stop_by("SIGHUP", 400);
+}
+END_TEST
+
 static Brood__Command *report_killed(uint64_t at_ms)
 {
     Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__STOPPED, true);
@@ -293,6 +329,7 @@ Suite *suite_children(void)
     tcase_add_test(tests, stop_then_start_gives_a_higher_epoch_and_fencing_token);
     tcase_add_test(tests, a_stopping_child_accepts_signals_and_a_new_stop_timeout);
     tcase_add_test(tests, a_stop_that_needed_sigkill_is_reported_separately);
+    tcase_add_loop_test(tests, a_process_is_stopped_by_the_spec_that_started_it, 0, 2);
     tcase_add_test(tests, a_removed_child_is_kept_until_its_processes_have_exited);
     tcase_add_test(tests, a_move_needs_another_node_that_fits);
     tcase_add_test(tests, the_delay_grows_each_time_the_restart_limit_is_reached);

@@ -96,6 +96,33 @@ def test_a_stop_that_needs_sigkill_is_reported_as_a_failure(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.parametrize("fields", [{}, {"hooks": {"stop": [{"command": ["true"]}]}}])
+def test_an_unsuccessful_exit_during_a_stop_is_reported(cluster, fields):
+    script = "trap 'echo could not flush >&2; exit 3' TERM; echo working; sleep 1000 & wait"
+    for command in ("stop", "restart", "rm"):
+        put_working(cluster, command, script, **fields)
+        done = cluster.run(command, command)
+        assert done.returncode == 0
+        assert f"warning: {command} did not stop cleanly: exited with code 3" in done.stderr
+    assert "code 3: could not flush" in cluster.child("stop")["reason"]
+    put_working(cluster, "api", script, **fields)
+    assert "code 3" in cluster.api("POST", "/v1/children/api/stop?wait", {})["detail"]
+    put_working(cluster, "normal", script, success_exit_codes=[3], **fields)
+    assert cluster.run("stop", "normal").stderr == ""
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_release_stops_the_old_process_with_its_own_signal(cluster):
+    script = "trap 'exit 3' USR1; trap 'exit 4' TERM; echo working; sleep 1000 & wait"
+    put_working(cluster, "web", script, stop_signal="SIGUSR1")
+    manifest = pathlib.Path(cluster.directory, "web.yaml")
+    manifest.write_text("{name: web, command: [sleep, '1000']}")
+    done = cluster.run("apply", "-f", str(manifest))
+    assert done.returncode == 0
+    assert "warning: web did not stop cleanly: exited with code 3" in done.stderr
+
+
+@pytest.mark.cluster(servers=1, agents=1)
 def test_a_program_that_daemonizes_is_killed_with_an_explanation(cluster):
     detach = "setsid" if cluster.has_cgroups() else ""  # only a cgroup finds it in another session
     script = (

@@ -100,6 +100,27 @@ START_TEST(a_stop_that_needed_sigkill_is_reported_as_a_timeout)
 }
 END_TEST
 
+static const struct {
+    struct child_exit exit;
+    const char *failure;
+} stop_exits[] = {
+    {{.code = 0}, NULL},
+    {{.code = 128 + SIGTERM}, NULL},
+    {{.code = -1, .signal = SIGTERM}, NULL},
+    {{.code = 1}, "exited with code 1"},
+    {{.code = -1, .signal = SIGSEGV}, "killed by signal SIGSEGV"},
+};
+
+START_TEST(an_unsuccessful_exit_during_a_stop_is_reported)
+{
+    running("web", "web");
+    want_down(s, "web");
+    emptied(s, "web", &stop_exits[_i].exit);
+    const Brood__ChildStatus *status = supervisor_status(s->supervisor, "web");
+    ck_assert_pstr_eq(status->stop_failure, stop_exits[_i].failure);
+}
+END_TEST
+
 START_TEST(leftover_processes_delay_the_restart_and_are_named)
 {
     const struct child_exit left = {.left = 1, .left_names = "web (pid 9)"};
@@ -404,6 +425,8 @@ Suite *suite_wanted(void)
     tcase_add_test(stops, a_child_can_extend_its_stop_unless_there_is_a_deadline);
     tcase_add_test(stops, a_stop_extension_is_capped_by_the_leave_deadline);
     tcase_add_test(stops, a_stop_that_needed_sigkill_is_reported_as_a_timeout);
+    tcase_add_loop_test(stops, an_unsuccessful_exit_during_a_stop_is_reported, 0,
+                        G_N_ELEMENTS(stop_exits));
     tcase_add_test(stops, leftover_processes_delay_the_restart_and_are_named);
     tcase_add_test(stops, a_negative_stop_deadline_is_ignored);
     tcase_add_test(stops, a_stop_during_a_start_stops_the_new_process);
