@@ -5,9 +5,8 @@ import {absoluteTime, childLink, clockTime, element, formatNumber, nodeAddress, 
 
 const page_size = 100;
 const failure_types = new Set([
-  'stop_failed',
   'killed', 'hook_failed', 'reload_failed', 'handoff_failed', 'unkillable', 'overlap', 'conflict',
-  'limit', 'job_interrupted', 'confirmed_dead'
+  'limit', 'job_interrupted', 'confirmed_dead', 'stop_failed'
 ]);
 
 const isFailure = (event) => failure_types.has(event.type) || stateLevel(event.state) === 'bad' ||

@@ -45,7 +45,7 @@ START_TEST(stops_come_before_starts)
     want_up(s, "old"), started(s, "old", 1);
     g_string_truncate(s->text, 0);
     carry_out(WANTED("new", "-old"), false);
-    expect(s, "stop old SIGTERM 5000; report old stopping; start new 1.1; report new starting");
+    expect(s, "stop old SIGTERM 35000; report old stopping; start new 1.1; report new starting");
 }
 END_TEST
 

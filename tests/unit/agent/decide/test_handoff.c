@@ -51,7 +51,7 @@ START_TEST(a_running_child_is_asked_once_and_its_answer_is_reported)
     expect(s, "report web running handoff=9");
     ck_assert_str_eq(status_of(s, "web")->handoff->state, "{}");
     ck_assert(!responded(9, NOTHING, NULL));
-    want_down(s, "web"), expect(s, "stop web SIGTERM 5000; report web stopping");
+    want_down(s, "web"), expect(s, "stop web SIGTERM 35000; report web stopping");
 }
 END_TEST
 
@@ -166,7 +166,7 @@ START_TEST(a_child_that_declines_is_asked_again_if_the_stop_has_become_mandatory
         expect(s, "delay web 10000; ask web");
     responded(1, RESUME, "1");
     expect(s,
-           "report web stopping handoff=1; stop web SIGTERM 5000; report web stopping handoff=1");
+           "report web stopping handoff=1; stop web SIGTERM 35000; report web stopping handoff=1");
 }
 END_TEST
 

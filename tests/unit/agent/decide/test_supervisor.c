@@ -43,7 +43,7 @@ START_TEST(the_record_is_saved_before_a_change_is_reported)
     want_up(s, "web"),
         expect(s, "start web 1.1; report web starting"); /* a start keeps it itself */
     started(s, "web", 1), expect(s, "save web; report web running");
-    want_down(s, "web"), expect(s, "save web; stop web SIGTERM 5000; report web stopping");
+    want_down(s, "web"), expect(s, "save web; stop web SIGTERM 35000; report web stopping");
     exited(s, "web", 0), expect(s, "save web; report web stopped ended");
 }
 END_TEST
@@ -80,7 +80,7 @@ START_TEST(an_unkillable_child_is_reported_until_it_is_gone)
 {
     bool noted = false;
     running("web", "web");
-    want_down(s, "web"), expect(s, "stop web SIGTERM 5000; report web stopping");
+    want_down(s, "web"), expect(s, "stop web SIGTERM 35000; report web stopping");
     unkillable(s, "web"), expect(s, "report web stopping");
     ck_assert(status_of(s, "web")->unkillable);
     expect_reason(s, "web", "a process has not exited after SIGKILL: it is blocked in the kernel");

@@ -182,7 +182,7 @@ START_TEST(a_pending_stop_is_resumed_after_an_agent_restart)
     running("a", "a", 1), running("b", "b", 2), want_down(s, "a"), want_down(s, "b");
     agent_restarts(s, true);
     alive(s, "a", 1, 1, "executed"), alive(s, "b", 1, 1, "executed stopping"), listed(s);
-    expect(s, "stop a SIGTERM 5000; report a stopping; report b stopping");
+    expect(s, "stop a SIGTERM 35000; report a stopping; report b stopping");
 }
 END_TEST
 

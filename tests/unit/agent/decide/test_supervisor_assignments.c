@@ -149,7 +149,7 @@ END_TEST
 START_TEST(a_stop_during_a_start_stops_the_new_process)
 {
     want_up(s, "web"), expect(s, "start web 1.1; report web starting");
-    want_down(s, "web"), expect(s, "stop web SIGTERM 5000; report web stopping");
+    want_down(s, "web"), expect(s, "stop web SIGTERM 35000; report web stopping");
     started(s, "web", 12), expect_nothing(s);
     killed(s, "web", SIGTERM), expect(s, "report web stopped ended");
 }
@@ -208,7 +208,7 @@ END_TEST
 START_TEST(a_stop_is_not_taken_back_within_an_epoch)
 {
     running("web", "web");
-    want_down(s, "web"), expect(s, "stop web SIGTERM 5000; report web stopping");
+    want_down(s, "web"), expect(s, "stop web SIGTERM 35000; report web stopping");
     want_up(s, "web"), expect_nothing(s);
     exited(s, "web", 1), expect(s, "report web stopped ended");
     want_up(s, "web"), expect(s, "report web stopped ended"); /* told again, not started */
@@ -331,7 +331,7 @@ END_TEST
 START_TEST(a_child_that_is_stopping_takes_signals)
 {
     running("web", "web");
-    want_down(s, "web"), expect(s, "stop web SIGTERM 5000; report web stopping");
+    want_down(s, "web"), expect(s, "stop web SIGTERM 35000; report web stopping");
     want_down(s, "web signal=SIGQUIT signal_index=7"), expect(s, "signal web SIGQUIT");
     left_others(s, "web", 0, "a (pid 9)"), expect_nothing(s);
     want_down(s, "web signal=SIGKILL signal_index=8"), expect(s, "signal web SIGKILL");

@@ -65,7 +65,7 @@ START_TEST(a_readiness_timeout_restarts_the_child)
 {
     want_up(s, "web ready=notify"), started(s, "web", 4001), g_string_truncate(s->text, 0);
     at(s, 30000), unhealthy(s, "web", "not ready within 30000 ms"),
-        expect(s, "stop web SIGTERM 5000; report web stopping");
+        expect(s, "stop web SIGTERM 35000; report web stopping");
     expect_reason(s, "web", "stopping: not ready within 30000 ms");
     ck_assert_int_eq(status_of(s, "web")->failure, BROOD__CHILD_STATUS__FAILURE__HEALTH);
     ck_assert_int_eq(watch_of("web"), WATCH_QUIETLY);
@@ -89,7 +89,7 @@ static const struct {
 START_TEST(a_failed_check_is_a_failure_even_with_exit_code_zero)
 {
     running(ends[_i].words, "web"), g_string_truncate(s->text, 0);
-    unhealthy(s, "web", "ill"), expect(s, "stop web SIGABRT 5000; report web stopping");
+    unhealthy(s, "web", "ill"), expect(s, "stop web SIGABRT 35000; report web stopping");
     exited(s, "web", 0), expect(s, ends[_i].effects);
     const Brood__ChildStatus *status = status_of(s, "web");
     if (status->ended) ck_assert_int_eq(status->failure, BROOD__CHILD_STATUS__FAILURE__HEALTH);
@@ -109,7 +109,7 @@ START_TEST(a_requested_stop_prevents_the_restart_of_an_unhealthy_child)
 {
     running("web health=notify", "web");
     unhealthy(s, "web", "ill"), g_string_truncate(s->text, 0);
-    want_down(s, "web health=notify"), expect(s, "stop web SIGTERM 5000; report web stopping");
+    want_down(s, "web health=notify"), expect(s, "stop web SIGTERM 35000; report web stopping");
     exited(s, "web", 0), expect(s, "report web stopped ended");
     expect_reason(s, "web", "stopped on request (exited with code 0)");
 }
@@ -144,7 +144,7 @@ START_TEST(a_job_over_its_time_limit_fails_regardless_of_its_exit_code)
     at(s, 10), started(s, "job", 4001);
     if (_i == 1) at(s, 20), ready(s, "job");
     expect_wake(s, 510), g_string_truncate(s->text, 0);
-    at(s, 510), timer(s), expect(s, "stop job SIGTERM 5000; report job stopping");
+    at(s, 510), timer(s), expect(s, "stop job SIGTERM 35000; report job stopping");
     exited(s, "job", 0);
     ck_assert_int_eq(status_of(s, "job")->state, BROOD__CHILD_STATE__FAILED);
     ck_assert_int_eq(status_of(s, "job")->failure, BROOD__CHILD_STATUS__FAILURE__TIME_LIMIT);
@@ -156,7 +156,7 @@ START_TEST(a_time_limit_holds_for_the_next_agent)
     running("job restart=temporary ready=notify time_limit=500", "job");
     at(s, 50), agent_restarts(s, true);
     alive(s, "job", 1, 1, "executed"), listed(s), expect(s, "report job running");
-    at(s, 550), timer(s), expect(s, "stop job SIGTERM 5000; report job stopping");
+    at(s, 550), timer(s), expect(s, "stop job SIGTERM 35000; report job stopping");
 }
 END_TEST
 
@@ -207,7 +207,7 @@ START_TEST(the_stop_of_an_unhealthy_child_survives_an_agent_restart)
     running("web restart=transient health=notify", "web"), unhealthy(s, "web", "ill");
     agent_restarts(s, true);
     alive(s, "web", 1, 1, "executed stopping"), listed(s);
-    expect(s, "stop web SIGABRT 5000; report web stopping");
+    expect(s, "stop web SIGABRT 35000; report web stopping");
     exited(s, "web", 0), expect(s, "start web 1.2; report web starting");
 }
 END_TEST

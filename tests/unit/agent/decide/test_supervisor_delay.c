@@ -25,18 +25,18 @@ START_TEST(a_ready_child_is_signalled_only_after_its_delay)
     ck_assert(!status_of(s, "web")->ready && supervisor_any_alive(s->supervisor));
     ck_assert(!unhealthy(s, "web", "ill"));
     at(s, 3999), timer(s), expect_nothing(s);
-    at(s, 4000), timer(s), expect(s, "stop web SIGTERM 5000; report web stopping");
+    at(s, 4000), timer(s), expect(s, "stop web SIGTERM 35000; report web stopping");
     exited(s, "web", 0), expect(s, "report web stopped ended"), expect_wake(s, UINT64_MAX);
 }
 END_TEST
 
 START_TEST(a_child_that_does_not_serve_gets_no_delay)
 {
-    unhealthy(s, "web", "ill"), expect(s, "stop web SIGABRT 5000; report web stopping");
-    want_down(s, WEB), expect(s, "stop web SIGTERM 5000; report web stopping");
+    unhealthy(s, "web", "ill"), expect(s, "stop web SIGABRT 35000; report web stopping");
+    want_down(s, WEB), expect(s, "stop web SIGTERM 35000; report web stopping");
     want_up(s, "db delay=3000 ready=notify"), started(s, "db", 1), g_string_truncate(s->text, 0);
     want_down(s, "db delay=3000 ready=notify");
-    expect(s, "stop db SIGTERM 5000; report db stopping");
+    expect(s, "stop db SIGTERM 35000; report db stopping");
 }
 END_TEST
 
@@ -57,7 +57,7 @@ START_TEST(a_changed_delay_applies_to_a_stop_in_progress)
     want_down(s, "web delay=9000"), expect_wake(s, 10000);
     at(s, 2000), want_down(s, WEB), expect_wake(s, 4000);
     want_down(s, "web"), g_string_truncate(s->text, 0);
-    timer(s), expect(s, "stop web SIGTERM 5000; report web stopping");
+    timer(s), expect(s, "stop web SIGTERM 35000; report web stopping");
 }
 END_TEST
 
@@ -66,7 +66,7 @@ static const struct {
     uint64_t signal_ms;
     const char *stop;
 } deadlines[] = {
-    {WEB " stop_within=60000", 4000, "stop web SIGTERM 5000"},
+    {WEB " stop_within=60000", 4000, "stop web SIGTERM 35000"},
     {WEB " stop_within=7000", 4000, "stop web SIGTERM 4000"},
     {WEB " stop_within=4000", 3000, "stop web SIGTERM 2000"},
     {WEB " stop_within=3000 shutdown=500", 3500, "stop web SIGTERM 500"},
@@ -107,7 +107,7 @@ START_TEST(the_wait_for_dependents_leaves_time_for_the_stop)
     started(s, "dns", 1), leave(s, 60000), at(s, 4000), timer(s), g_string_truncate(s->text, 0);
     at(s, 55999), timer(s), expect_nothing(s);
     ck_assert(supervisor_awaits_dependents(s->supervisor));
-    at(s, 56000), timer(s), expect(s, "stop dns SIGTERM 5000; report dns stopping");
+    at(s, 56000), timer(s), expect(s, "stop dns SIGTERM 35000; report dns stopping");
 }
 END_TEST
 

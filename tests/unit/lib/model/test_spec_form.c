@@ -23,7 +23,7 @@ START_TEST(the_canonical_form_omits_defaults)
         plain,
         "{'name':'web','supervisor':'default','description':'','command':['/bin/true'],'env':{},"
         "'cwd':null,'umask':'0022','restart':'permanent','success_exit_codes':[0],"
-        "'shutdown_ms':5000,'stop_signal':'SIGTERM','backoff':{'initial_ms':100,'factor':2,"
+        "'shutdown_ms':35000,'stop_signal':'SIGTERM','backoff':{'initial_ms':100,'factor':2,"
         "'max_ms':30000,'jitter':0.2,'reset_after_ms':10000},'restart_limit':{'max':5,"
         "'within_ms':60000},'ready':{'type':'none','timeout_ms':30000,'stable_ms':0,'port':null,"
         "'path':'/','command':[],'host':null},'health':null,'ports':{},'groups':[],"
