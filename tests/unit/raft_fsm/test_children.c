@@ -1,3 +1,4 @@
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/stop_settings.h"
 #include "tests/unit/raft_fsm/build.h"
