@@ -6,6 +6,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_checks.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
@@ -92,6 +93,24 @@ static void fill_ports(const struct child_record *child, Brood__PortEntry *entri
         entries[i].value = child->ports[i].number;
         pointers[i] = &entries[i];
     }
+}
+
+/* Moves the published ports to the front of `ports`, which fill_ports has filled, and returns their
+ * number. The local ports follow them. Both keep their order. */
+static size_t partition_ports(const struct child_record *child, Brood__PortEntry **ports)
+{
+    if (child->port_count == 0) return 0;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
+    size_t published = 0;
+    for (size_t i = 0; i < child->port_count; i++) {
+        Brood__PortEntry *port = ports[i];
+        if (spec_port_is_local(spec, port->key)) continue;
+        for (size_t j = i; j > published; j--)
+            ports[j] = ports[j - 1];
+        ports[published] = port;
+        published += 1;
+    }
+    return published;
 }
 
 static void fill_exit(const struct child_record *child, Brood__LastExit *message)
@@ -276,8 +295,10 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     message.key = (char *)child_key(child);
     message.node = (char *)child->node;
     message.address = node != NULL ? node->registration->address : NULL;
-    message.n_ports = child->port_count;
+    message.n_ports = partition_ports(child, pointers);
     message.ports = pointers;
+    message.n_local_ports = child->port_count - message.n_ports;
+    message.local_ports = pointers + message.n_ports;
     SET_NONZERO(&message, epoch, child->epoch);
     SET_NONZERO(&message, fence, child_fencing_token(child));
     SET_NONZERO(&message, pid, child->pid);
@@ -311,7 +332,7 @@ char *render_worker(const struct state *state, const struct child_record *child)
     if (node != NULL) {
         fill_ports(child, ports, pointers);
         message.address = node->registration->address;
-        message.n_ports = child->port_count;
+        message.n_ports = partition_ports(child, pointers);
         message.ports = pointers;
     }
     message.state_bytes = stored_state_size(child->stored);

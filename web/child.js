@@ -139,8 +139,10 @@ export class ChildDrawer extends Drawer {
   #drawOverview(child) {
     const spec = child.spec;
     const exit = child.last_exit;
+    const hostOf = (label) => spec.local_ports?.includes(label) ? 'localhost' : child.address ?? '';
     const portsOf = Object.entries(child.ports ?? {}).map(([label,
-      port]) => `${label} ${child.address ?? ''}:${port}`);
+      port]) => `${label} ${hostOf(label)}:${port}`);
+    const usesHealth = spec.health && spec.ready?.type === 'none';
     const rows = [
       spec.service
           ? ['Replica of', element('a', {href: workloadAddress(spec.service)}, spec.service)]
@@ -197,7 +199,7 @@ export class ChildDrawer extends Drawer {
       ...Object.entries(spec.secrets ?? {}).map(([name,
         secret]) => ['Secret', `${name}, set at ${secret.set_at}`]),
       ['Restart policy', describeRestart(spec)],
-      ['Readiness', describeCheck(spec.ready)],
+      ['Readiness', usesHealth ? 'the health check' : describeCheck(spec.ready)],
       spec.health ? ['Health check', describeCheck(spec.health)] : null,
       ['Epoch', `${child.epoch ?? '–'}, incarnation ${child.incarnation ?? '–'}`],
       ['Fence', child.fence ? String(child.fence) : '–'],

@@ -11,8 +11,10 @@
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
+#include "lib/base/threads/resolver.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_checks.h"
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
@@ -134,6 +136,14 @@ static void carry_out(struct subject *subject, const struct check_decision *deci
     switch (decision->verdict) {
     case CHECK_WAIT: break;
     case CHECK_PROBE: begin_probe(subject); break;
+    case CHECK_ADVANCED:
+        subject->owns_port = false; /* the health check may use another port */
+        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_AWAITS_HEALTH});
+        child_checks_update(checks, identity.name);
+        break;
+    case CHECK_CONFIRMED:
+        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_CHECKED});
+        break;
     case CHECK_PASSED:
         g_message("ready name=%s epoch=%" PRIu64 " incarnation=%u", identity.name, identity.epoch,
                   identity.incarnation);
@@ -291,6 +301,19 @@ static uint32_t port_of(const struct supervisor_watched *watched, const char *po
     return port != NULL ? address_read_port(port) : 0;
 }
 
+/* A check may name a declared port by its number. */
+static enum probe_scope scope_of(const struct supervisor_watched *watched, uint32_t number)
+{
+    enum probe_scope scope = PROBE_UNDECLARED;
+    for (size_t i = 0; i < watched->status->n_ports; i++) {
+        const Brood__PortEntry *port = watched->status->ports[i];
+        if (port->value != number) continue;
+        if (!spec_port_is_local(watched->assignment->spec, port->key)) return PROBE_PUBLISHED;
+        scope = PROBE_LOCAL;
+    }
+    return scope;
+}
+
 static void run_command(const struct launch_order *order, const char *failure, void *data)
 {
     struct subject *subject = data;
@@ -339,7 +362,7 @@ static void begin_probe(struct subject *subject)
     subject->process_owner = process_owner_of(subject, &watched);
     const Brood__Ready *ready = watched.assignment->spec->ready;
     const Brood__Health *health = watched.assignment->spec->health;
-    bool readiness = subject->policy.phase == CHECK_READINESS;
+    bool readiness = !subject->policy.uses_health;
     if (subject->policy.means == CHECK_COMMAND) {
         begin_command(subject, &watched, readiness ? ready->command : health->command,
                       readiness ? ready->n_command : health->n_command);
@@ -348,10 +371,15 @@ static void begin_probe(struct subject *subject)
     const char *path = readiness ? ready->path : health->path;
     /* A container daemon listens on behalf of its client. */
     bool checks_owner = !subject->owns_port && !watched.assignment->spec->may_run_twice;
+    uint32_t port = port_of(&watched, readiness ? ready->port : health->port);
     struct probe_options options = {
         .address = checks->address,
-        .port = port_of(&watched, readiness ? ready->port : health->port),
+        .port = port,
+        .scope = scope_of(&watched, port),
         .path = subject->policy.means == CHECK_HTTP ? path : NULL,
+        .headers = readiness ? ready->headers : health->headers,
+        .header_count = readiness ? ready->n_headers : health->n_headers,
+        .status = readiness ? ready->status : health->status,
         .child = checks_owner ? &subject->process_owner : NULL,
         .owners = checks->owners,
         .limit_ms = subject->policy.probe_limit_ms,
@@ -372,6 +400,7 @@ static struct subject *add_subject(struct child_checks *checks, const char *name
     g_strlcpy(subject->identity.name, name, sizeof subject->identity.name);
     check_open(&subject->policy, watched->status->status_text);
     subject->policy.is_marked = status_is_marked_unready(watched->status);
+    subject->policy.ready_has_passed = watched->status->awaits_health;
     g_hash_table_insert(checks->subjects, subject->identity.name, subject);
     return subject;
 }
@@ -402,6 +431,8 @@ void child_checks_update(struct child_checks *checks, const char *name)
         uint64_t seed = restart_seed(name, watched.epoch, watched.incarnation);
         check_enter(&subject->policy, phase_of(watched.watch), watched.assignment->spec,
                     watched.started_ms, seed, clock_boot_ms());
+        if (watched.assignment->check_index > watched.status->checked_index)
+            check_request(&subject->policy, watched.assignment->check_index, clock_boot_ms());
         if (watched.watch == WATCH_QUIETLY || subject->policy.next_ms != UINT64_MAX)
             cancel_probe(subject);
         subject->order_is_old = true;
@@ -437,7 +468,10 @@ void child_checks_drain(struct child_checks *checks, const struct warden_identit
 void child_checks_set_address(struct child_checks *checks, const char *address)
 {
     g_free(checks->address);
-    checks->address = g_strdup(address);
+    bool has_brackets = address[0] == '[' && g_str_has_suffix(address, "]");
+    checks->address =
+        has_brackets ? g_strndup(address + 1, strlen(address) - 2) : g_strdup(address);
+    g_strfreev(resolver_peek(checks->address).addresses); /* the first check needs the result */
 }
 
 void child_checks_set_cgroup(struct child_checks *checks, const char *path,

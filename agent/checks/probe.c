@@ -2,6 +2,7 @@
 #include "agent/checks/port_listener.h"
 #include "agent/decide/formats/http_response.h"
 #include "lib/base/deadline.h"
+#include "lib/base/threads/resolver.h"
 #include <string.h>
 
 #define WORDS_MS 200 /* to wait for the body of an error */
@@ -17,7 +18,10 @@ struct probe {
     uv_write_t write;
     unsigned open_handles, attempt;
     uint32_t port;
-    char *address;
+    char *address;            /* the node's, numeric; or NULL */
+    const char *hosts[4];     /* one for each attempt; NULL-terminated */
+    bool is_published;        /* only the first of `hosts` can pass */
+    unsigned expected_status; /* 0: any 2xx */
     uint64_t limit_ms, end_ms;
     char *path, *request;
     struct http_response response;
@@ -81,14 +85,30 @@ static void fail(struct probe *probe, const char *how)
     if (!probe->reported) report(probe, false, "%s", how);
 }
 
+static bool has_good_status(const struct probe *probe)
+{
+    if (probe->expected_status != 0) return probe->status == probe->expected_status;
+    return probe->status / 100 == 2;
+}
+
 /* Reports the result once the status is known. The rest of the response is discarded. */
 static void report_status(struct probe *probe)
 {
+    g_autoptr(GString) text = g_string_new(NULL);
+    g_string_printf(text, "status %u", probe->status);
+    if (probe->expected_status != 0)
+        g_string_append_printf(text, " instead of %u", probe->expected_status);
     g_autofree char *words = http_response_summary(&probe->response);
-    bool good = probe->status >= 200 && probe->status < 400;
+    if (probe->status / 100 == 3) {
+        g_string_append_printf(text,
+                               ": a redirect does not pass; check the final 'path', send 'headers' "
+                               "such as 'X-Forwarded-Proto: https', or set 'status: %u'",
+                               probe->status);
+    } else if (words != NULL) {
+        g_string_append_printf(text, ": %s", words);
+    }
     uv_timer_start(&probe->limit, on_limit, REST_MS, 0);
-    report(probe, good, "status %u%s%s", probe->status, words != NULL ? ": " : "",
-           words != NULL ? words : "");
+    report(probe, has_good_status(probe), "%s", text->str);
 }
 
 static void on_limit(uv_timer_t *timer)
@@ -102,10 +122,13 @@ static void on_limit(uv_timer_t *timer)
     } else if (!probe->in_grace) {
         probe->in_grace = true;
         uv_timer_start(timer, on_limit, more_ms, 0);
+    } else if (probe->connected) {
+        close_handles(probe);
+        report(probe, false, "no response within %" G_GUINT64_FORMAT " ms", probe->limit_ms);
     } else {
         close_handles(probe);
-        report(probe, false, "no %s within %" G_GUINT64_FORMAT " ms",
-               probe->connected ? "response" : "connection", probe->limit_ms);
+        report(probe, false, "no connection to %s within %" G_GUINT64_FORMAT " ms", probe->hosts[0],
+               probe->limit_ms);
     }
 }
 
@@ -128,7 +151,8 @@ static void read_response(struct probe *probe, const char *bytes, size_t size)
         }
         uv_timer_start(&probe->limit, on_limit, WORDS_MS, 0);
     }
-    if (probe->status < 400 || http_response_is_full(&probe->response)) report_status(probe);
+    if (has_good_status(probe) || probe->status < 400 || http_response_is_full(&probe->response))
+        report_status(probe);
 }
 
 static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
@@ -199,7 +223,7 @@ static bool is_foreign(struct probe *probe)
  * has failed, clients cannot reach it, for example because the port is forwarded elsewhere. */
 static bool hides_ip4_failure(const struct probe *probe)
 {
-    if (probe->attempt != 1 || probe->refusal == 0) return false;
+    if (probe->is_published || probe->attempt != 1 || probe->refusal == 0) return false;
     struct sockaddr_storage address;
     uv_ip4_addr("127.0.0.1", (int)probe->port, (struct sockaddr_in *)&address);
     return listener_exists(&address);
@@ -211,6 +235,14 @@ static void on_connected(uv_connect_t *connect, int failed)
     if (probe->over || failed == UV_ECANCELED) return;
     if (failed != 0 || hides_ip4_failure(probe) || is_foreign(probe)) {
         fail_attempt(probe, failed);
+        return;
+    }
+    if (probe->is_published && probe->attempt > 0) {
+        close_handles(probe);
+        report(probe, false,
+               "the child answers on loopback (%s), but not at its published address %s; "
+               "listen on ${BROOD_ADDRESS}, or add the port to 'local_ports'",
+               probe->hosts[probe->attempt], probe->address);
         return;
     }
     probe->connected = true;
@@ -228,14 +260,10 @@ static bool address_of(const struct probe *probe, struct sockaddr_storage *addre
     int port = (int)probe->port;
     struct sockaddr_in *four = (struct sockaddr_in *)address;
     struct sockaddr_in6 *six = (struct sockaddr_in6 *)address;
-    switch (probe->attempt) {
-    case 0: return uv_ip4_addr("127.0.0.1", port, four) == 0;
-    case 1: return uv_ip6_addr("::1", port, six) == 0;
-    case 2:
-        return probe->address != NULL && (uv_ip4_addr(probe->address, port, four) == 0 ||
-                                          uv_ip6_addr(probe->address, port, six) == 0);
-    default: return false;
-    }
+    const char *host = probe->hosts[probe->attempt];
+    if (host == NULL) return false;
+    if (strchr(host, ':') != NULL) return uv_ip6_addr(host, port, six) == 0;
+    return uv_ip4_addr(host, port, four) == 0;
 }
 
 static void report_no_connection(struct probe *probe)
@@ -263,12 +291,56 @@ static void attempt(struct probe *probe)
     if (failed != 0) fail_attempt(probe, failed);
 }
 
+static void append_default_header(GString *request, const struct probe_options *options,
+                                  const char *name, const char *value)
+{
+    for (size_t i = 0; i < options->header_count; i++)
+        if (g_ascii_strcasecmp(options->headers[i]->key, name) == 0) return;
+    g_string_append_printf(request, "%s: %s\r\n", name, value);
+}
+
 static char *request_of(const struct probe_options *options)
 {
     g_autofree char *local = g_strdup_printf("localhost:%u", options->port);
-    return g_strdup_printf("GET %s HTTP/1.1\r\nHost: %s\r\n"
-                           "User-Agent: brood\r\nAccept: */*\r\nConnection: close\r\n\r\n",
-                           options->path, options->host != NULL ? options->host : local);
+    GString *request = g_string_new(NULL);
+    g_string_printf(request, "GET %s HTTP/1.1\r\n", options->path);
+    append_default_header(request, options, "Host", local);
+    for (size_t i = 0; i < options->header_count; i++)
+        g_string_append_printf(request, "%s: %s\r\n", options->headers[i]->key,
+                               options->headers[i]->value);
+    append_default_header(request, options, "User-Agent", "brood");
+    append_default_header(request, options, "Accept", "*/*");
+    g_string_append(request, "Connection: close\r\n\r\n");
+    return g_string_free(request, FALSE);
+}
+
+/* Returns an address of `host` for g_free, or NULL. Prefers IPv4, as the SRV records do. */
+static char *resolve(const char *host)
+{
+    if (host == NULL) return NULL;
+    g_auto(GStrv) addresses = resolver_peek(host).addresses;
+    if (addresses == NULL) return NULL;
+    for (size_t i = 0; addresses[i] != NULL; i++)
+        if (strchr(addresses[i], ':') == NULL) return g_strdup(addresses[i]);
+    return g_strdup(addresses[0]);
+}
+
+static void add_host(struct probe *probe, const char *host)
+{
+    size_t count = 0;
+    for (; probe->hosts[count] != NULL; count++)
+        if (strcmp(probe->hosts[count], host) == 0) return;
+    probe->hosts[count] = host;
+}
+
+static void choose_hosts(struct probe *probe, const struct probe_options *options)
+{
+    if (options->scope != PROBE_LOCAL) probe->address = resolve(options->address);
+    probe->is_published = options->scope == PROBE_PUBLISHED && probe->address != NULL;
+    if (probe->is_published) add_host(probe, probe->address);
+    add_host(probe, "127.0.0.1");
+    add_host(probe, "::1");
+    if (probe->address != NULL) add_host(probe, probe->address);
 }
 
 struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options,
@@ -277,7 +349,8 @@ struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options,
     struct probe *probe = g_new0(struct probe, 1);
     probe->port = options->port;
     probe->limit_ms = options->limit_ms;
-    probe->address = g_strdup(options->address);
+    probe->expected_status = options->status;
+    choose_hosts(probe, options);
     probe->path = g_strdup(options->path);
     if (options->path != NULL) probe->request = request_of(options);
     probe->checks_owner = options->child != NULL;

@@ -1,19 +1,31 @@
-/* probe.h — one TCP or HTTP check of a child's port. It tries 127.0.0.1, then ::1, then the node's
- * own address. Loop thread only. */
+/* probe.h — one TCP or HTTP check of a child's port. Loop thread only. */
 #ifndef BROOD_AGENT_CHECKS_PROBE_H
 #define BROOD_AGENT_CHECKS_PROBE_H
 
 #include "agent/process_owner.h"
 #include "agent/start/port_owner.h"
+#include "lib/model/schema/spec.pb-c.h"
 #include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 
+/* Where the child must answer. */
+enum probe_scope {
+    PROBE_PUBLISHED,  /* at the node's address; loopback is tried only to explain a failure */
+    PROBE_LOCAL,      /* at 127.0.0.1 or ::1 */
+    PROBE_UNDECLARED, /* at any of the three */
+};
+
 struct probe_options {
-    const char *address; /* the node's; skipped if NULL or not numeric */
+    /* The node's host name or address, without brackets. While it is NULL or has never been
+     * resolved, every port counts as local: a silent name server must not stop children. */
+    const char *address;
     uint32_t port;
-    const char *path; /* GET it and expect 2xx or 3xx; NULL: a connection is enough */
-    const char *host; /* the Host header; NULL: localhost */
+    enum probe_scope scope;
+    const char *path;                   /* GET it; NULL: a connection is enough */
+    Brood__StringEntry *const *headers; /* validated by spec_check */
+    size_t header_count;
+    unsigned status; /* the one that passes; 0: any 2xx */
     /* Only this child's response counts; NULL: anyone's. Its strings and `owners` must outlive the
      * probe. */
     const struct process_owner *child;

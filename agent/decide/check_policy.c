@@ -1,4 +1,5 @@
 #include "agent/decide/check_policy.h"
+#include "lib/model/spec/spec_checks.h"
 #include <glib.h>
 #include <inttypes.h>
 #include <string.h>
@@ -25,15 +26,16 @@ static const struct check_decision nothing = {.verdict = CHECK_WAIT};
 
 struct details {
     enum check_means means;
-    uint64_t interval_ms, probe_limit_ms, timeout_ms, start_period_ms;
+    uint64_t interval_ms, probe_limit_ms, timeout_ms;
+    bool uses_health, marks_unready;
     uint32_t failures_max;
 };
 
-static struct details readiness_of(const Brood__ChildSpec *spec)
+static struct details ready_of(const Brood__ChildSpec *spec)
 {
     struct details details = {.means = CHECK_NOTHING};
     if (spec->ready == NULL) return details;
-    details.timeout_ms = (uint64_t)spec->ready->timeout_ms;
+    details.timeout_ms = (uint64_t)spec_ready_timeout_ms(spec);
     details.probe_limit_ms = READINESS_PROBE_MS;
     switch (spec->ready->type) {
     case BROOD__READY__TYPE__NOTIFY: details.means = CHECK_NOTIFY; break;
@@ -57,7 +59,8 @@ static struct details health_of(const Brood__ChildSpec *spec)
     details.interval_ms = (uint64_t)health->interval_ms;
     details.probe_limit_ms = (uint64_t)health->timeout_ms;
     details.failures_max = health->failures;
-    details.start_period_ms = (uint64_t)health->start_period_ms;
+    details.uses_health = true;
+    details.marks_unready = health->on_failure == BROOD__HEALTH__ON_FAILURE__UNREADY;
     switch (health->type) {
     case BROOD__HEALTH__TYPE__HTTP: details.means = CHECK_HTTP; break;
     case BROOD__HEALTH__TYPE__TCP: details.means = CHECK_TCP; break;
@@ -68,6 +71,16 @@ static struct details health_of(const Brood__ChildSpec *spec)
         break;
     default: break;
     }
+    return details;
+}
+
+static struct details readiness_of(const Brood__ChildSpec *spec, bool ready_has_passed)
+{
+    if (spec_next_check(spec, ready_has_passed) == SPEC_CHECK_READY) return ready_of(spec);
+    struct details details = health_of(spec);
+    /* As under systemd, the period of a watchdog begins when `ready` has passed. */
+    if (details.means != CHECK_NOTIFY || !ready_has_passed)
+        details.timeout_ms = MAX(details.timeout_ms, (uint64_t)spec_ready_timeout_ms(spec));
     return details;
 }
 
@@ -88,16 +101,22 @@ static void begin_readiness(struct check *check, uint64_t started_ms, uint64_t n
     check->limit_ms = MAX(started_ms + check->timeout_ms, now_ms + 1);
     /* A new agent must first read the notifications that queued up while there was none. */
     if (started_ms + LATE_MS < now_ms) check->limit_ms = MAX(check->limit_ms, now_ms + GRACE_MS);
+    /* `ready` may have used up the time, or have extended it. */
+    if (check->ready_has_passed) {
+        uint64_t attempt_ms =
+            is_probed(check) ? check->probe_limit_ms + LATE_MS : check->timeout_ms;
+        check->limit_ms = MAX(check->limit_ms, now_ms + attempt_ms);
+    }
+    if (check->marks_unready) check->limit_ms = NEVER;
     check->wait_ms = FIRST_WAIT_MS;
     check->since_ms = now_ms;
     check->explain_ms = now_ms + EXPLAIN_MS;
     if (is_probed(check)) check->next_ms = now_ms;
 }
 
-static void begin_health(struct check *check, uint64_t started_ms, uint64_t seed, uint64_t now_ms)
+static void begin_health(struct check *check, uint64_t seed, uint64_t now_ms)
 {
     uint64_t half = check->interval_ms / 2;
-    check->start_end_ms = started_ms + check->start_period_ms;
     if (is_probed(check)) check->next_ms = now_ms + half + (half > 0 ? seed % half : 0);
     if (check->means == CHECK_NOTIFY) check->limit_ms = now_ms + check->timeout_ms;
 }
@@ -113,33 +132,62 @@ void check_enter(struct check *check, enum check_phase phase, const Brood__Child
                  uint64_t started_ms, uint64_t seed, uint64_t now_ms)
 {
     struct details details = {.means = CHECK_NOTHING};
-    if (phase == CHECK_READINESS) details = readiness_of(spec);
+    if (phase == CHECK_HEALTH) check->ready_has_passed = check->has_pinged = false;
+    if (phase == CHECK_READINESS) {
+        details = readiness_of(spec, check->ready_has_passed);
+        check->next_means = details.uses_health ? CHECK_NOTHING : health_of(spec).means;
+    }
     if (phase == CHECK_HEALTH) details = health_of(spec);
-    bool same = phase == check->phase && details.means == check->means &&
-                details.interval_ms == check->interval_ms &&
-                details.timeout_ms == check->timeout_ms &&
-                details.start_period_ms == check->start_period_ms;
+    bool same =
+        phase == check->phase && details.means == check->means &&
+        details.interval_ms == check->interval_ms && details.timeout_ms == check->timeout_ms &&
+        details.uses_health == check->uses_health && details.marks_unready == check->marks_unready;
     check->probe_limit_ms = details.probe_limit_ms;
     check->failures_max = details.failures_max;
-    bool marks = phase == CHECK_HEALTH && spec->health != NULL &&
-                 spec->health->on_failure == BROOD__HEALTH__ON_FAILURE__UNREADY;
-    same = same && marks == check->marks_unready;
-    check->marks_unready = marks;
+    check->marks_unready = details.marks_unready;
     if (same || (check->stopping && phase == CHECK_HEALTH)) return;
     check->stopping = false;
     check->phase = phase;
     check->means = details.means;
     check->interval_ms = details.interval_ms;
     check->timeout_ms = details.timeout_ms;
-    check->start_period_ms = details.start_period_ms;
+    check->uses_health = details.uses_health;
     check->next_ms = check->limit_ms = NEVER;
     check->failed = 0;
     check->last[0] = '\0';
     if (phase == CHECK_READINESS) begin_readiness(check, started_ms, now_ms);
-    if (phase == CHECK_HEALTH) begin_health(check, started_ms, seed, now_ms);
+    if (phase == CHECK_HEALTH) begin_health(check, seed, now_ms);
+}
+
+void check_request(struct check *check, uint64_t index, uint64_t now_ms)
+{
+    if (check->phase != CHECK_HEALTH || check->stopping || !is_probed(check)) return;
+    if (index == check->requested_index) return;
+    check->requested_index = index;
+    check->is_requested = true;
+    check->failed = 0;
+    check->next_ms = now_ms;
 }
 
 /* ---------------------------------------------------------------- judgements */
+
+/* The current check of the readiness phase has passed. */
+static struct check_decision pass(struct check *check)
+{
+    check->next_ms = check->limit_ms = NEVER;
+    bool is_last = check->next_means == CHECK_NOTHING ||
+                   (check->next_means == CHECK_NOTIFY && check->has_pinged);
+    check->ready_has_passed = !is_last;
+    if (is_last) check->has_pinged = false;
+    return (struct check_decision){.verdict = is_last ? CHECK_PASSED : CHECK_ADVANCED};
+}
+
+/* Whether a new spec has withdrawn the only check that the process still had to pass. */
+static bool has_nothing_to_pass(const struct check *check)
+{
+    return check->phase == CHECK_READINESS && check->ready_has_passed &&
+           check->means == CHECK_NOTHING;
+}
 
 static struct check_decision fail(struct check *check, Brood__ChildStatus__Failure failure)
 {
@@ -174,10 +222,12 @@ static bool has_stale_mark(const struct check *check)
 static struct check_decision fail_start(struct check *check)
 {
     struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
-    const char *last = check->last[0] != '\0' ? check->last : "no response to the readiness check";
-    if (check->means == CHECK_NOTIFY) last = "READY=1 was not received on NOTIFY_SOCKET";
-    g_snprintf(decision.reason, sizeof decision.reason, "not ready within %" PRIu64 " ms: %s",
-               check->timeout_ms, last);
+    const char *last = check->last[0] != '\0' ? check->last : "no response to the check";
+    if (check->means == CHECK_NOTIFY)
+        last = check->uses_health ? "WATCHDOG=1 was not received on NOTIFY_SOCKET"
+                                  : "READY=1 was not received on NOTIFY_SOCKET";
+    g_snprintf(decision.reason, sizeof decision.reason, "not ready within %" PRIu64 " ms: %s%s",
+               check->timeout_ms, check->uses_health ? "health check failed: " : "", last);
     return decision;
 }
 
@@ -218,6 +268,7 @@ static struct check_decision fail_stop(struct check *check)
 struct check_decision check_due(struct check *check, uint64_t now_ms)
 {
     if (has_stale_mark(check)) return unmark(check);
+    if (has_nothing_to_pass(check)) return pass(check);
     if (check->text_due_ms <= now_ms) {
         check->text_due_ms = NEVER;
         check->text_paid_ms = MAX(check->text_paid_ms, now_ms) + CHECK_TEXT_STEP_MS;
@@ -229,8 +280,11 @@ struct check_decision check_due(struct check *check, uint64_t now_ms)
         check->limit_ms = now_ms + (watchdog ? check->timeout_ms : GRACE_MS);
     }
     if (check->limit_ms <= now_ms && check->stopping) return fail_stop(check);
-    if (check->limit_ms <= now_ms)
-        return check->phase == CHECK_READINESS ? fail_start(check) : fail_watchdog(check, false);
+    if (check->limit_ms <= now_ms) {
+        bool is_watchdog = check->phase == CHECK_HEALTH ||
+                           (check->ready_has_passed && check->means == CHECK_NOTIFY);
+        return is_watchdog ? fail_watchdog(check, false) : fail_start(check);
+    }
     if (check->next_ms <= now_ms) {
         check->next_ms = NEVER;
         check->begun_ms = now_ms;
@@ -252,13 +306,8 @@ struct check_decision check_probe_done(struct check *check, bool good, const cha
                                        uint64_t now_ms)
 {
     if (check->phase == CHECK_QUIET || check->stopping || !is_probed(check)) return nothing;
-    if (good && check->phase == CHECK_READINESS) {
-        check->next_ms = check->limit_ms = NEVER;
-        return (struct check_decision){.verdict = CHECK_PASSED};
-    }
-    if (good) check->start_end_ms = 0;
-    bool counts = !good && now_ms >= check->start_end_ms;
-    check->failed = counts ? check->failed + 1 : 0;
+    if (good && check->phase == CHECK_READINESS) return pass(check);
+    check->failed = good ? 0 : check->failed + 1;
     g_strlcpy(check->last, good ? "" : why, sizeof check->last);
     if (check->phase == CHECK_READINESS) {
         if (check->means == CHECK_TCP)
@@ -269,7 +318,11 @@ struct check_decision check_probe_done(struct check *check, bool good, const cha
         return explain(check, now_ms);
     }
     check->next_ms = MAX(check->begun_ms + check->interval_ms, now_ms + 1);
-    if (counts && check->failed >= check->failures_max) return fail_health(check);
+    if (!good && check->failed >= check->failures_max) return fail_health(check);
+    if (good && check->is_requested) {
+        check->is_requested = check->is_marked = false;
+        return (struct check_decision){.verdict = CHECK_CONFIRMED};
+    }
     return good ? unmark(check) : nothing;
 }
 
@@ -290,11 +343,15 @@ struct check_decision check_notified(struct check *check, const struct notify_me
     if (check->phase == CHECK_READINESS) {
         if (message->extend_ms > 0)
             check->limit_ms = MAX(check->limit_ms, now_ms + message->extend_ms);
-        if (!message->ready || check->means != CHECK_NOTIFY) return nothing;
-        check->limit_ms = NEVER;
+        if (message->alive) check->has_pinged = true;
+        if (check->means != CHECK_NOTIFY) return nothing;
+        if (check->uses_health && message->trigger && !check->marks_unready)
+            return fail_watchdog(check, true);
+        bool passes = check->uses_health ? message->alive : message->ready;
+        if (!passes) return nothing;
         /* Report the status text together with readiness. */
         if (check->text_due_ms != NEVER) check->text_due_ms = now_ms;
-        return (struct check_decision){.verdict = CHECK_PASSED};
+        return pass(check);
     }
     /* The child has left discovery, so the time that it may stay in this state is limited. */
     if (message->stopping && !check->stopping) {
@@ -312,6 +369,6 @@ struct check_decision check_notified(struct check *check, const struct notify_me
 
 uint64_t check_deadline_ms(const struct check *check)
 {
-    if (has_stale_mark(check)) return 0;
+    if (has_stale_mark(check) || has_nothing_to_pass(check)) return 0;
     return MIN(check->text_due_ms, MIN(check->next_ms, check->limit_ms));
 }

@@ -16,7 +16,7 @@
 
 enum check_phase {
     CHECK_QUIET,     /* no checks: it is stopping, or its spec has none */
-    CHECK_READINESS, /* until it is ready */
+    CHECK_READINESS, /* until `ready` and then `health` have passed once */
     CHECK_HEALTH,    /* as long as it runs */
 };
 
@@ -26,20 +26,24 @@ struct check {
     enum check_phase phase;
     enum check_means means;
     uint64_t interval_ms, probe_limit_ms;
-    uint64_t timeout_ms; /* timeout of readiness, or of the watchdog */
-    uint64_t start_period_ms;
+    uint64_t timeout_ms;   /* timeout of readiness, or of the watchdog */
+    bool uses_health;      /* `means` is that of the health check, not of `ready` */
+    bool ready_has_passed; /* READINESS; the caller sets it for a process that it adopts as such */
+    enum check_means next_means; /* READINESS: of the health check that follows `ready` */
+    bool has_pinged;             /* READINESS: it has sent WATCHDOG=1 */
+    uint64_t requested_index;    /* of the newest check_request */
+    bool is_requested;           /* no probe has passed since then */
     uint32_t failures_max;
-    bool marks_unready;    /* HEALTH: a failure does not stop the process */
-    bool is_marked;        /* as unready; the caller sets it for a process that it adopts as such */
-    uint64_t next_ms;      /* of the next probe; UINT64_MAX: none, or one is running */
-    uint64_t begun_ms;     /* start of the last probe */
-    uint64_t wait_ms;      /* READINESS: delay before the next probe */
-    uint64_t since_ms;     /* READINESS: when the first probe was due */
-    uint64_t explain_ms;   /* READINESS: a failed probe is reported from then on */
-    bool stopping;         /* HEALTH: it has sent STOPPING=1, and must exit by limit_ms */
-    uint64_t limit_ms;     /* when timeout_ms ends; UINT64_MAX: never */
-    uint64_t start_end_ms; /* end of the start period; 0 after the first success */
-    uint32_t failed;       /* consecutive failed probes */
+    bool marks_unready;  /* a failure does not stop the process */
+    bool is_marked;      /* as unready; the caller sets it for a process that it adopts as such */
+    uint64_t next_ms;    /* of the next probe; UINT64_MAX: none, or one is running */
+    uint64_t begun_ms;   /* start of the last probe */
+    uint64_t wait_ms;    /* READINESS: delay before the next probe */
+    uint64_t since_ms;   /* READINESS: when the first probe was due */
+    uint64_t explain_ms; /* READINESS: a failed probe is reported from then on */
+    bool stopping;       /* HEALTH: it has sent STOPPING=1, and must exit by limit_ms */
+    uint64_t limit_ms;   /* when timeout_ms ends; UINT64_MAX: never */
+    uint32_t failed;     /* consecutive failed probes */
     char last[CHECK_REASON_SIZE];        /* error of the last probe; "": none */
     char text[NOTIFY_TEXT_SIZE + 1];     /* the newest status text */
     char reported[NOTIFY_TEXT_SIZE + 1]; /* the last one reported */
@@ -48,9 +52,11 @@ struct check {
 };
 
 enum check_verdict {
-    CHECK_WAIT,  /* until check_deadline_ms, or for a result or a notification */
-    CHECK_PROBE, /* by `means`, for `probe_limit_ms`; the result goes to check_probe_done */
+    CHECK_WAIT,     /* until check_deadline_ms, or for a result or a notification */
+    CHECK_PROBE,    /* by `means`, for `probe_limit_ms`; the result goes to check_probe_done */
+    CHECK_ADVANCED, /* `ready` has passed; call check_enter again to begin the health check */
     CHECK_PASSED,
+    CHECK_CONFIRMED, /* the probe of check_request has passed; implies RECOVERED */
     CHECK_FAILED,    /* with `failure` and `reason` */
     CHECK_UNREADY,   /* still not ready, because of `reason`; repeated periodically */
     CHECK_MARKED,    /* it keeps running, but is no longer ready because of `reason` */
@@ -70,6 +76,10 @@ void check_open(struct check *check, const char *reported);
  * children over time. */
 void check_enter(struct check *check, enum check_phase phase, const Brood__ChildSpec *spec,
                  uint64_t started_ms, uint64_t seed, uint64_t now_ms);
+
+/* In CHECK_HEALTH, makes a probe due at once, unless `index` has been requested before. The caller
+ * cancels a probe that is in progress. */
+void check_request(struct check *check, uint64_t index, uint64_t now_ms);
 
 /* What to do now. Call it again after PROBE and REPORT; call check_enter after FAILED and PASSED.
  */

@@ -268,6 +268,7 @@ static bool end(struct api *api, const char *name, enum goal goal, int64_t timeo
 static bool has_readiness_check(const cJSON *child)
 {
     const cJSON *ready = json_member_at(child, "spec.ready");
+    if (cJSON_IsObject(json_member_at(child, "spec.health"))) return true;
     return !json_is(ready, "type", "none") || json_number(ready, "stable_ms") > 0;
 }
 

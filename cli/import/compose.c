@@ -227,6 +227,13 @@ static void convert_health(struct service *service)
                          number_of(service, value, numbers[i].units, numbers[i].usual),
                          value != NULL ? numbers[i].key : "docker's default");
     }
+    const cJSON *health = json_member(child->spec, "health");
+    double retries = json_member(health, "failures") != NULL ? json_number(health, "failures") : 3;
+    double allowed_ms = retries * json_number(health, "interval_ms");
+    const double day_ms = 24 * 60 * 60 * 1000;
+    if (allowed_ms > 30000)
+        draft_set_number(child, "ready.timeout_ms", MIN(allowed_ms, day_ms),
+                         "interval times retries");
 }
 
 static void convert_life(struct service *service)
@@ -258,9 +265,10 @@ static void convert_life(struct service *service)
     JSON_EACH (item, take(service, "depends_on")) {
         list_append(child->after, item->string);
         judge_keys(child, item, "depends_on", "condition required");
-        if (text_among(json_string(item, "condition"), "service_healthy"))
+        if (text_among(json_string(item, "condition"), "service_healthy") &&
+            !service->import->options->healthchecks)
             draft_lose(child, LOSS_LOST, "depends_on",
-                       "brood does not wait for the health check; set 'ready' in the spec of %s",
+                       "brood does not wait for the health check of %s; use --healthchecks",
                        item->string);
     }
 }

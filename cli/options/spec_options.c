@@ -144,6 +144,8 @@ const struct cli_option spec_options[] = {
      "Minimum delay before every restart, even after a clean exit (default: 0)"},
     {"port", 'p', SPEC(field_ports, "ports", "LABEL[=N]"),
      "Named port, passed in $BROOD_PORT_<LABEL>; without N, a free port is chosen (repeatable)"},
+    {"local-port", 0, SPEC(field_texts, "local_ports", "LABEL"),
+     "Port that is checked on loopback and not published to other machines (repeatable)"},
     {"expose", 0, SPEC(field_text, "expose", "LABEL"), "Port that the proxy may reach"},
     {"require", 0, SPEC(field_texts, "placement.require", "CONSTRAINT"),
      "Run only on nodes that match, such as 'zone == a' or 'node == n1' (repeatable)"},

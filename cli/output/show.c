@@ -316,7 +316,11 @@ static void show_spec(const cJSON *object)
     words_field("require", json_member(json_member(spec, "placement"), "require"));
     field("same node as", "%s", json_string_or(json_member(spec, "placement"), "same_node_as", ""));
     field("restart", "%s", json_string_or(spec, "restart", ""));
-    check_field("readiness", json_member(spec, "ready"));
+    words_field("local ports", json_member(spec, "local_ports"));
+    const cJSON *ready = json_member(spec, "ready");
+    if (json_is(ready, "type", "none") && cJSON_IsObject(json_member(spec, "health")))
+        field("readiness", "the health check");
+    else check_field("readiness", ready);
     check_field("health", json_member(spec, "health"));
     field("partition", "%s", json_string_or(spec, "partition", ""));
     if (json_true(spec, "channel")) field("channel", "yes");
@@ -408,6 +412,7 @@ void show_place(const cJSON *place)
     if (!external) field("node", "%s", json_string_or(place, "node", "-"));
     field("address", "%s", json_string_or(place, "address", "-"));
     pairs_field("ports", json_member(place, "ports"));
+    pairs_field("local ports", json_member(place, "local_ports"));
     if (external) {
         pairs_field("meta", json_member(place, "meta"));
         field("registered", "expires if not refreshed within %.0f ms",

@@ -164,6 +164,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     assignment->signal = g_strdup(child->assigned->signal);
     assignment->has_signal_index = child->assigned->signal != NULL;
     assignment->signal_index = child->assigned->signal_index;
+    if (child->assigned->check_index != 0)
+        MESSAGE_SET(assignment, check_index, child->assigned->check_index);
     if (child->assigned->reload_index != 0)
         MESSAGE_SET(assignment, reload_index, child->assigned->reload_index);
     add_recovery(assignment, child);

@@ -3,6 +3,7 @@
 
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec_checks.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
@@ -35,8 +36,9 @@ static int64_t specified_ms(const struct child_record *child, enum difference di
         return spec->stop_delay_ms + handoff_ms + hooks_ms(hooks.after_stop, hooks.n_after_stop) +
                (spec->shutdown_ms < 0 ? UNLIMITED : spec->shutdown_ms);
     default:
-        return (spec->n_artifacts > 0 ? CONVERGENCE_UNSPECIFIED_MS : 0) + ready.timeout_ms +
-               ready.stable_ms + handoff_ms + hooks_ms(hooks.before_start, hooks.n_before_start) +
+        return (spec->n_artifacts > 0 ? CONVERGENCE_UNSPECIFIED_MS : 0) +
+               spec_ready_timeout_ms(spec) + ready.stable_ms + handoff_ms +
+               hooks_ms(hooks.before_start, hooks.n_before_start) +
                hooks_ms(hooks.after_start, hooks.n_after_start);
     }
 }

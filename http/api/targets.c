@@ -7,6 +7,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/spec/spec_checks.h"
 
 #include <string.h>
 
@@ -133,7 +134,7 @@ static GTree *labels_of_child(const struct child_view *view)
     return labels;
 }
 
-/* One target for each port, or for the one with the label `port`. */
+/* One target for each published port, or for the one with the label `port`. */
 static void append_child(GString *out, struct scan *scan, const struct child_view *view)
 {
     const char *port = scan->port;
@@ -141,7 +142,9 @@ static void append_child(GString *out, struct scan *scan, const struct child_vie
     if (host == NULL || *host == '\0') return;
     bool needs_brackets = strchr(host, ':') != NULL && *host != '[';
     g_autoptr(GTree) labels = labels_of_child(view);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(view->child));
     for (size_t i = 0; i < view->child->port_count; i++) {
+        if (spec_port_is_local(spec, view->child->ports[i].label)) continue;
         if (port != NULL && strcmp(view->child->ports[i].label, port) != 0) continue;
         g_autofree char *address = g_strdup_printf(needs_brackets ? "[%s]:%u" : "%s:%u", host,
                                                    view->child->ports[i].number);

@@ -61,6 +61,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/signals.c lib/model/spec/signals.h \
 	lib/model/spec/spec.c lib/model/spec/spec.h \
 	lib/model/spec/spec_diff.c lib/model/spec/spec_diff.h \
+	lib/model/spec/spec_checks.c lib/model/spec/spec_checks.h \
 	lib/model/spec/spec_form.c \
 	lib/model/spec/spec_helpers.c lib/model/spec/spec_helpers.h \
 	lib/model/spec/spec_inherit.c \

@@ -421,6 +421,7 @@ static bool is_unchanged(const struct child_record *child, const Brood__ChildSta
     return child->reported_state == status->state && child->incarnation == status->incarnation &&
            child->pid == status->pid && child->ready == status->ready &&
            child->unkillable == status->unkillable &&
+           child->assigned->checked_index == status->checked_index &&
            child->rare->restart_at_ms == status->restart_at && child->failure == status->failure &&
            child->assigned->reloaded_index == status->reloaded_index &&
            g_strcmp0(child->reported_reason, status->reason != NULL ? status->reason : "") == 0 &&

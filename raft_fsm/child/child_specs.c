@@ -237,6 +237,16 @@ static void update_assigned(struct state *state, struct child_record *next,
     if (step->moves) child_plan_stop(state, next, STOP_FOR(PLACEMENT), step->reason);
 }
 
+/* A process that keeps running has not passed its new health check, and a rollout waits for that.
+ * A watchdog gets a new period only through a restart. */
+static void request_health_check(const struct state *state, struct child_record *next,
+                                 const Brood__Health *health)
+{
+    if (next->node == NULL || next->want_down) return;
+    bool is_probed = health != NULL && health->type != BROOD__HEALTH__TYPE__NOTIFY;
+    next->assigned->check_index = is_probed ? state->revision : 0;
+}
+
 void child_update(struct state *state, const struct child_record *old,
                   const Brood__ChildSpec *message, struct spec *spec)
 {
@@ -266,6 +276,8 @@ void child_update(struct state *state, const struct child_record *old,
     if (changes_life) forget_failures(state, next, restarts);
     if (next->node == NULL) update_idle(state, next, &step, is_new_work, changes_life);
     else update_assigned(state, next, &step, restarts);
+    if (!restarts && spec_changes_health(before, message))
+        request_health_check(state, next, message->health);
     if (!spec->channel) handoff_skip(state, next);
     runs_follow_spec(state, old, next, is_new_work);
     schedule_follow_spec(state, next, stored, message);

@@ -120,15 +120,14 @@ static void step_pass(struct state *state, struct step *step)
 /* ------------------------------------------------------------------ judging */
 
 /* Describes the child's failure. While the child is restarting, its agent reports the cause; once
- * it runs again, only its last exit is known. For g_free. */
+ * it runs again, only its last exit is known, unless a check has caused that. For g_free. */
 static char *failure_of(const struct state *state, const struct child_record *child)
 {
     if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
         return g_strdup("it was stopped on request before it became stable");
     if (child_has_quit(state, child))
         return g_strdup("it exited successfully, but is expected to keep running");
-    if (child->state == BROOD__CHILD_STATE__STARTING && child->assigned->last_failure != NULL &&
-        child->prefetch == NULL)
+    if (child->assigned->last_failure != NULL && child->prefetch == NULL)
         return g_strdup(child->assigned->last_failure);
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE || !child->has_exit ||
         child->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
@@ -162,6 +161,7 @@ static void judge_starting(struct state *state, struct step *step, const struct 
         child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
         step_pass(state, step);
     } else if (child_is_up(child) && !must_complete(step->change)) {
+        if (child->assigned->checked_index < child->assigned->check_index) return;
         bool known_to_work = step->trusted && step->failures == 0;
         if (known_to_work || step->change->update->stable_ms == 0) step_pass(state, step);
         else step_enter(state, step, STEP(WATCHING));

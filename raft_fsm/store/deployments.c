@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec_checks.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
@@ -302,6 +303,9 @@ char *child_condition(const struct child_record *child)
     if (child->state == BROOD__CHILD_STATE__RUNNING && child->reason[0] == '\0' &&
         child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
         return g_strdup("running; waiting for it to complete (restart: temporary makes it a job)");
+    if (child->state == BROOD__CHILD_STATE__RUNNING &&
+        child->assigned->checked_index < child->assigned->check_index)
+        return g_strdup("running; its new health check has not passed yet");
     return g_strconcat(json_enum_name(&brood__child_state__descriptor, (int)child->state),
                        child->reason[0] != '\0' ? ": " : "", child->reason, NULL);
 }
@@ -761,8 +765,7 @@ bool child_has_quit(const struct state *state, const struct child_record *child)
         child->rare->ended_at_ms < child->lineage.steady_ms)
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    return spec->n_ports > 0 ||
-           (spec->ready != NULL && spec->ready->type != BROOD__READY__TYPE__NONE);
+    return spec->n_ports > 0 || spec_checks_readiness(spec);
 }
 
 /* --------------------------------------------------------------- invariants */

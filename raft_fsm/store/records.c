@@ -280,6 +280,7 @@ void child_copy_status(struct child_record *child, const Brood__ChildStatus *sta
     string_set(&child->assigned->last_failure, status->last_failure);
     child->assigned->reloaded_index = status->reloaded_index;
     string_set(&child->assigned->reload_error, status->reload_trouble);
+    child->assigned->checked_index = status->checked_index;
     child->unkillable = status->unkillable;
     child->assigned->awaits_dependents = status->awaits_dependents;
     child->failure = status->failure;

@@ -5,6 +5,7 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/lease_terms.h"
 #include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_checks.h"
 #include "raft_fsm/store/history.h"
 #include "raft_fsm/store/records.h"
 #include <string.h>
@@ -59,8 +60,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     for (size_t i = 0; i < message->n_secrets; i++)
         spec->has_plain_secrets |= secret_is_plain(message->secrets[i]->value);
     const Brood__Ready *ready = message->ready;
-    spec->has_readiness =
-        ready != NULL && (ready->type != BROOD__READY__TYPE__NONE || ready->stable_ms > 0);
+    spec->has_readiness = spec_checks_readiness(message) || (ready != NULL && ready->stable_ms > 0);
     spec->has_time_limit = message->has_time_limit_ms;
     spec->hands_off = spec_hands_off(message);
     spec->wait_for_sleep_ms =

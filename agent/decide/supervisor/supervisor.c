@@ -164,6 +164,8 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_STOP_ANNOUNCED:
     case EVENT_UNREADY:
     case EVENT_HEALTH:
+    case EVENT_AWAITS_HEALTH:
+    case EVENT_CHECKED:
     case EVENT_STATUS_TEXT:
     case EVENT_EXTEND:
     case EVENT_RUNNER:

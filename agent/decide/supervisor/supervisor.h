@@ -29,11 +29,13 @@ enum supervisor_event_kind {
     EVENT_STOP_ANNOUNCED, /* it has sent STOPPING=1 */
     EVENT_UNREADY,        /* its readiness check keeps failing; `text` */
     EVENT_HEALTH, /* its health check marks it unready because of `text`; NULL: it has recovered */
-    EVENT_STATUS_TEXT,  /* it sent STATUS=; `text` */
-    EVENT_EXTEND,       /* it needs `limit_ms` more to stop */
-    EVENT_RUNNER,       /* its runner has sent `report` */
-    EVENT_UNKILLABLE,   /* a process of it has survived SIGKILL */
-    EVENT_ACKNOWLEDGED, /* the control plane knows that (name, epoch) has ended */
+    EVENT_AWAITS_HEALTH, /* it passed its `ready` check, and its health check is next */
+    EVENT_CHECKED,       /* it passed the health check of its assignment's check_index */
+    EVENT_STATUS_TEXT,   /* it sent STATUS=; `text` */
+    EVENT_EXTEND,        /* it needs `limit_ms` more to stop */
+    EVENT_RUNNER,        /* its runner has sent `report` */
+    EVENT_UNKILLABLE,    /* a process of it has survived SIGKILL */
+    EVENT_ACKNOWLEDGED,  /* the control plane knows that (name, epoch) has ended */
     EVENT_ALIVE,  /* the warden lists it; `pid`, `executed`, `stopping`, `ended`, `started_ms` */
     EVENT_LISTED, /* the warden's list is complete: what was not in it has ended */
     EVENT_HANDOFF_RESPONSE,   /* `response` to EFFECT_HANDOFF_REQUEST */

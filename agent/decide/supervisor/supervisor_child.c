@@ -5,6 +5,7 @@
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_checks.h"
 #include <glib.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -136,6 +137,7 @@ static void forget_checks(struct child *child)
 {
     child->passed_ms = 0;
     child->was_running = false;
+    child->status->has_awaits_health = child->status->awaits_health = FALSE;
     child->announced_stop = false;
     g_clear_pointer(&child->unready_why, g_free);
     child->failing = BROOD__CHILD_STATUS__FAILURE__NONE;
@@ -145,8 +147,7 @@ static void forget_checks(struct child *child)
 
 bool child_checks_readiness(const struct child *child)
 {
-    const Brood__Ready *ready = child->assignment != NULL ? child->assignment->spec->ready : NULL;
-    return ready != NULL && ready->type != BROOD__READY__TYPE__NONE;
+    return child->assignment != NULL && spec_checks_readiness(child->assignment->spec);
 }
 
 uint64_t child_stable_ms(const struct child *child)
@@ -162,8 +163,7 @@ bool child_is_checked(const struct child *child)
 {
     bool has_runner = child->status != NULL && child->status->runner != NULL;
     return child->assignment != NULL &&
-           (child_checks_readiness(child) || child->assignment->spec->health != NULL ||
-            child->unready_why != NULL || has_runner);
+           (child_checks_readiness(child) || child->unready_why != NULL || has_runner);
 }
 
 bool child_awaits_reload(const struct child *child)
@@ -247,6 +247,8 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     g_clear_pointer(&status->reload_trouble, g_free);
     status->has_reloaded_index = FALSE;
     status->reloaded_index = 0;
+    status->has_checked_index = FALSE;
+    status->checked_index = 0;
     DATA_MARKS_COPY(status, assignment);
     g_clear_pointer(&child->window, message_free);
     status->streak = assignment->streak;
@@ -530,6 +532,10 @@ static void show_starting(struct child *child)
  * one. */
 static void show_running(struct child *child)
 {
+    /* This may be the first report since the failure, and the exit code does not explain it. */
+    if (child->failure == BROOD__CHILD_STATUS__FAILURE__HEALTH ||
+        child->failure == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT)
+        child->status->last_failure = g_strdup(child->why);
     bool serves = !child->announced_stop;
     if (serves && child->unready_why != NULL) {
         show_state(child->status, BROOD__CHILD_STATE__STARTING);

@@ -81,6 +81,7 @@ static bool step_ready(struct supervisor *supervisor, struct child *child,
     if (child->state != CHILD_STARTING || !child->executed || child->passed_ms != 0)
         return supervisor_stale(error, event->name, "unexpected readiness event");
     child->passed_ms = supervisor->now_ms;
+    child->status->has_awaits_health = child->status->awaits_health = FALSE;
     bool waits = child_stable_ms(child) > 0 || child->status->runner != NULL;
     supervisor_enter(supervisor, child, waits ? LIFE_EXECUTED : LIFE_READY);
     supervisor_await_ready(supervisor, child);
@@ -183,6 +184,22 @@ static void step_health(struct supervisor *supervisor, struct child *child, cons
     supervisor_save_and_report(supervisor, child);
 }
 
+/* This is recorded, because a process does not repeat READY=1 for a new agent. */
+static void step_awaits_health(struct supervisor *supervisor, struct child *child)
+{
+    if (child->state != CHILD_STARTING || !child->executed || child->passed_ms != 0) return;
+    MESSAGE_SET(child->status, awaits_health, TRUE);
+    supervisor_enter(supervisor, child, LIFE_CHANGED);
+    supervisor_await_ready(supervisor, child);
+}
+
+static void step_checked(struct supervisor *supervisor, struct child *child)
+{
+    if (child->state != CHILD_RUNNING) return;
+    MESSAGE_SET(child->status, checked_index, child->assignment->check_index);
+    step_health(supervisor, child, NULL);
+}
+
 static void step_empty(struct supervisor *supervisor, struct child *child,
                        const struct supervisor_event *event)
 {
@@ -208,6 +225,8 @@ bool supervisor_step_process(struct supervisor *supervisor, const struct supervi
     case EVENT_UNHEALTHY: return step_unhealthy(supervisor, child, event, error);
     case EVENT_STOP_ANNOUNCED: step_stop_announced(supervisor, child); return true;
     case EVENT_HEALTH: step_health(supervisor, child, event->text); return true;
+    case EVENT_AWAITS_HEALTH: step_awaits_health(supervisor, child); return true;
+    case EVENT_CHECKED: step_checked(supervisor, child); return true;
     case EVENT_UNREADY:
         if (child_show_unready(child, event->text))
             supervisor_add_effect(supervisor, child, EFFECT_REPORT);

@@ -189,7 +189,9 @@ static bool await_runner(struct supervisor *supervisor, struct child *child)
     if (runner->stage != BROOD__RUNNER_REPORT__STAGE__PREPARING && child->passed_ms == 0 &&
         !child_checks_readiness(child))
         child->passed_ms = supervisor->now_ms;
-    if (runner->stage == BROOD__RUNNER_REPORT__STAGE__EXECUTING && child->passed_ms != 0)
+    /* The health check may depend on the after_start commands. */
+    bool may_run_hooks = child->passed_ms != 0 || child->status->awaits_health;
+    if (runner->stage == BROOD__RUNNER_REPORT__STAGE__EXECUTING && may_run_hooks)
         request_runner(supervisor, child, RUNNER_READY, 0);
     return runner->stage != BROOD__RUNNER_REPORT__STAGE__STARTED;
 }

@@ -148,10 +148,10 @@ static const char *read_field(struct parser *parser, char *tag)
     char *fallback = strchr(tag, '|');
     if (fallback != NULL) *fallback++ = '\0';
     if (!g_strv_contains(plain, g_strstrip(tag)) && !g_str_has_prefix(tag, "ports.") &&
-        !g_str_has_prefix(tag, "meta."))
-        return "unknown field; the fields are name, service, key, node, address, host, ports.LABEL "
-               "and "
-               "meta.KEY";
+        !g_str_has_prefix(tag, "local_ports.") && !g_str_has_prefix(tag, "meta."))
+        return "unknown field; the fields are name, service, key, node, address, host, "
+               "ports.LABEL, "
+               "local_ports.LABEL and meta.KEY";
     if (parser->depth == 0 || open->part != PART_BODY)
         return "a field must be inside a section, before its {{separator}} and {{else}}";
     if (open->section->kind == SECTION_SERVICES && strcmp(tag, "service") != 0)
@@ -252,6 +252,12 @@ static char *value_of(const Brood__Name *member, const char *field)
     if (g_str_has_prefix(field, "ports.")) {
         unsigned port = member_port(member, key);
         return port != 0 ? g_strdup_printf("%u", port) : NULL;
+    }
+    if (g_str_has_prefix(field, "local_ports.")) {
+        for (size_t i = 0; i < member->n_local_ports; i++)
+            if (strcmp(member->local_ports[i]->key, key) == 0)
+                return g_strdup_printf("%u", member->local_ports[i]->value);
+        return NULL;
     }
     for (size_t i = 0; i < member->n_meta; i++)
         if (strcmp(member->meta[i]->key, key) == 0 && member->meta[i]->value[0] != '\0')

@@ -173,9 +173,10 @@ static void review_entries(struct judgement *judgement, const struct deployment 
         }
     }
     if (unchecked > 0)
-        judgement_note(judgement,
-                       "children without a 'ready' check (running, but readiness is unknown): %u",
-                       unchecked);
+        judgement_note(
+            judgement,
+            "children without a 'ready' or 'health' check (running, but readiness is unknown): %u",
+            unchecked);
     if (jobs > 0)
         judgement_note(judgement,
                        "running jobs, which will not be restarted or moved: %u (--wait=completed "

@@ -40,6 +40,7 @@ static const struct foreign_term terms[] = {
     {"Limits", "cpu cpus", NULL, "use 'cpu_millis', where 1000 is one core"},
     {CHECK, "test exec", "type", "write 'type: command' and 'command: [PROGRAM, ...]'"},
     {CHECK, "httpget tcpsocket url", "type", "use 'type: http' or 'type: tcp', 'port' and 'path'"},
+    {CHECK, "host header httpheaders", NULL, "write 'headers: {Host: example.com}'"},
     {CHECK, "timeoutseconds", "timeout", NULL},
     {"Ready", "interval periodseconds retries failurethreshold initialdelayseconds", NULL,
      "remove it: 'ready' is repeated until its 'timeout', and 'health' is the periodic check"},

@@ -15,6 +15,7 @@
 #include "lib/model/spec/field_rules.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/pattern.h"
+#include "lib/model/spec/spec_checks.h"
 #include "lib/model/spec/spec_helpers.h"
 #include <glib.h>
 #include <string.h>
@@ -22,6 +23,7 @@
 #define PORT_LABEL_SIZE 32
 #define KEY_SIZE 128
 #define HTTP_PATH_SIZE 1024
+#define HEADER_NAME_SIZE 64
 #define HOST_SIZE 255
 
 static bool is_name_edge(char c)
@@ -251,17 +253,53 @@ static bool check_path(const char *path, const struct json_path *at, struct faul
                                 path, HTTP_PATH_SIZE);
 }
 
-/* The host goes into an HTTP header verbatim. */
 static bool check_host(const char *host, const struct json_path *at, struct fault *fault)
 {
-    bool good = host == NULL || (host[0] != '\0' && strlen(host) <= HOST_SIZE);
-    for (const char *letter = host; good && letter != NULL && *letter != '\0'; letter++)
+    bool good = host[0] != '\0' && strlen(host) <= HOST_SIZE;
+    for (const char *letter = host; good && *letter != '\0'; letter++)
         good = g_ascii_isalnum(*letter) || strchr(".-_:[]", *letter) != NULL;
     if (good) return true;
-    return json_path_refuse_key(at, "host", fault,
-                                "invalid host '%.64s': must be a name or an address with an "
-                                "optional port, and not exceed %d bytes",
-                                host, HOST_SIZE);
+    return json_path_refuse(at, fault,
+                            "invalid host '%.64s': must be a name or an address with an "
+                            "optional port, and not exceed %d bytes",
+                            host, HOST_SIZE);
+}
+
+/* The header goes into an HTTP request verbatim, and must not change where that request ends. */
+static bool check_header(const Brood__StringEntry *header, const struct json_path *at,
+                         struct fault *fault)
+{
+    static const char *const reserved[] = {"connection",        "content-length", "expect",
+                                           "transfer-encoding", "upgrade",        NULL};
+    g_autofree char *name = g_ascii_strdown(header->key, -1);
+    size_t size = strspn(name, G_CSET_a_2_z G_CSET_DIGITS "-_");
+    if (size == 0 || size > HEADER_NAME_SIZE || name[size] != '\0')
+        return json_path_refuse(at, fault,
+                                "invalid header name: must be 1 to %d letters, digits, '-' or '_'",
+                                HEADER_NAME_SIZE);
+    if (g_strv_contains(reserved, name))
+        return json_path_refuse(at, fault, "a check cannot set the header '%s'", header->key);
+    if (strcmp(name, "host") == 0) return check_host(header->value, at, fault);
+    for (const char *letter = header->value; *letter != '\0'; letter++)
+        if (!g_ascii_isprint(*letter))
+            return json_path_refuse(at, fault,
+                                    "the header '%s' must contain only printable ASCII characters",
+                                    header->key);
+    return true;
+}
+
+static bool check_headers(Brood__StringEntry *const *headers, size_t count,
+                          const struct json_path *at, struct fault *fault)
+{
+    struct json_path map = json_path_key(at, "headers");
+    for (size_t i = 0; i < count; i++) {
+        struct json_path entry = json_path_key(&map, headers[i]->key);
+        if (!check_header(headers[i], &entry, fault)) return false;
+        for (size_t j = 0; j < i; j++)
+            if (g_ascii_strcasecmp(headers[j]->key, headers[i]->key) == 0)
+                return json_path_refuse(&entry, fault, "duplicate header '%s'", headers[i]->key);
+    }
+    return true;
 }
 
 /* Refuses a field that belongs to another type of probe. */
@@ -275,10 +313,24 @@ static bool refuse_useless(bool given, const char *key, const char *types,
 /* The fields that `ready` and `health` share. */
 struct probe {
     bool http, tcp, command;
-    const char *port, *path, *host;
+    const char *port, *path;
+    Brood__StringEntry *const *headers;
+    size_t header_count;
+    bool has_status;
     char *const *arguments;
     size_t count;
 };
+
+static bool check_request(const struct probe *probe, const struct json_path *at,
+                          struct fault *fault)
+{
+    if (probe->http)
+        return check_path(probe->path, at, fault) &&
+               check_headers(probe->headers, probe->header_count, at, fault);
+    return refuse_useless(strcmp(probe->path, "/") != 0, "path", "http", at, fault) &&
+           refuse_useless(probe->header_count > 0, "headers", "http", at, fault) &&
+           refuse_useless(probe->has_status, "status", "http", at, fault);
+}
 
 static bool check_probe(const Brood__ChildSpec *spec, const struct probe *probe,
                         const struct json_path *at, struct fault *fault)
@@ -286,10 +338,7 @@ static bool check_probe(const Brood__ChildSpec *spec, const struct probe *probe,
     return (probe->http || probe->tcp
                 ? check_probe_port(spec, probe->port, at, fault)
                 : refuse_useless(probe->port != NULL, "port", "http or tcp", at, fault)) &&
-           (probe->http
-                ? check_path(probe->path, at, fault) && check_host(probe->host, at, fault)
-                : refuse_useless(strcmp(probe->path, "/") != 0, "path", "http", at, fault) &&
-                      refuse_useless(probe->host != NULL, "host", "http", at, fault)) &&
+           check_request(probe, at, fault) &&
            (probe->command ? check_arguments(probe->arguments, probe->count, at, fault)
                            : refuse_useless(probe->count > 0, "command", "command", at, fault));
 }
@@ -305,6 +354,9 @@ static bool check_ready(const Brood__ChildSpec *spec, const struct json_path *pa
                           .command = type == BROOD__READY__TYPE__COMMAND,
                           .port = ready->port,
                           .path = ready->path,
+                          .headers = ready->headers,
+                          .header_count = ready->n_headers,
+                          .has_status = ready->has_status,
                           .arguments = ready->command,
                           .count = ready->n_command};
     if (probe.port == NULL && (probe.http || probe.tcp)) probe.port = spec->expose;
@@ -321,6 +373,11 @@ static bool check_expose(const Brood__ChildSpec *spec, const struct json_path *a
                                     "'expose' requires a name without '.', because the proxy "
                                     "would read '%.64s' as KEY.SERVICE",
                                     workload);
+    if (spec_port_is_local(spec, spec->expose))
+        return json_path_refuse_key(at, "expose", fault,
+                                    "cannot expose '%.64s': it is in 'local_ports', but the proxy "
+                                    "connects to the node's address",
+                                    spec->expose);
     if (has_port(spec, spec->expose)) return true;
     return json_path_refuse_key(
         at, "expose", fault, "cannot expose '%.64s': must be a label from 'ports'", spec->expose);
@@ -338,6 +395,9 @@ static bool check_health(const Brood__ChildSpec *spec, const struct json_path *p
                           .command = type == BROOD__HEALTH__TYPE__COMMAND,
                           .port = health->port,
                           .path = health->path,
+                          .headers = health->headers,
+                          .header_count = health->n_headers,
+                          .has_status = health->has_status,
                           .arguments = health->command,
                           .count = health->n_command};
     return check_probe(spec, &probe, &at, fault) &&
@@ -397,6 +457,20 @@ static bool port_labels_collide(const char *a, const char *b)
     return *a == *b;
 }
 
+static bool check_local_ports(const Brood__ChildSpec *spec, const struct json_path *at,
+                              struct fault *fault)
+{
+    struct json_path list = json_path_key(at, "local_ports");
+    for (size_t i = 0; i < spec->n_local_ports; i++) {
+        struct json_path item = json_path_index(&list, i);
+        if (!has_port(spec, spec->local_ports[i]))
+            return json_path_refuse(&item, fault,
+                                    "invalid local port '%.64s': must be a label from 'ports'",
+                                    spec->local_ports[i]);
+    }
+    return true;
+}
+
 static bool check_ports(const Brood__ChildSpec *spec, const struct json_path *at,
                         struct fault *fault)
 {
@@ -419,7 +493,7 @@ static bool check_ports(const Brood__ChildSpec *spec, const struct json_path *at
             }
         }
     }
-    return true;
+    return check_local_ports(spec, at, fault);
 }
 
 static bool check_name_list(char *const *names, size_t count, const char *key,

@@ -151,6 +151,12 @@ bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
     return has_change(child_spec_rules, FIELD_CHANGE_LIVE, &a->base, &b->base);
 }
 
+bool spec_changes_health(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
+{
+    return !messages_equal(&brood__health__descriptor, (const ProtobufCMessage *)a->health,
+                           (const ProtobufCMessage *)b->health);
+}
+
 bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
     const char *version = spec_reload(b)->config_version;

@@ -23,6 +23,9 @@ bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
  * history of failures still applies. */
 bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 
+/* Whether the specs differ in `health`. */
+bool spec_changes_health(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
+
 /* Whether a process that keeps running is reloaded when its spec changes from `a` to `b`. */
 bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 

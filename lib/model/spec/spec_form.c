@@ -151,6 +151,7 @@ void spec_canonicalise(Brood__ChildSpec *spec)
 {
     if (spec->schedule != NULL) MESSAGE_SET(spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
     sort_names(spec->groups, &spec->n_groups);
+    sort_names(spec->local_ports, &spec->n_local_ports);
     sort_names(spec->stop_before, &spec->n_stop_before);
     sort_names(spec->success_signals, &spec->n_success_signals);
     sort_exit_codes(spec);

@@ -35,6 +35,7 @@ static Brood__ChildSpec *environment_of(const Brood__ChildSpec *source)
     BORROW_LIST(spec, source, env_files);
     BORROW_LIST(spec, source, artifacts);
     BORROW_LIST(spec, source, ports); /* a variable may refer to one */
+    BORROW_LIST(spec, source, local_ports);
     if (source->placement != NULL) BORROW_LIST(placement, source->placement, require);
 #undef BORROW_LIST
     spec.placement = &placement;

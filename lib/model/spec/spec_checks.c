@@ -1,0 +1,29 @@
+#include "lib/model/spec/spec_checks.h"
+#include <string.h>
+
+enum spec_check spec_next_check(const Brood__ChildSpec *spec, bool ready_has_passed)
+{
+    bool has_ready = spec->ready != NULL && spec->ready->type != BROOD__READY__TYPE__NONE;
+    if (has_ready && !ready_has_passed) return SPEC_CHECK_READY;
+    return spec->health != NULL ? SPEC_CHECK_HEALTH : SPEC_CHECK_NONE;
+}
+
+bool spec_checks_readiness(const Brood__ChildSpec *spec)
+{
+    return spec_next_check(spec, false) != SPEC_CHECK_NONE;
+}
+
+int64_t spec_ready_timeout_ms(const Brood__ChildSpec *spec)
+{
+    static const Brood__Ready defaults = BROOD__READY__INIT;
+    int64_t timeout_ms = spec->ready != NULL ? spec->ready->timeout_ms : defaults.timeout_ms;
+    if (spec->health != NULL) timeout_ms += spec->health->start_period_ms;
+    return timeout_ms;
+}
+
+bool spec_port_is_local(const Brood__ChildSpec *spec, const char *label)
+{
+    for (size_t i = 0; i < spec->n_local_ports; i++)
+        if (strcmp(spec->local_ports[i], label) == 0) return true;
+    return false;
+}
