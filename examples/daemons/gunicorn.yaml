@@ -5,6 +5,7 @@ user: www-data
 cwd: /srv/app
 sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/]}
 ports: {http: 8000}
+local_ports: [http]  # it listens on loopback
 ready: {type: http, port: http}  # gunicorn sends READY=1 before a worker has loaded the application
 reload:
   commands: [{command: [/usr/bin/gunicorn, --check-config, "app:app"]}]  # gunicorn exits if a worker cannot load the application

@@ -6,7 +6,7 @@ user: www-data
 cwd: /srv/app
 sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/]}
 ports: {http: 8001}
-ready: {type: http, port: http}
+local_ports: [http]  # it listens on loopback
 health: {type: http, port: http, timeout: 5s}
 reload: {signal: SIGHUP}  # terminates a service that has no SIGHUP handler
 shutdown: 30s

@@ -64,7 +64,6 @@ children:
               mkdir -p "$RUNTIME_DIRECTORY/secrets"
               printf %s "$PASSWORD" >"$RUNTIME_DIRECTORY/secrets/PASSWORD"
     ports: {http: 0}
-    ready: {type: http, port: http, path: /}
     health: {type: http, port: http, path: /}
     stop_signal: SIGTERM  # set this to the image's STOPSIGNAL
     shutdown: 30s

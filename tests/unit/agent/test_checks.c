@@ -19,20 +19,50 @@ START_TEST(a_port_that_takes_connections_is_ready)
 }
 END_TEST
 
-START_TEST(a_tcp_check_tries_the_other_addresses_of_the_node)
+static const struct {
+    enum { PUBLISHED, LOCAL, UNDECLARED } scope;
+    const char *node, *listener;
+    const char *reason; /* NULL: it passes */
+} addresses[] = {
+    {PUBLISHED, "127.0.0.77", "127.0.0.77", NULL},
+    {PUBLISHED, "127.0.0.77", "127.0.0.1", "not at its published address 127.0.0.77"},
+    {PUBLISHED, "127.0.0.1", "::1", "answers on loopback (::1)"},
+    {PUBLISHED, "[::1]", "::1", NULL},
+    {PUBLISHED, "[::1]", "127.0.0.1", "not at its published address ::1"},
+    {LOCAL, "127.0.0.77", "127.0.0.1", NULL},
+    {LOCAL, "127.0.0.77", "::1", NULL},
+    {LOCAL, "127.0.0.77", "127.0.0.77", "port "},
+    {UNDECLARED, "127.0.0.77", "::1", NULL},
+    {UNDECLARED, "127.0.0.77", "127.0.0.77", NULL},
+};
+
+START_TEST(a_port_is_checked_where_its_clients_connect)
 {
-    child_checks_set_address(checks, "127.0.0.77");
-    if (serve_at(_i == 0 ? "::1" : "127.0.0.77", "")) {
+    static char number[8];
+    child_checks_set_address(checks, addresses[_i].node);
+    if (!serve_at(addresses[_i].listener, "")) return;
+    spec.local_ports = &port.key;
+    spec.n_local_ports = addresses[_i].scope == LOCAL;
+    status.n_ports = addresses[_i].scope != UNDECLARED;
+    g_snprintf(number, sizeof number, "%u", port.value);
+    if (addresses[_i].reason == NULL) {
         await(BROOD__READY__TYPE__TCP);
+        readiness.port = number;
         run_until(&ready_count, 1, "it is ready");
+    } else {
+        watch_health(BROOD__HEALTH__TYPE__TCP, TEST_TIMEOUT_MS);
+        health.port = number;
+        run_until(&unhealthy_count, 1, "it has failed");
+        expect_last(addresses[_i].reason);
     }
     stop_serving();
 }
 END_TEST
 
-START_TEST(an_http_check_passes_on_2xx_and_3xx)
+START_TEST(an_http_check_with_a_status_passes_only_on_that)
 {
-    serve("HTTP/1.0 503 Not yet\r\n\r\n");
+    serve("HTTP/1.0 200 OK\r\n\r\n");
+    readiness.status = 302;
     await(BROOD__READY__TYPE__HTTP);
     run_until(&requests, 3, "it is asked");
     ck_assert_uint_eq(ready_count, 0);
@@ -45,8 +75,11 @@ END_TEST
 START_TEST(an_http_check_sends_the_configured_host_header)
 {
     serve("HTTP/1.1 200 OK\r\n\r\n");
-    readiness.host = (char[]){"shop.example"};
-    expected_host = readiness.host;
+    static Brood__StringEntry host = {.key = "Host", .value = "shop.example"};
+    static Brood__StringEntry *headers[] = {&host};
+    readiness.headers = headers;
+    readiness.n_headers = 1;
+    expected_host = host.value;
     await(BROOD__READY__TYPE__HTTP);
     run_until(&ready_count, 1, "it is ready");
     stop_serving();
@@ -120,6 +153,7 @@ static const struct {
 } bad_responses[] = {
     {"HTTP/1.1 500 Oh\r\n\r\n", "status 500"},
     {"HTTP/1.1 503 Oh\r\nContent-Length: 8\r\n\r\n300 s\nbehind\n", "status 503: 300 s behind"},
+    {"HTTP/1.1 301 Moved\r\n\r\n", "status 301: a redirect does not pass"},
     {"SSH-2.0-OpenSSH_9.2\r\n", "invalid HTTP response"},
     {"HTTP/1.1 2", "connection closed without a response"},
     {NULL, "no response within 300 ms"},
@@ -226,8 +260,9 @@ Suite *suite_checks(void)
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, checks_rig_set_up, checks_rig_tear_down);
     tcase_add_test(tests, a_port_that_takes_connections_is_ready);
-    tcase_add_loop_test(tests, a_tcp_check_tries_the_other_addresses_of_the_node, 0, 2);
-    tcase_add_test(tests, an_http_check_passes_on_2xx_and_3xx);
+    tcase_add_loop_test(tests, a_port_is_checked_where_its_clients_connect, 0,
+                        (int)G_N_ELEMENTS(addresses));
+    tcase_add_test(tests, an_http_check_with_a_status_passes_only_on_that);
     tcase_add_test(tests, an_http_check_sends_the_configured_host_header);
     tcase_add_test(tests, an_answer_is_read_to_its_end);
     tcase_add_loop_test(tests, a_check_fails_if_another_process_owns_the_port, 0, 2);

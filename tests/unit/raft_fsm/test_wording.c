@@ -132,6 +132,29 @@ START_TEST(a_failed_step_reports_the_last_failure_of_its_child)
 }
 END_TEST
 
+START_TEST(a_step_waits_for_a_new_health_check_and_reports_its_failure)
+{
+    run(apply_manifest("{'supervisor':'shop','update':{'stable_ms':0},'children':"
+                       "[{'name':'web','count':2,'command':['1'],'health':{'port':80}}]}"));
+    ck_assert(!state_child(state, "web-0")->want_down);
+    ck_assert_uint_eq(state_child(state, "web-1")->assigned->check_index, 0);
+    Brood__Command *command = report(state, "web-0", BROOD__CHILD_STATE__RUNNING, false);
+    Brood__ChildStatus *status = command->report->report->children[0];
+    MESSAGE_SET(status, checked_index, state_child(state, "web-0")->assigned->check_index);
+    run(command);
+    ck_assert_uint_ne(state_child(state, "web-1")->assigned->check_index, 0);
+
+    command = report(state, "web-1", BROOD__CHILD_STATE__RUNNING, false);
+    status = command->report->report->children[0];
+    status->incarnation = 2;
+    status->last_failure = g_strdup("health check failed");
+    run(command);
+    const Brood__Deployment *head = state_deployment(state, deployment)->head;
+    ck_assert_uint_eq(head->n_failing, 1);
+    ck_assert_str_eq(head->failing[0]->reason, "health check failed");
+}
+END_TEST
+
 START_TEST(a_rollout_that_stays_blocked_does_not_change)
 {
     run(put_child("peer", "1"));
@@ -203,6 +226,7 @@ Suite *suite_wording(void)
     TCase *tests = tcase_create("wording");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_rollback_starts_the_children_that_their_supervisor_has_stopped);
+    tcase_add_test(tests, a_step_waits_for_a_new_health_check_and_reports_its_failure);
     tcase_add_test(tests, a_failed_step_reports_the_last_failure_of_its_child);
     tcase_add_test(tests, a_rollout_that_stays_blocked_does_not_change);
     tcase_add_test(tests, a_child_that_stays_misplaced_does_not_change);

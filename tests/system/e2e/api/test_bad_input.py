@@ -257,8 +257,8 @@ BODIES = [
     ),
     (
         "readiness at a host with a line end",
-        with_fields(ready={"type": "http", "port": 80, "host": "a\r\nb"}),
-        "/ready/host",
+        with_fields(ready={"type": "http", "port": 80, "headers": {"Host": "a\r\nb"}}),
+        "/ready/headers/Host",
         "invalid",
         None,
     ),

@@ -455,7 +455,6 @@ def test_command_checks_report_their_output_and_leave_no_processes(cluster):
             f"setsid sh -c 'echo $$ >>{helpers}; touch {helpers}.$0; exec sleep 600' $$ &\n"
             f"until test -e {helpers}.$$; do sleep 0.01; done\n"
             f"echo 'the replica is 300 s behind'; test -e {cluster.directory}/well || exit\n"
-            f": >{script}.passed.$BROOD_NAME\n"
         )
     os.chmod(script, 0o755)
     check = {
@@ -478,7 +477,7 @@ def test_command_checks_report_their_output_and_leave_no_processes(cluster):
         wait=None,
     )
     patient = dict(spec, name="patient", health=dict(check, start_period_ms=600000))
-    cluster.put(patient)
+    cluster.put(dict(patient, ready={"timeout_ms": 1}), wait=None)
 
     def started():
         with open(helpers, encoding="ascii") as file:
@@ -487,7 +486,7 @@ def test_command_checks_report_their_output_and_leave_no_processes(cluster):
     wait_until("some checks were made", lambda: len(started()) > 12, 60 * cluster.slow)
     expect_equal(
         [cluster.child(name)["state"] for name in ("db", "patient")],
-        ["starting", "running"],
+        ["starting", "starting"],
         "before they are well",
     )
     open(os.path.join(cluster.directory, "well"), "w", encoding="ascii").close()
@@ -495,9 +494,7 @@ def test_command_checks_report_their_output_and_leave_no_processes(cluster):
     expect_equal(
         (ready["incarnation"], cluster.child("patient")["incarnation"]), (1, 1), "incarnations"
     )
-    wait_until(
-        "a success ends the start period", lambda: os.path.exists(f"{script}.passed.patient")
-    )
+    cluster.wait_state("patient", "running")
     os.unlink(os.path.join(cluster.directory, "well"))
     for name in ("db", "patient"):
         wait_until(
@@ -613,7 +610,7 @@ def test_passing_health_checks_cause_no_raft_writes(cluster):
             "shutdown_ms": 1000,
             "health": {
                 "type": "command",
-                "command": ["/bin/sleep", "600"],
+                "command": ["/bin/sh", "-c", 'mkdir "$BROOD_DATA_DIR/passed" || sleep 600'],
                 "interval_ms": 500,
                 "timeout_ms": 600000,
             },

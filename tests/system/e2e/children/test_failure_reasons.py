@@ -152,7 +152,9 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
                 "command": sleeper,
                 "health": {
                     "type": "command",
-                    "command": ["/bin/false"],
+                    # It passes once for each process.
+                    "command": ["/bin/sh", "-c", 'mkdir "$BROOD_DATA_DIR/$BROOD_FENCE" 2>&-'],
+                    "timeout_ms": 60000,
                     "interval_ms": 100,
                     "failures": 2,
                 },
@@ -162,7 +164,7 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             "health",
             (
                 "health check failed 2 times in a row; last error: "
-                "command '/bin/false' exited with code 1",
+                "command '/bin/sh' exited with code 1",
             ),
         ),
         "temporary": (

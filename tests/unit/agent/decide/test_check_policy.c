@@ -115,22 +115,77 @@ START_TEST(a_readiness_timeout_reports_the_last_probe_error)
 }
 END_TEST
 
-START_TEST(no_failure_counts_in_the_start_period_until_a_check_was_good)
+START_TEST(the_start_period_extends_the_time_for_the_first_health_check)
 {
+    spec.health = &health;
     health.start_period_ms = 1000;
-    watch_health(BROOD__HEALTH__TYPE__COMMAND, 100, 2, 0); /* it was started at 0 */
-    for (uint64_t now_ms = 100; now_ms < 1000; now_ms += 100)
-        expect_verdict(check_probe_done(&check, false, "no", now_ms), CHECK_WAIT);
-    expect_verdict(check_probe_done(&check, false, "no", 1000), CHECK_WAIT);
-    expect_failure(check_probe_done(&check, false, "no", 1100),
-                   BROOD__CHILD_STATUS__FAILURE__HEALTH,
-                   "health check failed 2 times in a row; last error: no");
-    set_up();
-    health.start_period_ms = 1000;
-    watch_health(BROOD__HEALTH__TYPE__COMMAND, 100, 2, 0);
-    expect_verdict(check_probe_done(&check, true, "", 100), CHECK_WAIT);
-    expect_verdict(check_probe_done(&check, false, "no", 200), CHECK_WAIT);
-    expect_verdict(check_probe_done(&check, false, "no", 300), CHECK_FAILED);
+    await(BROOD__READY__TYPE__NONE, 500, 0);
+    expect_verdict(check_due(&check, 0), CHECK_PROBE);
+    expect_verdict(check_probe_done(&check, false, "no", 1499), CHECK_WAIT);
+    expect_failure(check_due(&check, 1500), BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT,
+                   "not ready within 1500 ms: health check failed: no");
+}
+END_TEST
+
+START_TEST(a_child_is_ready_when_its_remaining_check_is_withdrawn)
+{
+    spec.health = &health;
+    await(BROOD__READY__TYPE__NOTIFY, 500, 0);
+    expect_verdict(notified("READY=1", 10), CHECK_ADVANCED);
+    spec.health = NULL;
+    check_enter(&check, CHECK_READINESS, &spec, 0, 0, 20);
+    expect_verdict(check_due(&check, 20), CHECK_PASSED);
+}
+END_TEST
+
+/* Starts a program whose checks succeed from the given times on. Returns the verdict that ends the
+ * readiness phase and sets its time, or returns CHECK_WAIT after 30 s. */
+static enum check_verdict run_start(uint64_t ready_ms, uint64_t healthy_ms, uint64_t *end_ms)
+{
+    for (uint64_t now_ms = 0; now_ms < 30000; now_ms += 100) {
+        check_enter(&check, CHECK_READINESS, &spec, 0, 0, now_ms);
+        enum check_verdict verdict = check_due(&check, now_ms).verdict;
+        bool good = now_ms >= (check.uses_health ? healthy_ms : ready_ms);
+        struct notify_message message = {.ready = now_ms == ready_ms,
+                                         .alive = now_ms == healthy_ms};
+        if (verdict != CHECK_FAILED) {
+            enum check_verdict other = check_notified(&check, &message, now_ms).verdict;
+            if (verdict == CHECK_PROBE)
+                verdict = check_probe_done(&check, good, "no", now_ms).verdict;
+            else verdict = other;
+        }
+        *end_ms = now_ms;
+        if (verdict == CHECK_PASSED || verdict == CHECK_FAILED) return verdict;
+    }
+    return CHECK_WAIT;
+}
+
+START_TEST(any_pair_of_checks_passes_soon_after_both_succeed_and_never_before)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed(1);
+    for (int round = 0; round < 400; round++) {
+        set_up();
+        spec.ready = &readiness;
+        spec.health = &health;
+        readiness.type = (Brood__Ready__Type)(round % 5);
+        readiness.timeout_ms = 10000;
+        health.type = (Brood__Health__Type)(round % 4);
+        health.on_failure = (Brood__Health__OnFailure)g_rand_int_range(random, 0, 2);
+        uint64_t ready_ms = 100 * (uint64_t)g_rand_int_range(random, 0, 50);
+        uint64_t healthy_ms = 100 * (uint64_t)g_rand_int_range(random, 0, 50);
+        if (readiness.type == BROOD__READY__TYPE__NONE) ready_ms = 0;
+        if (round % 3 == 0) healthy_ms = NEVER;
+        uint64_t end_ms = 0;
+        enum check_verdict verdict = run_start(ready_ms, healthy_ms, &end_ms);
+        if (healthy_ms == NEVER) {
+            bool stops = health.on_failure == BROOD__HEALTH__ON_FAILURE__STOP;
+            ck_assert_int_eq(verdict, stops ? CHECK_FAILED : CHECK_WAIT);
+            continue;
+        }
+        ck_assert_int_eq(verdict, CHECK_PASSED);
+        ck_assert_uint_ge(end_ms, MAX(ready_ms, healthy_ms));
+        ck_assert_uint_le(end_ms, MAX(ready_ms, healthy_ms) + 1200);
+    }
 }
 END_TEST
 
@@ -366,7 +421,9 @@ Suite *suite_check_policy(void)
     tcase_add_test(tests, readiness_is_probed_at_once_and_then_with_backoff);
     tcase_add_test(tests, an_open_port_is_noticed_soon_with_a_bounded_number_of_probes);
     tcase_add_test(tests, a_readiness_timeout_reports_the_last_probe_error);
-    tcase_add_test(tests, no_failure_counts_in_the_start_period_until_a_check_was_good);
+    tcase_add_test(tests, the_start_period_extends_the_time_for_the_first_health_check);
+    tcase_add_test(tests, a_child_is_ready_when_its_remaining_check_is_withdrawn);
+    tcase_add_test(tests, any_pair_of_checks_passes_soon_after_both_succeed_and_never_before);
     tcase_add_test(tests, notify_readiness_passes_on_ready_and_otherwise_times_out);
     tcase_add_test(tests, a_daemon_may_ask_for_more_time);
     tcase_add_test(tests, a_health_check_fails_after_consecutive_failed_probes);

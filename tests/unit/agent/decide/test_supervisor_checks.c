@@ -98,6 +98,16 @@ START_TEST(a_failed_check_is_a_failure_even_with_exit_code_zero)
 }
 END_TEST
 
+START_TEST(a_failed_check_is_still_reported_when_the_child_runs_again)
+{
+    running("web health=notify", "web");
+    unhealthy(s, "web", "ill"), exited(s, "web", 0);
+    started(s, "web", 4002), ready(s, "web");
+    ck_assert(status_of(s, "web")->ready);
+    ck_assert_str_eq(status_of(s, "web")->last_failure, "ill");
+}
+END_TEST
+
 START_TEST(an_unhealthy_child_gets_a_finite_stop_timeout)
 {
     running("web health=notify shutdown=-1", "web");
@@ -255,6 +265,7 @@ Suite *suite_checked(void)
     tcase_add_test(tests, a_readiness_timeout_restarts_the_child);
     tcase_add_loop_test(tests, a_failed_check_is_a_failure_even_with_exit_code_zero, 0,
                         (int)G_N_ELEMENTS(ends));
+    tcase_add_test(tests, a_failed_check_is_still_reported_when_the_child_runs_again);
     tcase_add_test(tests, an_unhealthy_child_gets_a_finite_stop_timeout);
     tcase_add_test(tests, a_requested_stop_prevents_the_restart_of_an_unhealthy_child);
     tcase_add_test(tests, the_status_text_is_reported_until_the_process_exits);

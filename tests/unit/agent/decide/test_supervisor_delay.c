@@ -10,7 +10,7 @@ static struct scenario *s;
 static void set_up(void)
 {
     s = scenario_new();
-    want_up(s, WEB " health=notify"), started(s, "web", 4711), at(s, 1000);
+    want_up(s, WEB " health=notify"), started(s, "web", 4711), ready(s, "web"), at(s, 1000);
     g_string_truncate(s->text, 0);
 }
 

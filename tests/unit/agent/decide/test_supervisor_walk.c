@@ -23,6 +23,7 @@ struct place {
     uint64_t newest_epoch; /* that was assigned */
     uint64_t ended_epoch;  /* a new session never tells of what was over before it */
     bool stopping;
+    bool may_be_ready; /* its process has passed its checks, or has had no health check */
 };
 
 struct walk {
@@ -55,6 +56,7 @@ static void check_start(struct place *place, const struct supervisor_effect *eff
     place->epoch = effect->epoch;
     place->incarnation = effect->incarnation;
     place->stopping = false;
+    place->may_be_ready = false;
 }
 
 static void check_effects(struct walk *walk)
@@ -92,10 +94,23 @@ static void check_effects(struct walk *walk)
     }
 }
 
+static void check_readiness(struct walk *walk, struct place *place)
+{
+    const Brood__Assignment *assignment = supervisor_assignment(walk->s->supervisor, place->name);
+    const Brood__ChildStatus *status = supervisor_status(walk->s->supervisor, place->name);
+    if (assignment == NULL || status == NULL) return;
+    if (assignment->spec->health == NULL) place->may_be_ready = true;
+    if (status->ready && !place->may_be_ready)
+        ck_abort_msg("%s is ready before its health check", place->name);
+}
+
 static void apply_event(struct walk *walk, const struct supervisor_event *event)
 {
     step(walk->s, event);
     check_effects(walk);
+    if (event->kind == EVENT_READY) place_of(walk, event->name)->may_be_ready = true;
+    for (int i = 0; i < NAMES; i++)
+        check_readiness(walk, &walk->places[i]);
 }
 
 static void wish(struct walk *walk, struct place *place)
@@ -169,8 +184,9 @@ static void live_on(struct walk *walk, struct place *place)
 /* What checks find out, at times that they would not choose. */
 static void check(struct walk *walk, struct place *place)
 {
-    static const enum supervisor_event_kind kinds[] = {EVENT_READY, EVENT_UNHEALTHY,
-                                                       EVENT_STATUS_TEXT, EVENT_STOP_ANNOUNCED};
+    static const enum supervisor_event_kind kinds[] = {EVENT_READY,         EVENT_UNHEALTHY,
+                                                       EVENT_STATUS_TEXT,   EVENT_STOP_ANNOUNCED,
+                                                       EVENT_AWAITS_HEALTH, EVENT_CHECKED};
     struct supervisor_event event = about(place, kinds[pick(walk, G_N_ELEMENTS(kinds))]);
     event.failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__HEALTH, true, "ill");
     event.text = pick(walk, 2) == 0 ? "" : "busy";

@@ -35,7 +35,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'shutdown_ms':35000,'stop_signal':'SIGTERM','backoff':{'initial_ms':100,'factor':2.0,"
         "'max_ms':30000,'jitter':0.2,'reset_after_ms':10000,'min_ms':0},'restart_limit':{'max':5,"
         "'within_ms':60000},'ready':{'type':'none','timeout_ms':30000,'stable_ms':0,'port':null,"
-        "'path':'/','command':[],'host':null},'health':null,'ports':{},'groups':[],"
+        "'path':'/','command':[],'headers':{},'status':null},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'apart_from':[],'strategy':'spread',"
         "'same_node_as':null,'bind_to_data':null},"
         "'partition':'auto','retain_ms':null,'channel':false,"
@@ -45,7 +45,8 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'sandbox':null,'hooks':null,'reload':null,'stop_mode':'main','service':null,"
         "'stop_delay_ms':0,'time_limit_ms':null,'retries':null,'keep_runs':10,"
         "'schedule':null,'on_demand':null,'may_call':[],'stop_before':[],'api':null,"
-        "'expose':null,'dynamic_user':false,'may_run_twice':false,'dynamic_user_of':null}");
+        "'expose':null,'dynamic_user':false,'may_run_twice':false,'dynamic_user_of':null,'local_"
+        "ports':[]}");
     brood__child_spec__free_unpacked(spec, NULL);
 }
 END_TEST
@@ -58,7 +59,7 @@ START_TEST(a_string_pointer_that_was_cleared_shows_the_default)
     ready.has_type = 1;
     ready.type = (Brood__Ready__Type)77; /* from a newer version */
     expect_text(&ready.base, "{'type':null,'timeout_ms':30000,'stable_ms':0,'port':null,'path':'/',"
-                             "'command':[],'host':null}");
+                             "'command':[],'headers':{},'status':null}");
     Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
     spec.umask = NULL;
     g_autofree char *text = json_encode_text(&spec.base, NULL);

@@ -117,8 +117,8 @@ START_TEST(good_specs_pass)
     expect_good("'ready':{'type':'tcp','port':65535},'health':{'type':'tcp','port':'1'}");
     expect_good("'health':{'type':'command','command':['test','-e','/x'],'failures':1}");
     expect_good("'ready':{'type':'command','command':['test','-e','/x']}");
-    expect_good("'ready':{'type':'http','port':80,'host':'[::1]:80'},"
-                "'health':{'port':80,'host':'shop.example','start_period_ms':60000}");
+    expect_good("'ready':{'type':'http','port':80,'headers':{'Host':'[::1]:80'}},"
+                "'health':{'port':80,'headers':{'Host':'shop.example'},'start_period_ms':60000}");
     expect_good("'health':{'type':'notify','interval_ms':100,'timeout_ms':1,'failures':1000}");
     expect_good("'ports':{'http':0,'a-b_c9':65535},'groups':['a','b','a'],'meta':{'any key':''}");
     expect_good("'placement':{'require':['zone == a','!gpu'],'prefer':['disk != hdd','ssd']}");
@@ -194,11 +194,21 @@ START_TEST(invalid_lifecycle_settings_are_rejected)
         {"'ready':{'type':'http','port':80,'path':'x'}", "/ready/path", "must begin with '/'"},
         {"'ready':{'type':'http','port':80,'path':'/a b'}", "/ready/path", "invalid path '/a b'"},
         {"'ready':{'type':'http','port':80,'path':'/\\r\\n'}", "/ready/path", "invalid path"},
-        {"'ready':{'type':'http','port':80,'host':'a\\r\\nb'}", "/ready/host", "invalid host"},
-        {"'ready':{'type':'tcp','port':80,'host':'a'}", "/ready/host", "only with type http"},
+        {"'ready':{'type':'http','port':80,'headers':{'Host':'a\\r\\nb'}}", "/ready/headers/Host",
+         "invalid host"},
+        {"'ready':{'type':'tcp','port':80,'headers':{'Host':'a'}}", "/ready/headers",
+         "only with type http"},
         {"'ready':{'type':'command'}", "/ready/command", "'command' is required"},
         {"'ready':{'type':'none','command':['x']}", "/ready/command", "only with type command"},
-        {"'health':{'port':80,'host':''}", "/health/host", "invalid host"},
+        {"'health':{'port':80,'headers':{'Host':''}}", "/health/headers/Host", "invalid host"},
+        {"'health':{'port':80,'headers':{'A':'b\\nc'}}", "/health/headers/A", "printable"},
+        {"'health':{'port':80,'headers':{'A:':'b'}}", "/health/headers/A:", "invalid header name"},
+        {"'health':{'port':80,'headers':{'A':'b','a':'c'}}", "/health/headers/a", "duplicate"},
+        {"'health':{'port':80,'headers':{'Content-length':'0'}}", "/health/headers/Content-length",
+         "cannot set"},
+        {"'health':{'type':'tcp','port':80,'status':200}", "/health/status", "only with type http"},
+        {"'local_ports':['a']", "/local_ports/0", "a label from"},
+        {"'ports':{'a':0},'local_ports':['a'],'expose':'a'", "/expose", "local_ports"},
         {"'health':{'port':80,'start_period_ms':-1}", "/health/start_period_ms", "between 0 and"},
         {"'health':{'type':'notify','start_period_ms':1}", "/health/start_period_ms",
          "only with type http, tcp or command"},
