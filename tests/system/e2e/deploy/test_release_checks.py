@@ -130,3 +130,4 @@ def test_a_port_on_loopback_must_be_local_and_is_then_not_published(cluster):
     source = pathlib.Path(cluster.directory, "template")
     source.write_text("{{#name web}}{{ports.http|none}} {{local_ports.http}}{{/name}}")
     assert cluster.run("template", str(source)).stdout == f"none {ports['http']}"
+    agent.stop()
