@@ -5,7 +5,7 @@
 packages_build="libc6-dev ca-certificates check $(build-aux/needs debian | tr '\n' ' ')"
 # Additional packages for all tests, and for those that pytest runs.
 packages_test="curl jq binutils openssl xz-utils zstd iproute2 tzdata"
-packages_pytest="python3-pytest python3-pytest-timeout python3-pytest-xdist python3-jsonschema bind9-dnsutils clang flake8 man-db nftables patchelf shellcheck tcpdump wrk"
+packages_pytest="python3-pytest python3-pytest-timeout python3-pytest-xdist python3-jsonschema python3-websocket bind9-dnsutils clang flake8 man-db nftables patchelf shellcheck tcpdump wrk"
 # For tests that are skipped where these cannot be installed.
 packages_format="clang-format-19"
 packages_format_python="black"

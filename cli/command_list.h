@@ -27,6 +27,7 @@ COMMAND(stop_command)
 COMMAND(restart_command)
 COMMAND(reload_command)
 COMMAND(scale_command)
+COMMAND(exec_command)
 
 ENTRY(.heading = "Manage ('brood NOUN --help' lists the verbs)")
 ENTRY(.name = "child", .summary = "Move, signal and call children; manage keys and states")

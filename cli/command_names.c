@@ -115,7 +115,7 @@ static const struct spelling equivalents[] = {
     {"validate", "apply --check -f FILE"},
     {"plan", "diff -f FILE"},
     {"edit", "export NAME >FILE; $EDITOR FILE; brood apply -f FILE"},
-    {"exec", "run TASK --like NAME --attach -- COMMAND"},
+    {"shell", "exec NAME -- sh"},
     {"revert", "rollback"},
     {"undo", "rollback"},
     {"alerts", "status"},

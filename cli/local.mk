@@ -12,6 +12,7 @@ cli_libcli_a_SOURCES = \
 	cli/rollout_request.c cli/rollout_request.h \
 	cli/secret_input.c cli/secret_input.h \
 	cli/server_file.c cli/server_file.h \
+	cli/standard_streams.c cli/standard_streams.h \
 	cli/token_lookup.c cli/token_lookup.h \
 	cli/trust.c cli/trust.h \
 	cli/commands/api.c \
@@ -22,6 +23,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/data.c \
 	cli/commands/deployments.c \
 	cli/commands/events.c \
+	cli/commands/exec.c \
 	cli/commands/export.c \
 	cli/commands/groups.c \
 	cli/commands/history.c \

@@ -42,7 +42,7 @@ static int print_overview(enum exit_code exit_code)
           "  -o, --output FORMAT      table (default), wide, json, yaml or name\n"
           "  -h, --help               Help on a command: brood COMMAND --help\n"
           "      --version            Print the version\n"
-          "\nExit codes ('run --attach' exits with the exit code of the job):\n",
+          "\nExit codes ('exec' and 'run --attach' pass on the command's exit code):\n",
           out);
     for (enum exit_code code = 0; code < EXIT_CODES; code++)
         fprintf(out, "  %2u  %s\n", code, exit_code_meaning(code));

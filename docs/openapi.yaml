@@ -1331,6 +1331,39 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/exec:
+    get:
+      operationId: execCommand
+      tags: ["children"]
+      summary: "Run a command inside a running child"
+      description: "Upgrades the connection to a WebSocket with the subprotocol `v5.channel.k8s.io`. The first byte of each message is its channel, and at most 1 MiB follows. The client sends standard input on channel 0, a terminal size such as `{\"Width\":80,\"Height\":24}` on 4, and the two bytes 255, 0 to end the input. It receives standard output on 1, standard error on 2, and finally a JSON object on 3. Its `status` is `Success` or `Failure`. A failure has an exit code in `details.causes[0].message`, an explanation in `message`, or both. Without that object, the result is unknown. Closing the connection ends the command. The request has an effect, so do not repeat it automatically."
+      x-try-query: "command=true&dry_run=true"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "description": "A child, or a service to use one of its replicas", "schema": {"type": "string"}, "example": "web"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - name: command
+          in: query
+          required: true
+          description: "The program. Repeat the parameter for each argument, up to 128 words and 7000 bytes of the URL"
+          schema: {"type": "array", "items": {"type": "string"}}
+        - {"name": "key", "in": "query", "description": "Selects a worker of an on-demand service", "schema": {"type": "string"}}
+        - {"name": "stdin", "in": "query", "description": "The client sends standard input", "schema": {"type": "boolean"}}
+        - {"name": "tty", "in": "query", "description": "Give the command a terminal; all output then arrives on channel 1", "schema": {"type": "boolean"}}
+        - {"name": "width", "in": "query", "description": "The terminal’s initial number of columns", "schema": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}}
+        - {"name": "height", "in": "query", "description": "The terminal’s initial number of rows", "schema": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}}
+        - {"name": "term", "in": "query", "description": "The value of `TERM`, with `tty`", "schema": {"type": "string", "maxLength": 64, "example": "xterm"}}
+        - {"name": "dry_run", "in": "query", "description": "Only check the request, the rights and the child. This needs no WebSocket", "schema": {"type": "boolean"}}
+      responses:
+        "101": {"description": "The command is being started"}
+        "204": {"description": "The dry run has succeeded"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The child has no running process, or its agent has refused the command"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/events:
     get:
       operationId: listChildEvents

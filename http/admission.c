@@ -241,6 +241,7 @@ static enum share_resource kind_of_request(const struct request *request)
     if (!request->caller.admitted) return SHARE_UNAUTHENTICATED;
     if (is_anonymous(&request->caller) && request->thread->server->options.tls != NULL)
         return SHARE_UNAUTHENTICATED;
+    if (request->route->upgrades) return SHARE_WATCHES;
     bool may_last = request_parameter(request, "index") != NULL ||
                     request_parameter(request, "wait") != NULL || route_can_follow(request->route);
     return may_last ? SHARE_WATCHES : SHARE_REQUESTS;

@@ -420,7 +420,7 @@ void forward_unconfirmed_read(struct request *request)
         if (wait_for_leader(request)) return;
         response_problem(request, FAULT_NO_LEADER, "",
                          "no quorum has confirmed that this server is the leader");
-    } else if (request->route->is_large && another_leads(request)) {
+    } else if (request->route->cannot_forward && another_leads(request)) {
         if (!status->failed && request_age_ms(request) < CATCH_UP_MS) {
             reading_pause(request, LEADER_POLL_MS, poll_leader);
             return;

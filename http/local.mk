@@ -5,6 +5,7 @@ http_libhttp_a_SOURCES = \
 	http/agent_links.c http/agent_links.h \
 	http/batch_format.c http/batch_format.h \
 	http/batch_sender.c http/batch_sender.h \
+	http/exec_relay.c http/exec_relay.h \
 	http/forward.c http/forward.h \
 	http/http_server.c http/http_server.h \
 	http/http_thread.c http/http_thread.h \
@@ -33,6 +34,7 @@ http_libhttp_a_SOURCES = \
 	http/api/data.c \
 	http/api/deployments.c http/api/deployments.h \
 	http/api/events.c \
+	http/api/exec.c \
 	http/api/export.c \
 	http/api/exposed.c \
 	http/api/forwarded.c \

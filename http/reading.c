@@ -91,7 +91,7 @@ void reading_confirm(struct request *request,
     bool follows = status->leader_id != 0 && status->leader_id != status->id;
     request->continue_read = then;
     /* Otherwise each read at a follower with a stalled disk would wait for a timeout. */
-    bool skips_barrier = request->thread->read_probe.is_behind && !request->route->is_large;
+    bool skips_barrier = request->thread->read_probe.is_behind && !request->route->cannot_forward;
     if (status->leads || (follows && !skips_barrier)) {
         request_barrier(request, on_confirmed);
         return;

@@ -327,6 +327,7 @@ enum MHD_Result request_handle(void *cls, struct MHD_Connection *connection, con
     struct request *request = *state;
     (void)cls, (void)connection, (void)url, (void)version;
 
+    if (request->status == MHD_HTTP_SWITCHING_PROTOCOLS) return MHD_NO; /* the session is over */
     if (!request->examined) { /* the headers are complete */
         if (request->id[0] == '\0') examine(request, method);
         if (request->response == NULL) admission_enter(request);
@@ -587,6 +588,14 @@ void request_respond(struct request *request, unsigned status, struct MHD_Respon
     /* The other members must not wait for this response to be sent, because it waits for them. */
     admission_hold_response(request, 0);
     request->carrier->on_member_response(request->carrier);
+}
+
+void request_upgrade(struct request *request)
+{
+    g_assert(request->cancel != NULL);
+    request->status = MHD_HTTP_SWITCHING_PROTOCOLS;
+    request->streaming = true;
+    request_suspend(request);
 }
 
 void request_suspend(struct request *request)
@@ -937,6 +946,7 @@ bool request_disconnected(void *data)
     /* A stream or a proxied request ends. A blocking query gets the current state, because the
      * client may only have half-closed. A pending operation finishes by itself. */
     request->disconnected = true;
+    if (request->status == MHD_HTTP_SWITCHING_PROTOCOLS) request_stop_waiting(request);
     if (request->streaming) {
         request_resume(request);
         return true;

@@ -229,6 +229,9 @@ void request_write(struct request *request, Brood__Command *command, write_done 
 
 /* Sends a response that response.h has built. Takes ownership of `response`. */
 void request_respond(struct request *request, unsigned status, struct MHD_Response *response);
+/* Takes the place of a response when the handler has taken over the socket. The connection stays
+ * suspended. `cancel` must release the socket; the connection is closed after that. */
+void request_upgrade(struct request *request);
 /* Parks the connection. A stream's content reader calls it when it has nothing to send, and then
  * returns 0. */
 void request_suspend(struct request *request);

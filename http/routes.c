@@ -94,6 +94,8 @@ const struct route routes[] = {
     ROUTE(DELETE, CHILD "/state", OPERATE, CHILD, states_delete, .parameters = {"timeout_ms"}),
     ROUTE_AT(HERE, GET, CHILD "/logs", READ, CHILD, logs_get,
              .parameters = {LOGS, "epoch", "incarnations", "node"}),
+    ROUTE(GET, CHILD "/exec", DEPLOY, CHILD, exec_get, .upgrades = true, .cannot_forward = true,
+          .parameters = {"command", "key", "stdin", "tty", "width", "height", "term"}),
     ROUTE(GET, CHILD "/events", READ, CHILD, children_events, WATCHES(CHILD),
           .parameters = {"after", "limit"}),
 
@@ -155,7 +157,8 @@ const struct route routes[] = {
           .body_max = LIMIT_MANIFEST_BYTES, .goal = GOAL_DEPLOYED,
           .parameters = {"if_index", "if_plan", WAIT, "stable_ms", "force"}, .takes_yaml = true),
     ROUTE(GET, "/v1/export", READ, EACH, export_get,
-          .parameters = {"supervisor", "name", "revision", "format", MIN_INDEX}, .is_large = true),
+          .parameters = {"supervisor", "name", "revision", "format", MIN_INDEX},
+          .cannot_forward = true),
     ROUTE(GET, "/v1/deployments", READ, EACH, deployments_list, WATCHES_TOPIC(DEPLOYMENT),
           .parameters = {PAGES, "owner", "supervisor", "state", "about"}),
     ROUTE(GET, "/v1/deployments/{id}", READ, DEPLOYMENT, deployments_get,
@@ -224,7 +227,7 @@ const struct route routes[] = {
     ROUTE_AT(HERE, GET, "/v1/ca", PUBLIC, NONE, authority_get, .parameters = {"retired"}),
 
     ROUTE(GET, "/v1/cluster/snapshot", BACKUP, ALL, snapshot_get,
-          .parameters = {"plain_secrets", MIN_INDEX}, .is_large = true),
+          .parameters = {"plain_secrets", MIN_INDEX}, .cannot_forward = true),
 
     ROUTE(POST, "/v1/secrets/reseal", ADMIN, ALL, secrets_reseal),
 
@@ -360,6 +363,9 @@ const char *const *routes_common_parameters(const struct route *route)
                                            "min_index", "wait_ms", NULL};
     static const char *const read[] = {"pretty", "stale", "redirect", NULL};
     static const char *const write[] = {"pretty", "dry_run", "redirect", NULL};
+    /* A stale state might still have a revoked token. */
+    static const char *const upgrade[] = {"pretty", "dry_run", NULL};
+    if (route->upgrades) return upgrade;
     if (route->interest != NULL) return blocking;
     if (route->where == HERE) return local;
     return route->method == HTTP_GET ? read : write;

@@ -68,7 +68,8 @@ struct route {
     bool takes_yaml;      /* the body is a manifest or spec: see request_read_document */
     bool takes_bytes;     /* the body may have any content type */
     enum route_where where;
-    bool is_large; /* the response is too large to be relayed by a follower that is behind */
+    bool cannot_forward;   /* a follower that is behind cannot relay the leader's response */
+    bool upgrades;         /* a GET that has an effect, and whose connection becomes a WebSocket */
     bool describes_server; /* its ?stale response is meaningful even without a state */
     /* Responds now or later. For a read, the state is as recent as the request requires. */
     void (*handle)(struct request *request);

@@ -42,36 +42,63 @@ static bool parse_path(char *path, struct target *target, struct fault *fault)
     return true;
 }
 
+/* Splits "name=value", and decodes both in place. */
+static bool decode_parameter(char *item, struct target_parameter *parameter)
+{
+    char *value = item + strcspn(item, "=");
+    if (*value == '=') *value++ = '\0';
+    *parameter = (struct target_parameter){item, value};
+    if (!decode(item, true)) return false;
+    return decode(value, true);
+}
+
+static bool add_parameter(char *item, struct target *target, struct fault *fault)
+{
+    struct target_parameter parameter;
+    if (!decode_parameter(item, &parameter)) {
+        return fault_set(fault, FAULT_INVALID, "",
+                         "the query has an invalid percent-escape or is not valid UTF-8");
+    }
+    if (*parameter.name == '\0')
+        return fault_set(fault, FAULT_INVALID, "", "a query parameter has no name");
+    if (target_parameter(target, parameter.name) != NULL) {
+        if (strcmp(parameter.name, "command") == 0) return true;
+        return fault_set(fault, FAULT_INVALID, "", "the query parameter '%s' is given twice",
+                         parameter.name);
+    }
+    if (target->parameter_count == TARGET_PARAMETERS) {
+        return fault_set(fault, FAULT_INVALID, "",
+                         "the request exceeds the limit of %d query parameters", TARGET_PARAMETERS);
+    }
+    target->parameters[target->parameter_count++] = parameter;
+    return true;
+}
+
 static bool parse_query(char *query, struct target *target, struct fault *fault)
 {
-    for (char *item = query; item != NULL;) {
-        char *end = strchr(item, '&');
-        char *value = NULL;
-        if (end != NULL) *end = '\0';
-        if (*item != '\0') {
-            value = strchr(item, '=');
-            if (value != NULL) *value++ = '\0';
-            if (!decode(item, true) || (value != NULL && !decode(value, true))) {
-                return fault_set(fault, FAULT_INVALID, "",
-                                 "the query has an invalid percent-escape or is not valid UTF-8");
-            }
-            if (*item == '\0' || target_parameter(target, item) != NULL) {
-                return fault_set(fault, FAULT_INVALID, "",
-                                 *item == '\0' ? "a query parameter has no name"
-                                               : "the query parameter '%s' is given twice",
-                                 item);
-            }
-            if (target->parameter_count == TARGET_PARAMETERS) {
-                return fault_set(fault, FAULT_INVALID, "",
-                                 "the request exceeds the limit of %d query parameters",
-                                 TARGET_PARAMETERS);
-            }
-            target->parameters[target->parameter_count++] =
-                (struct target_parameter){item, value == NULL ? "" : value};
-        }
-        item = end == NULL ? NULL : end + 1;
+    while (query != NULL) {
+        char *item = query;
+        query = strchr(item, '&');
+        if (query != NULL) *query++ = '\0';
+        if (*item == '\0') continue;
+        if (!add_parameter(item, target, fault)) return false;
     }
     return true;
+}
+
+char **target_command(const char *text)
+{
+    const char *query = strchr(text, '?');
+    g_auto(GStrv) items = g_strsplit(query != NULL ? query + 1 : "", "&", -1);
+    GPtrArray *words = g_ptr_array_new();
+    for (char **item = items; *item != NULL; item++) {
+        struct target_parameter parameter;
+        bool is_valid = decode_parameter(*item, &parameter);
+        if (is_valid && strcmp(parameter.name, "command") == 0)
+            g_ptr_array_add(words, g_strdup(parameter.value));
+    }
+    g_ptr_array_add(words, NULL);
+    return (char **)g_ptr_array_free(words, FALSE);
 }
 
 bool target_parse(char *text, struct target *target, struct fault *fault)

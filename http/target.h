@@ -31,6 +31,10 @@ struct target {
  * FAULT_NOT_FOUND for a path that no route can have. */
 bool target_parse(char *text, struct target *target, struct fault *fault);
 
+/* "command" is the only parameter that may be repeated, and a target keeps just its first value.
+ * Returns all its values, for g_strfreev, from a copy of a text that target_parse has accepted. */
+char **target_command(const char *text);
+
 /* NULL when it is not given. */
 const char *target_parameter(const struct target *target, const char *name);
 /* "?name", "=true" and "=1" are true; "=false" and "=0" false. `value` is set only when the

@@ -3,12 +3,15 @@
 #include "cli/manifest/plan_text.h"
 #include "cli/options/spec_options.h"
 #include "cli/output/show.h"
+#include "cli/standard_streams.h"
 #include "cli/wait/job.h"
 #include "cli/wait/wait.h"
 #include <stdio.h>
 #include <string.h>
 
 #define ONE_OFF_RETAIN_MS (24 * 3600 * 1000)
+#define INPUT_ADVICE                                                                               \
+    "use 'brood exec NAME -- COMMAND' to pass input, or add </dev/null to ignore it"
 
 static struct {
     bool new, replace, adopt, dry_run, attach, no_wait;
@@ -206,7 +209,7 @@ static int run_like(struct api *api, cJSON *spec)
     return run_child(api, spec, options.attach || options.wait != UNTIL_RUNNING);
 }
 
-static int run(const struct invocation *call)
+static int run_from_options(const struct invocation *call)
 {
     if (call->rest == NULL || call->rest[0] == NULL)
         return command_fail(EXIT_USAGE, "no command given; usage: brood run %s",
@@ -232,6 +235,22 @@ static int run(const struct invocation *call)
     }
     to_its_end = to_its_end || (is_job && options.wait == UNTIL_DEFAULT);
     return run_child(call->api, spec, to_its_end);
+}
+
+/* A child outlives this process, so it cannot have its input. With --like that is an error, because
+ * a shell or an SQL client would succeed without doing anything. Otherwise the input may well be
+ * the rest of a set-up script. */
+static int run(const struct invocation *call)
+{
+    if (options.like != NULL && standard_input_has_data())
+        return command_fail(EXIT_USAGE, "a job cannot read standard input; " INPUT_ADVICE);
+    int exit_code = run_from_options(call);
+    /* The other end of a pipe may have been slow to write. */
+    if (!standard_input_has_data()) return exit_code;
+    if (options.like != NULL && exit_code == EXIT_DONE)
+        return command_fail(EXIT_FAILED, "the job was run without standard input; " INPUT_ADVICE);
+    fputs("warning: standard input was not passed on; " INPUT_ADVICE "\n", stderr);
+    return exit_code;
 }
 
 const struct command run_command = {

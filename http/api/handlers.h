@@ -85,6 +85,8 @@ route_handler agents_register, agents_lease, agents_assignments, agents_report, 
 route_handler data_list, data_delete;
 /* usage.c */
 route_handler usage_get;
+/* exec.c */
+route_handler exec_get;
 /* export.c */
 route_handler export_get;
 /* logs.c */

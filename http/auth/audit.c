@@ -79,6 +79,16 @@ void audit_action(struct audit *audit, const struct audit_entry *entry, const ch
     write_line(audit, line);
 }
 
+void audit_exec(struct audit *audit, const struct audit_entry *entry, const char *outcome,
+                const char *child, const char *program)
+{
+    if (!audit->logs) return;
+    g_autoptr(GString) line = begin_line(entry, outcome);
+    g_string_append_printf(line, " child=%s program=", child);
+    append_quoted(line, program, strlen(program));
+    write_line(audit, line);
+}
+
 uint64_t audit_refusal(struct audit *audit, const struct audit_entry *entry,
                        const struct fault *fault, uint64_t now_ms)
 {

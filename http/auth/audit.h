@@ -19,6 +19,10 @@ struct audit_entry {
 /* `outcome` is one word. `index` is the command's revision; 0 if there was none. */
 void audit_action(struct audit *audit, const struct audit_entry *entry, const char *outcome,
                   uint64_t index);
+/* The same for a command that is run inside `child`. Its arguments may be secret, so only the
+ * program is logged. */
+void audit_exec(struct audit *audit, const struct audit_entry *entry, const char *outcome,
+                const char *child, const char *program);
 /* Counts a 401 or 403, and logs at most one a second for each source address. Returns for how many
  * milliseconds the response is to be held back. `now_ms` is monotonic. */
 uint64_t audit_refusal(struct audit *audit, const struct audit_entry *entry,

@@ -596,6 +596,16 @@ void client_set_token_source(struct client *client, client_token_source *source,
     client->token_data = data;
 }
 
+struct tls_credentials *client_credentials(const struct client *client)
+{
+    return tls_watch_current(client->tls);
+}
+
+const char *client_authorization(const struct client *client)
+{
+    return client->authorization;
+}
+
 const char *client_scheme(const struct client *client)
 {
     return tls_scheme(client->tls);

@@ -37,6 +37,10 @@ typedef char *client_token_source(void *data);
  * token by then, that request is repeated, with a new timeout, and its caller never sees the
  * 401. */
 void client_set_token_source(struct client *client, client_token_source *source, void *data);
+/* The current credentials, for tls_credentials_unref; or NULL. */
+struct tls_credentials *client_credentials(const struct client *client);
+/* The last request's header "Authorization: …", borrowed until the next request; or NULL. */
+const char *client_authorization(const struct client *client);
 /* "https" for a client with credentials, else "http". */
 const char *client_scheme(const struct client *client);
 

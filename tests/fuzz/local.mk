@@ -97,6 +97,12 @@ tests_fuzz_fuzz_link_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_link_LDADD = $(HTTPD_LIBS)
 tests_fuzz_fuzz_link_DEPENDENCIES = lib/httpd/libhttpd.a lib/model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_exec
+tests_fuzz_fuzz_exec_SOURCES = tests/fuzz/fuzz_exec.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_exec_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=10000
+tests_fuzz_fuzz_exec_LDADD = $(HTTPD_LIBS)
+tests_fuzz_fuzz_exec_DEPENDENCIES = lib/httpd/libhttpd.a lib/model/libmodel.a
+
 check_PROGRAMS += tests/fuzz/fuzz_witness
 tests_fuzz_fuzz_witness_SOURCES = tests/fuzz/fuzz_witness.c tests/lib/terms.c tests/lib/terms.h $(FUZZ_DRIVER)
 tests_fuzz_fuzz_witness_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000

@@ -12,7 +12,12 @@ OTHER_TYPES = {
     "array": ["x", 7, {"x": 1}],
     "object": ["x", 7, [1]],
 }
-BAD_TEXTS = {"integer": ["x", "-1", "1.5", "9" * 30], "boolean": ["maybe", "2"], "string": []}
+BAD_TEXTS = {
+    "array": [],
+    "integer": ["x", "-1", "1.5", "9" * 30],
+    "boolean": ["maybe", "2"],
+    "string": [],
+}
 NOT_JSON = [
     b"{",
     b"{} x",

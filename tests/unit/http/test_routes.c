@@ -33,7 +33,8 @@ START_TEST(every_blocking_route_declares_its_interest)
             (routes[i].where != HERE || g_str_has_suffix(routes[i].pattern, "/assignments"));
         /* Problems and outcomes also change with the time, Prometheus polls for its targets, and a
          * name is resolved only once. Downloads and searches do not block either. */
-        bool is_polled = routes[i].is_large || g_str_has_suffix(routes[i].pattern, "/state") ||
+        bool is_polled = routes[i].cannot_forward ||
+                         g_str_has_suffix(routes[i].pattern, "/state") ||
                          g_str_equal(routes[i].pattern, "/v1/problems") ||
                          g_str_equal(routes[i].pattern, "/v1/status") ||
                          g_str_equal(routes[i].pattern, "/v1/resolve") ||
@@ -64,7 +65,8 @@ START_TEST(every_route_declares_its_location_and_required_right)
                               (!g_str_has_prefix(path, "/v1/") || g_str_equal(path, "/v1/ca")),
                           "%s", path);
         if (route->method == HTTP_GET) {
-            ck_assert_msg(g_strv_contains(routes_common_parameters(route), "stale"),
+            ck_assert_msg(route->upgrades ||
+                              g_strv_contains(routes_common_parameters(route), "stale"),
                           "%s refuses ?stale", path);
             continue;
         }

@@ -32,6 +32,7 @@ ABSENT = {
 # Described answers that the first scenario does not provoke, and what each would take. Any other
 # that it misses is a failure.
 NOT_PROVOKED = {
+    (101, "a WebSocket: see cli/test_exec.py"): "execCommand",
     (204, "a recovery from a copy that lacks a witness"): "confirmNodeDead",
     (200, "a CA: see security/test_authority.py"): "getAuthority",
     (202, "a CA: see security/test_authority.py"): "rotateAuthority",
@@ -196,6 +197,7 @@ def reads(api):
     child = api("getChild", 200).json
     for operation in api.operations.values():
         if operation.method == "GET" and operation.id not in (
+            "execCommand",
             "getLogs",
             "getServiceLogs",
             "getMergedLogs",
@@ -204,6 +206,8 @@ def reads(api):
             "getAuthority",
         ):
             exercise(api, operation.id, 200)
+    exercise(api, "execCommand", 204, key=None)
+    api("execCommand", 409, name="unplaced")
     exercise(api, "getLogs", 200, follow=False, epoch=None, previous=False)
     api("getLogs", 200, epoch=child["epoch"])
     api("getLogs", 409, name="unplaced")

@@ -28,7 +28,7 @@ def all_help(cluster, *words):
 def test_nouns_share_their_verbs_and_a_flag_has_one_meaning(cluster):
     pages = dict(all_help(cluster))
     top = listed(pages.pop(""))
-    assert 30 <= len(top) <= 36
+    assert 30 <= len(top) <= 37
     nouns = [word for word in top if f"brood {word} COMMAND" in pages[word]]
     missing = {f"{noun} {verb}" for noun in nouns for verb in ("ls", "show", "rm")} - set(pages)
     assert missing == {"secret show", "rollout rm", "cluster ls", "cluster rm"}
@@ -41,7 +41,7 @@ def test_nouns_share_their_verbs_and_a_flag_has_one_meaning(cluster):
                 meanings[letter].add(name.replace("--count", "--tail"))  # both: how many lines
         for word in re.findall(r"(?:'|^  )brood\s([a-z]+)", text, re.M):
             assert word in top, f"the help uses a hidden spelling:\n{text}"
-    assert {flag for flag in meanings if len(meanings[flag]) > 1} == {"-f", "-s", "--server"}
+    assert {flag for flag in meanings if len(meanings[flag]) > 1} == {"-f", "-t", "-s", "--server"}
 
 
 def test_other_spellings_mean_the_same_and_yaml_equals_json(cluster):

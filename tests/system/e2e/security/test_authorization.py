@@ -70,7 +70,7 @@ ALLOWED = {
         POST deployments/{id}/rollback, POST deployments/{id}/promote,
         PATCH services/{name},
         DELETE services/{name}, POST services/{name}/scale, POST services/{name}/rollback,
-        POST children/{name}/runs, PUT services/{name}""",
+        POST children/{name}/runs, PUT services/{name}, GET children/{name}/exec""",
     "admin": """
         PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke,
         POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,

@@ -1,0 +1,28 @@
+/* standard_streams.h — the standard streams and the terminal of this process, for a command that
+ * passes them on. Their file status flags are shared with other processes, and are never changed.
+ * Main thread only. */
+#ifndef BROOD_CLI_STANDARD_STREAMS_H
+#define BROOD_CLI_STANDARD_STREAMS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <sys/ioctl.h>
+
+/* Whether standard input is a pipe, socket or file that has unread data now. */
+bool standard_input_has_data(void);
+/* Returns a new descriptor for uv_poll, which is readable whenever a read of standard input would
+ * not block; or -1 with errno set. */
+int standard_input_watch(void);
+/* Writes all bytes, and blocks as long as necessary. Returns false with errno set. */
+bool standard_stream_write(int fd, const char *bytes, size_t size);
+
+/* Whether all three streams are terminals, and this process is not in the background. */
+bool terminal_is_interactive(void);
+/* All zero if there is no terminal. */
+struct winsize terminal_size(void);
+/* If standard input is a terminal, passes every key to this process, without echo. That lasts until
+ * terminal_restore, or until a signal other than SIGKILL ends the process. */
+void terminal_make_raw(void);
+void terminal_restore(void);
+
+#endif
