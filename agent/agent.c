@@ -399,6 +399,7 @@ static bool open_session(struct agent *agent, GError **error)
         .assignments = agent_on_assignments,
         .ended_known = on_ended_known,
         .announced = agent_stop_all,
+        .awaits_surge = agent_on_awaits_surge,
         .handed_over = agent_on_handed_over,
         .left = agent_on_left,
         .servers = on_servers,

@@ -99,6 +99,7 @@ struct agent {
     char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */
     bool ready;                      /* the warden has listed its processes */
     bool leaving;                    /* a clean leave has been requested */
+    uint64_t surge_since_ms; /* when the leave began to wait for surge replicas; 0: it has not */
     bool stops_all, reporting_leave; /* later stages of the leave: stops, final report */
     bool restarting;                 /* only the agent exits; the warden starts another */
     uint64_t restarting_since_ms;
@@ -145,6 +146,7 @@ void agent_stop_all(void *agent);
 void agent_leave_check(struct agent *agent);
 /* session_hooks.left. */
 void agent_on_handed_over(void *data);
+void agent_on_awaits_surge(void *data);
 void agent_on_left(bool reported, void *agent);
 /* The callback of agent->leave_limit: some children have not stopped in time. */
 void agent_on_leave_limit(void *agent);

@@ -60,21 +60,41 @@ void agent_leave(struct agent *agent)
     if (agent->ready) agent_leave_begin(agent);
 }
 
+/* At least half of the time limit remains for the stops. */
+static uint64_t surge_limit_ms(const struct agent *agent)
+{
+    return (uint64_t)agent->options->stop_within_ms / 2;
+}
+
+void agent_on_awaits_surge(void *data)
+{
+    struct agent *agent = data;
+    if (agent->surge_since_ms == 0) {
+        g_message("waiting for surge replicas on other nodes before stopping the children");
+        agent->surge_since_ms = clock_boot_ms();
+    }
+    warden_link_delay_leave(agent->link, 0, NULL);
+}
+
 void agent_leave_begin(struct agent *agent)
 {
     agent_feed(agent, &(struct supervisor_event){.kind = EVENT_PREPARE_LEAVE});
     if (supervisor_any_alive(agent->supervisor))
-        session_announce_leave(agent->session, ANNOUNCE_MS);
+        session_announce_leave(agent->session, ANNOUNCE_MS, surge_limit_ms(agent));
     else agent_stop_all(agent);
 }
 
 void agent_stop_all(void *data)
 {
     struct agent *agent = data;
+    int64_t limit_ms = agent->options->stop_within_ms;
+    if (agent->surge_since_ms != 0) {
+        uint64_t waited_ms = clock_boot_ms() - agent->surge_since_ms;
+        limit_ms -= (int64_t)MIN(waited_ms, surge_limit_ms(agent));
+    }
     agent->stops_all = true;
     deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
-    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEAVE,
-                                                 .limit_ms = agent->options->stop_within_ms});
+    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEAVE, .limit_ms = limit_ms});
     agent_leave_check(agent);
 }
 

@@ -4124,7 +4124,7 @@ components:
     force:
       name: force
       in: query
-      description: "Ignore the availability budget"
+      description: "Ignore the availability budget, and start no surge replica"
       schema: {"type": "boolean"}
     stable_ms:
       name: stable_ms

@@ -342,7 +342,7 @@ static void check(struct request *request, enum wake_reason reason)
     }
     struct waiter *waiter = &request->waiter;
     waiter->interest = (struct waiter_interest){
-        .kind = is_one_child ? WAITER_CHILD : WAITER_TIME, .name = expected->name, .state = -1};
+        .kind = is_one_child ? WAITER_NAME : WAITER_TIME, .name = expected->name, .state = -1};
     waiter->after = request->shown_index;
     /* The time at which a delayed verdict became final has passed. */
     waiter->deadline_ms = MIN(wait->deadline_ms, is_delayed ? UINT64_MAX : wait->seen.due_ms);

@@ -23,6 +23,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/state_handoff.c raft_fsm/child/state_handoff.h \
 	raft_fsm/child/state_writes.c raft_fsm/child/state_writes.h \
 	raft_fsm/child/supervision.c raft_fsm/child/supervision.h \
+	raft_fsm/child/surge.c raft_fsm/child/surge.h \
 	raft_fsm/child/transitions.c raft_fsm/child/transitions.h \
 	raft_fsm/child/sleep_wait.c raft_fsm/child/sleep_wait.h \
 	raft_fsm/child/worker_demand.c raft_fsm/child/worker_demand.h \

@@ -22,6 +22,8 @@
 #define REFUSED_RETRY_MS 1000
 #define HANDOVER_GRANT_MS 2000 /* a handover is abandoned when a grant is this late */
 #define UNREAD_RETRY_MS 5      /* no event signals that the warden has read everything */
+#define SURGE_POLL_MS 500      /* between the reports of a shutdown that waits for surge replicas */
+#define SURGE_SILENCE_MS 5000  /* it continues after this time without a response */
 
 enum leave_stage { LEAVE_NONE, LEAVE_ANNOUNCED, LEAVE_FINAL };
 
@@ -59,6 +61,7 @@ struct session {
     enum leave_stage leave_sent;         /* what the last report has said */
     enum leave_stage leave_acknowledged; /* what the leader knows */
     bool awaits_announcement;            /* hooks.announced is still to be called */
+    uint64_t surge_until_ms;             /* the servers may postpone it until then */
     bool lease_given_up;                 /* no later agent can continue it */
     bool report_failed;                  /* the last report failed and will be retried */
     bool partition_ended;                /* a grant came after a gap; see resend_report */
@@ -292,17 +295,22 @@ static void session_note_newest(struct session *session, uint64_t index)
 
 /* ---------------------------------------------------------------- reports */
 
-/* `index` is the revision that applied the reports: older states do not reflect them. */
-static void reported(struct session *session, uint64_t index)
+/* The index is the revision that applied the reports: older states do not reflect them. */
+static void reported(struct session *session, const Brood__ReportResponse *result)
 {
     endpoints_succeeded(session->reporting.endpoints);
     session->report_failed = false;
-    if (index > session->min_index) session->min_index = index;
-    session->leave_acknowledged = session->leave_sent;
+    session->min_index = MAX(session->min_index, result->index);
+    if (!result->awaits_surge) session->leave_acknowledged = session->leave_sent;
     reports_arrived(session->reports, session->hooks.ended_known, session->hooks.data);
     renewer_set_reports_pending(session->renewer, !reports_idle(session->reports));
-    if (session->awaits_announcement && session->leave_acknowledged == LEAVE_ANNOUNCED)
+    if (!session->awaits_announcement || session->leave_sent != LEAVE_ANNOUNCED) return;
+    if (result->awaits_surge) {
+        deadline_set(&session->leave_limit, clock_boot_ms() + SURGE_SILENCE_MS);
+        session->hooks.awaits_surge(session->hooks.data);
+    } else {
         session_finish_announcement(session);
+    }
 }
 
 static bool has_report(const struct session *session)
@@ -336,10 +344,11 @@ static void on_reported(struct request_slot *slot, struct call_response *respons
     const Brood__ReportResponse *result = response->message;
     if (result != NULL) {
         states_end_report(session->states, result);
-        reported(session, result->index);
+        reported(session, result);
         if (session->leave_acknowledged == LEAVE_FINAL && reports_idle(session->reports))
             session_finish_leave(session);
         else if (states_have_requests(session->states)) report_by(session, 0);
+        else if (result->awaits_surge) report_by(session, clock_boot_ms() + SURGE_POLL_MS);
         else report_by(session, session->report_due_ms);
         return;
     }
@@ -375,6 +384,8 @@ static void session_send_reports(void *data)
     bool is_early = session->leave == LEAVE_FINAL && reports_remain(session->reports);
     session->leave_sent = is_early ? LEAVE_ANNOUNCED : session->leave;
     report.has_shutting_down = report.shutting_down = session->leave != LEAVE_NONE;
+    if (session->awaits_announcement && clock_boot_ms() < session->surge_until_ms)
+        MESSAGE_SET(&report, can_await_surge, true);
     report.has_leaving = report.leaving = session->leave_sent == LEAVE_FINAL;
     request_slot_send(slot, "POST", "/reports", &report.base, REPORT_TIMEOUT_MS);
 }
@@ -388,10 +399,11 @@ void session_report(struct session *session, uint64_t wait_ms)
         session->report_due_ms = due_ms;
 }
 
-void session_announce_leave(struct session *session, uint64_t limit_ms)
+void session_announce_leave(struct session *session, uint64_t limit_ms, uint64_t surge_ms)
 {
     session->leave = LEAVE_ANNOUNCED;
     session->awaits_announcement = true;
+    session->surge_until_ms = clock_boot_ms() + surge_ms;
     deadline_set(&session->leave_limit, clock_boot_ms() + limit_ms);
     session_report(session, 0);
 }

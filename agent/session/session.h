@@ -30,6 +30,7 @@ struct session_hooks {
     void (*servers)(const char *servers, void *data);
     bool (*warden_has_read)(void *data); /* all that the agent has sent or queued for it */
     void (*announced)(void *data);       /* after session_announce_leave */
+    void (*awaits_surge)(void *data);    /* repeatedly, while `announced` is postponed */
     void (*wrong_cluster)(void *data);   /* see session_wrong_cluster. It keeps trying */
     void (*handed_over)(void *data);     /* after session_hand_over */
     void (*certificate_due)(void *data); /* the leader asks for a renewal of the certificate */
@@ -73,8 +74,9 @@ struct renewer *session_renewer(const struct session *session);
 /* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */
 void session_report(struct session *session, uint64_t wait_ms);
 /* Tells the servers that the node is shutting down. Calls `announced` once: when they have
- * acknowledged it, or after `limit_ms`. Polls, reports and renewals go on. */
-void session_announce_leave(struct session *session, uint64_t limit_ms);
+ * acknowledged it, or after `limit_ms`. The servers may postpone that for `surge_ms` while surge
+ * replicas start. Polls, reports and renewals go on. */
+void session_announce_leave(struct session *session, uint64_t limit_ms, uint64_t surge_ms);
 /* After the children have stopped: if the node is a witness, keeps it vouching until the leader has
  * replaced it. Calls `handed_over` once, possibly before it returns: when that is done, when no
  * leader responds, or after `limit_ms`. */

@@ -300,6 +300,7 @@ static void report_done(struct request *request, struct apply_result *result)
     if (result->states != NULL) count_refused_states(request, result->states);
     Brood__ReportResponse response = BROOD__REPORT_RESPONSE__INIT;
     response.index = result->revision;
+    if (result->awaits_surge) MESSAGE_SET(&response, awaits_surge, true);
     if (result->states != NULL) MESSAGE_BORROW_ARRAY(&response, states, result->states);
     response_message(request, MHD_HTTP_OK, &response.base);
 }

@@ -6,6 +6,7 @@
 #include "http/list.h"
 #include "http/render.h"
 #include "http/response.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/data_locations.h"
 
 #include <string.h>
@@ -231,8 +232,7 @@ static struct resolution resolve(const struct state *state, const char *name)
     const struct child_record *child = state_child(state, name);
     if (child_serves(child)) return (struct resolution){.child = child};
     if (child != NULL && child->spec->service == NULL) {
-        g_autofree char *surge_name = g_strconcat(name, SURGE_SUFFIX, NULL);
-        const struct child_record *surge = state_child(state, surge_name);
+        const struct child_record *surge = surge_counterpart(state, child);
         if (child_serves(surge) && surge->rare->surge) return (struct resolution){.child = surge};
     }
     if (is_service(state, name)) return (struct resolution){.is_group = true};

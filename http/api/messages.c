@@ -293,7 +293,7 @@ static void set_absent(struct recipient *recipient, const struct state *state, c
 static bool lacks_state(const struct state *state, const struct child_record *child)
 {
     if (!child->rare->surge) return false;
-    g_autofree char *name = g_strndup(child->name, strlen(child->name) - strlen(SURGE_SUFFIX));
+    g_autofree char *name = surge_original_name(child->name);
     const struct child_record *original = state_child(state, name);
     return child->spec->hands_off || (original != NULL && original->stored != NULL);
 }

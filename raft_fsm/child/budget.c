@@ -1,5 +1,6 @@
 #include "raft_fsm/child/budget.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/runs.h"
 
@@ -33,9 +34,20 @@ static void add_missed(struct peers *peers, const char *name)
     if (peers->missed++ == 0) g_strlcpy(peers->awaited, name, sizeof peers->awaited);
 }
 
+/* A move takes its place in the budget when its surge replica starts, which limits their number.
+ * A rollout does not wait for that, because it may bring the fix for a failing surge replica. */
+static bool delays_other_moves(const struct budget *budget, const struct child_record *peer)
+{
+    if (!peer->rare->surge || peer->removing || child_serves(peer) || budget->judge != NULL)
+        return false;
+    const struct child_record *original = surge_counterpart(budget->state, peer);
+    return original != NULL && child_serves(original) && original->assigned->move_surges;
+}
+
 static enum absence absence_of(const struct budget *budget, const struct child_record *peer,
                                bool is_service)
 {
+    if (delays_other_moves(budget, peer)) return ABSENCE_COUNTS;
     if (child_serves(peer) || peer->rare->surge || is_surplus(budget->state, peer))
         return ABSENCE_IGNORED;
     if (child_is_missed(peer))

@@ -131,8 +131,9 @@ bool check_not_managed(const struct child_record *child, const char *field, stru
                          "'%s' is a replica of the service '%s', and cannot be changed or removed "
                          "on its own: change, scale or remove '%s'",
                          child->name, child->spec->service, child->spec->service);
-    return !child->rare->surge || fault_set(fault, FAULT_CONFLICT, field,
-                                            "'%s' is a surge replica (an extra replica during a "
-                                            "rollout) and cannot be changed or removed on its own",
-                                            child->name);
+    return !child->rare->surge ||
+           fault_set(fault, FAULT_CONFLICT, field,
+                     "'%s' is a surge replica (an extra replica during a "
+                     "planned stop) and cannot be changed or removed on its own",
+                     child->name);
 }

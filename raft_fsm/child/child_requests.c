@@ -9,6 +9,7 @@
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/schedules.h"
@@ -207,14 +208,25 @@ static const char *apply_stop(struct state *state, const struct child_record *ol
     return "stop";
 }
 
+void child_begin_restart(struct state *state, struct child_record *next)
+{
+    child_reset_restarts(state, next);
+    child_plan_stop(state, next, STOP_FOR(RESTART), "restart requested");
+}
+
 static const char *apply_restart(struct state *state, const struct child_record *old,
-                                 struct child_record *next)
+                                 struct child_record *next, const Brood__ChildRequest *command)
 {
     if (child_is_asleep(old)) return NULL;
     if (old->node == NULL) return apply_start(state, old, next);
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
-    child_reset_restarts(state, next);
-    child_plan_stop(state, next, STOP_FOR(RESTART), "restart requested");
+    bool may_wait = child_serves(old) && !command->force && !command->discard_state;
+    if (may_wait && surge_check(state, old, SURGE_FOR_RESTART) != SURGE_SATISFIED) {
+        next->assigned->restart_waits = true;
+        child_settle(state, next);
+    } else {
+        child_begin_restart(state, next);
+    }
     return "restart";
 }
 
@@ -256,7 +268,9 @@ bool child_request_apply(struct state *state, const struct child_record *old,
     switch (command->kind) {
     case BROOD__CHILD_REQUEST__KIND__START: event = apply_start(state, old, next); break;
     case BROOD__CHILD_REQUEST__KIND__STOP: event = apply_stop(state, old, next); break;
-    case BROOD__CHILD_REQUEST__KIND__RESTART: event = apply_restart(state, old, next); break;
+    case BROOD__CHILD_REQUEST__KIND__RESTART:
+        event = apply_restart(state, old, next, command);
+        break;
     case BROOD__CHILD_REQUEST__KIND__MOVE: event = apply_move(state, old, next, command); break;
     case BROOD__CHILD_REQUEST__KIND__SIGNAL:
         string_set(&next->assigned->signal, command->signal);

@@ -13,5 +13,8 @@ bool child_request_check(const struct state *state, const struct child_record *c
  * reference to `old`, the stored record. */
 bool child_request_apply(struct state *state, const struct child_record *old,
                          const Brood__ChildRequest *command);
+/* Stops a child that has a node for a requested restart, without waiting for a surge replica. The
+ * caller stores `next`. */
+void child_begin_restart(struct state *state, struct child_record *next);
 
 #endif

@@ -5,6 +5,7 @@
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
@@ -62,7 +63,7 @@ void child_settle(const struct state *state, struct child_record *next)
         if (next->unkillable) shared_string_set(&next->reason, next->reported_reason);
         return;
     }
-    if (node->leaving) {
+    if (node->leaving && !node->awaits_surge) {
         g_autofree char *reason = g_strdup_printf("its node '%s' is shutting down", node->name);
         child_transition(next, ON_STOP_BEGUN);
         shared_string_set(&next->reason, next->unkillable ? next->reported_reason : reason);
@@ -79,6 +80,9 @@ void child_settle(const struct state *state, struct child_record *next)
         shared_string_set(&next->reason, node->draining
                                              ? MOVE_REASON_DRAIN "; waiting for it to fall asleep"
                                              : "a release is waiting for it to fall asleep");
+    } else if (child_awaits_surge(next)) {
+        g_autofree char *reason = surge_wait_reason(state, next);
+        shared_string_set(&next->reason, reason);
     } else if (next->assigned->move_after != NULL) {
         g_autofree char *reason =
             g_strdup_printf(MOVE_REASON_DRAIN "; waiting for '%s', which depends on it, to leave",
@@ -110,6 +114,7 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
     }
     child_set_prefetch(next, NULL);
     child_end_move_wait(next);
+    next->assigned->restart_waits = false;
     next->want_down = true;
     next->wanted_index = state->revision;
     /* The deadline of a drain bounds every stop on its node, whatever has caused the stop. */
@@ -181,7 +186,8 @@ void node_settle_children(struct state *state, const char *node, bool newly_lost
         const struct child_record *child = g_ptr_array_index(children, i);
         struct child_record *next = child_copy(child);
         child_settle(state, next);
-        bool hands_off = state_node(state, node)->leaving && !child->want_down &&
+        bool hands_off = state_node(state, node)->leaving &&
+                         !state_node(state, node)->awaits_surge && !child->want_down &&
                          child_assigned_spec(child)->hands_off;
         if (hands_off)
             child_plan_stop(state, next, STOP_FOR(SHUTDOWN), "its node is shutting down");

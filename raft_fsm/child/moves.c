@@ -6,6 +6,7 @@
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/sleep_wait.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments.h"
@@ -27,6 +28,7 @@ int64_t drain_left_ms(const struct state *state, const struct node_record *node)
 void child_end_move_wait(struct child_record *next)
 {
     next->assigned->move_waits = next->assigned->move_unplaced = false;
+    next->assigned->move_surges = false;
     string_set(&next->assigned->move_waits_for, NULL);
     string_set(&next->assigned->move_after, NULL);
 }
@@ -96,6 +98,8 @@ static bool drain_waits_for_sleep(const struct state *state, const struct child_
 struct clearance {
     bool waits;
     bool unplaced;                         /* it waits because no other node fits */
+    bool surges;                           /* it needs a surge replica, or has one */
+    bool starts_surge;                     /* that has yet to be created */
     const char *peer;                      /* the peer that it waits for, or NULL */
     const char *dependent;                 /* the child that has to leave the node first, or NULL */
     const struct node_record *destination; /* the node to book, or NULL */
@@ -110,11 +114,14 @@ static struct clearance ask_to_move(struct budget *budget, const struct child_re
 {
     const struct state *state = budget->state;
     uint32_t limit = budget_limit(state, child);
-    struct clearance clearance = {.waits = true};
+    bool has_surge = child->assigned->move_surges && surge_counterpart(state, child) != NULL;
+    struct clearance clearance = {.waits = true, .surges = has_surge};
     if (child_is_left_to_finish(child)) return clearance;
     if (drain_waits_for_sleep(state, child)) return clearance;
     if (limit > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) return clearance;
-    clearance.peer = budget_peek(budget, child, limit);
+    /* A surge replica that is starting holds the child's place in the budget. */
+    if (!has_surge || surge_check(state, child, SURGE_FOR_MOVE) != SURGE_AWAITED)
+        clearance.peer = budget_peek(budget, child, limit);
     if (clearance.peer != NULL) return clearance;
     if (state_node(state, child->node)->draining && needs_destination(state, child)) {
         clearance.destination = find_destination(state, child, NULL, searches);
@@ -123,8 +130,13 @@ static struct clearance ask_to_move(struct budget *budget, const struct child_re
     if (order != NULL && !clearance.unplaced &&
         child->reported_state != BROOD__CHILD_STATE__BACKOFF)
         clearance.dependent = g_hash_table_lookup(order, child->name);
-    clearance.waits = clearance.unplaced || clearance.dependent != NULL;
-    if (!clearance.waits) budget_take(budget, child, limit);
+    if (clearance.unplaced) clearance.surges = false;
+    if (clearance.unplaced || clearance.dependent != NULL) return clearance;
+    enum surge_need need = surge_check(state, child, SURGE_FOR_MOVE);
+    clearance.waits = clearance.surges = need != SURGE_SATISFIED;
+    clearance.unplaced = need == SURGE_REFUSED;
+    clearance.starts_surge = need == SURGE_MISSING;
+    if (!clearance.waits || clearance.starts_surge) budget_take(budget, child, limit);
     return clearance;
 }
 
@@ -151,7 +163,9 @@ static void move_or_wait(struct state *state, struct child_record *next, struct 
         if (next->rare->move_to == NULL) child_book_node(next, clearance.destination);
         return;
     }
+    if (clearance.starts_surge) surge_start(state, state_child(state, next->name), SURGE_FOR_MOVE);
     next->assigned->move_waits = true;
+    next->assigned->move_surges = clearance.surges;
     next->assigned->move_unplaced = clearance.unplaced;
     string_set(&next->assigned->move_waits_for, clearance.peer);
     string_set(&next->assigned->move_after, clearance.dependent);
@@ -165,6 +179,12 @@ void child_request_move(struct state *state, const struct child_record *old,
     if (old->rare->handoff_index != 0) { /* it is already stopping, perhaps because it is idle */
         if (handoff_asks_child(state, next)) next->rare->handoff_cause = STOP_FOR(MOVE);
         else begin_move(state, next, NULL);
+        return;
+    }
+    /* The room for a surge replica depends on the destination, so moves_advance decides once that
+     * is stored. */
+    if (child_starts_first(state, old) && child_serves(old)) {
+        move_or_wait(state, next, (struct clearance){.waits = true, .surges = true});
         return;
     }
     budget_open(&budget, state, NULL, NULL);
@@ -202,7 +222,8 @@ void moves_advance(struct state *state)
         if (child->rare->turn == TURN(WAITS) || node->leaving) continue;
         struct clearance clearance =
             ask_to_move(&budget, child, orders_get(orders, state, node), searches);
-        bool is_news = !clearance.waits || clearance.unplaced != child->assigned->move_unplaced;
+        bool is_news = !clearance.waits || clearance.unplaced != child->assigned->move_unplaced ||
+                       clearance.starts_surge || clearance.surges != child->assigned->move_surges;
         if (!is_news && g_strcmp0(clearance.peer, child->assigned->move_waits_for) == 0 &&
             g_strcmp0(clearance.dependent, child->assigned->move_after) == 0)
             continue;
@@ -280,25 +301,32 @@ static const char *override_cause(const struct drain *drain)
     return drain->force ? "the drain is forced" : "the deadline of the drain is near";
 }
 
+static void override_wait(struct state *state, struct drain *drain, struct child_record *next,
+                          const char *how)
+{
+    g_autofree char *reason = g_strdup_printf(MOVE_REASON_DRAIN "; it is stopped %s because %s",
+                                              how, override_cause(drain));
+    begin_move(state, next, reason);
+    if (drain->overridden++ < NAMED_MAX)
+        g_string_append_printf(drain->names, "%s'%s'", drain->overridden > 1 ? ", " : "",
+                               next->name);
+}
+
 static void drain_child(struct state *state, struct drain *drain, const struct child_record *child)
 {
     struct clearance clearance = ask_to_move(&drain->budget, child, drain->order, drain->searches);
     bool overrides =
         clearance.waits && (drain->force || drain_due_ms(drain->node, child) <= state->steady_ms);
     struct child_record *next = child_copy(child);
-    if (overrides && (clearance.unplaced || clearance.dependent != NULL ||
-                      child_is_left_to_finish(child) || child_is_left_to_sleep(child))) {
+    if (overrides && clearance.surges && clearance.peer == NULL && child_serves(child)) {
+        if (!clearance.starts_surge) budget_take(&drain->budget, child, budget_limit(state, child));
+        override_wait(state, drain, next, "before its replacement is ready");
+    } else if (overrides && (clearance.unplaced || clearance.dependent != NULL ||
+                             child_is_left_to_finish(child) || child_is_left_to_sleep(child))) {
         budget_take(&drain->budget, child, budget_limit(state, child));
         begin_move(state, next, NULL);
     } else if (overrides) {
-        g_autofree char *reason =
-            g_strdup_printf(MOVE_REASON_DRAIN "; it is stopped regardless of the availability "
-                                              "budget because %s",
-                            override_cause(drain));
-        begin_move(state, next, reason);
-        if (drain->overridden++ < NAMED_MAX)
-            g_string_append_printf(drain->names, "%s'%s'", drain->overridden > 1 ? ", " : "",
-                                   child->name);
+        override_wait(state, drain, next, "regardless of the availability budget");
     } else {
         move_or_wait(state, next, clearance);
     }
@@ -445,6 +473,11 @@ void node_end_drain(struct state *state, struct node_record *next)
 
 #define DRAIN(action) BROOD__DRAIN_STEP__ACTION__##action
 
+static bool surge_blocks_drain(const struct state *state, const struct child_record *child)
+{
+    return surge_check(state, child, SURGE_FOR_DRAIN_PLAN) == SURGE_REFUSED;
+}
+
 /* A follower is decided afterwards, by inherit_action. */
 static Brood__DrainStep__Action plan_action(const struct state *state,
                                             const struct child_record *child, bool overrides,
@@ -453,6 +486,7 @@ static Brood__DrainStep__Action plan_action(const struct state *state,
     if (replica_leaves_with_node(child) || !child_wants_to_run(child)) return DRAIN(REMOVE);
     if (child_is_left_to_finish(child)) return DRAIN(FINISH);
     if (child_binding(child) != NULL && !child_binding(child)->rebind) return DRAIN(STOP);
+    if (!overrides && surge_blocks_drain(state, child)) return DRAIN(BLOCKED);
     if (child->spec->follows != NULL || find_destination(state, child, loads, searches) != NULL)
         return DRAIN(MOVE);
     return !overrides && is_undecided(child) && needs_destination(state, child) ? DRAIN(BLOCKED)
@@ -537,6 +571,10 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
         step->action = step->waits_for != NULL
                            ? DRAIN(BLOCKED)
                            : plan_action(state, child, overrides, loads, searches);
+        if (step->action == DRAIN(BLOCKED) && step->waits_for == NULL &&
+            surge_blocks_drain(state, child))
+            step->reason =
+                g_strdup("no other nodes fit both it and its surge replica (start_first)");
         if (step->action == DRAIN(FINISH) && request->force) step->action = DRAIN(STOP);
         if (step->action == DRAIN(STOP)) budget_take(&budget, child, limit);
         plan->blocked = plan->blocked || step->action == DRAIN(BLOCKED);

@@ -8,6 +8,7 @@
 #include "raft_fsm/child/overlap.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_writes.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/data_locations.h"
@@ -50,12 +51,22 @@ bool check_report(const struct state *state, const Brood__Report *command,
     return true;
 }
 
-/* The node gets no new children, and its children leave discovery before the agent signals them. */
+/* The node gets no new children. Its own keep serving until node_stops_serving. */
 static void node_begins_to_leave(struct state *state, const char *name)
 {
     struct node_record *next = node_copy(state_node(state, name));
     next->leaving = true;
+    next->awaits_surge = true;
     state_store_node(state, next, "state");
+}
+
+/* Its children leave discovery before the agent signals them. They do so together, because a child
+ * that waits for its surge replica may depend on any of the others. */
+static void node_stops_serving(struct state *state, const char *name)
+{
+    struct node_record *next = node_copy(state_node(state, name));
+    next->awaits_surge = false;
+    state_store_node(state, next, NULL);
     node_settle_children(state, name, false);
 }
 
@@ -83,6 +94,12 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
     }
     if (command->report->shutting_down && !state_node(state, command->node)->leaving) {
         node_begins_to_leave(state, command->node);
+        result->changed = true;
+    }
+    if (state_node(state, command->node)->awaits_surge) {
+        if (command->report->can_await_surge && !command->report->leaving)
+            result->awaits_surge = surge_prepare_shutdown(state, command->node);
+        if (!result->awaits_surge) node_stops_serving(state, command->node);
         result->changed = true;
     }
     /* Before the statuses, which may end the epochs of these writes. */

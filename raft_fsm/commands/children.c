@@ -12,6 +12,7 @@
 #include "raft_fsm/child/sleep_wait.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/child/state_writes.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/removal.h"
@@ -218,13 +219,16 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
     result->child = child_ref(child);
     bool stops = command->kind == BROOD__CHILD_REQUEST__KIND__STOP ||
                  command->kind == BROOD__CHILD_REQUEST__KIND__RESTART;
+    bool may_surge = command->kind == BROOD__CHILD_REQUEST__KIND__RESTART && !command->force &&
+                     !command->discard_state;
     return check_condition(command->condition, child->modify_index, &result->fault) &&
            (command->kind != BROOD__CHILD_REQUEST__KIND__REMOVE ||
             check_removal_room(state, command->name, &result->fault)) &&
            child_request_check(state, child, command, &result->fault) &&
            (!stops || command->force || budget_check_member(state, child, &result->fault)) &&
            (command->kind != BROOD__CHILD_REQUEST__KIND__RESTART ||
-            check_restart(state, child, &result->fault));
+            check_restart(state, child, &result->fault)) &&
+           (!may_surge || surge_check_restart(state, child, &result->fault));
 }
 
 void apply_child_request(struct state *state, const Brood__ChildRequest *command,

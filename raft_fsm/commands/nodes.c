@@ -262,6 +262,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     node_copy_registration(next, command->registration);
     next->state = BROOD__NODE_STATE__NODE_READY;
     next->leaving = command->registration->shutting_down;
+    next->awaits_surge = false;
     node_set_reason(next, "");
     if (distrusted && !(is_new && has_new_credentials(state, old))) reject_claims(state, old, next);
     note_unkillable(state, command);

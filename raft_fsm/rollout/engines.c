@@ -3,6 +3,7 @@
 #include "raft_fsm/child/misplaced.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/sibling_restart.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/rollout/per_node.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/changes.h"
@@ -67,6 +68,7 @@ static bool run_to_fixed_point(struct state *state)
         sibling_restarts_advance(state);
         advance_deployments(state, &rounds);
         followers_advance(state);
+        surges_advance(state);
         moves_advance(state);
         places_review(state);
         /* Only now, because the engines must see a worker stop before its record goes. */

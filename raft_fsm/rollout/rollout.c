@@ -18,9 +18,11 @@
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/supervision.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/rollout/rollout_pacer.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/rollout/worker_trial.h"
+#include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
@@ -109,6 +111,7 @@ static void step_pass(struct state *state, struct step *step)
     }
     if (step->surge == SURGE_STARTING) {
         step->surge = SURGE_SERVING;
+        surge_touch(state, step->name);
         step_enter(state, step, STEP(WAITING));
         return;
     }
@@ -219,6 +222,7 @@ static void request_child(struct state *state, const char *name, Brood__ChildReq
 {
     Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
     request.kind = kind;
+    request.force = true; /* the step has provided for a surge replica */
     if (state_child(state, name) == NULL) return;
     g_autoptr(child_scope) child = child_ref(state_child(state, name));
     if (child_risks_downgrade(child)) return; /* a start would confirm its spec */
@@ -261,39 +265,34 @@ static void retry(struct state *state, const struct step *step)
     else if (is_stale) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
 }
 
-/* Creates the step's child, or its surge replica. `live` is the child that this stands in for. */
-static void create_subject(struct state *state, const struct step *step, const char *name,
-                           const struct child_record *live)
+static void create_child(struct state *state, const struct step *step)
 {
+    const char *name = step->name;
     const struct change *change = step->change;
     const struct service_record *service = state_service(state, change->name);
-    struct child_origin origin = {.stands_in_for = live};
-    if (live == NULL) {
-        origin.stopped = service != NULL
-                             ? service->stopped
-                             : change->was_stopped && deployment_is_rollback(change->deployment);
-        Brood__InitialState__Kind initial = change_initial_state(change, name);
-        origin.stopped = origin.stopped || initial == INITIALLY(STOPPED);
-        origin.paused = initial == INITIALLY(PAUSED);
-        origin.completed = initial == INITIALLY(COMPLETED);
-    }
-    if (live == NULL && change->target->service == NULL) {
+    struct child_origin origin = {0};
+    origin.stopped = service != NULL
+                         ? service->stopped
+                         : change->was_stopped && deployment_is_rollback(change->deployment);
+    Brood__InitialState__Kind initial = change_initial_state(change, name);
+    origin.stopped = origin.stopped || initial == INITIALLY(STOPPED);
+    origin.paused = initial == INITIALLY(PAUSED);
+    origin.completed = initial == INITIALLY(COMPLETED);
+    if (change->target->service == NULL) {
         origin.deployed = true;
         origin.update = change_stored_policy(change, &origin.start_first);
     }
     if (change->target->service != NULL && change->count == COUNT_PER_NODE)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);
-    struct spec *spec = live != NULL ? step_surge_spec(step, live) : change->target;
     Brood__Deployment__Kind kind = change->deployment->head->kind;
     bool keeps_revisions = kind == DEPLOYMENT_KIND(SCALE) || kind == DEPLOYMENT_KIND(RESTART);
-    const struct child_record *model = keeps_revisions && live == NULL && service != NULL
-                                           ? trial_find_proven_replica(state, service)
-                                           : NULL;
+    const struct child_record *model =
+        keeps_revisions && service != NULL ? trial_find_proven_replica(state, service) : NULL;
     if (model != NULL) origin.revision = model->lineage.revision;
     g_autoptr(stored_state_scope) stored =
         removed_states_take(state, change->name, name, change->restores);
     origin.stored = stored;
-    child_create(state, name, spec_ref(model != NULL ? model->spec : spec), &origin);
+    child_create(state, name, spec_ref(model != NULL ? model->spec : change->target), &origin);
 }
 
 /* The deployment whose rollback would bring back what this change removes; 0 if there is none. */
@@ -339,15 +338,15 @@ static void step_begin(struct state *state, struct step *step)
         bool needs_update = worker_step_begin(state, step);
         if (!needs_update) return;
     }
-    if (step_needs_surge(step, child)) step->surge = SURGE_STARTING;
+    if (step_needs_surge(state, step, child)) step->surge = SURGE_STARTING;
     g_autofree char *name = step_subject(step);
     struct fault fault;
     if (!check_child_room(state, name, target, &fault)) { /* time has passed since the check */
         step_fail(state, step, NULL, fault.detail);
     } else if (step->surge == SURGE_STARTING) {
-        create_subject(state, step, name, child);
+        surge_create(state, child, step_surge_spec(step, child));
     } else if (child == NULL || child->removing) {
-        create_subject(state, step, name, NULL);
+        create_child(state, step);
     } else if (step->action != STEP_ACTION(NONE) && child_risks_downgrade(child) &&
                !deployment_confirms_specs(state, step->change->deployment)) {
         step_fail(state, step, NULL, REASON_DOWNGRADE);

@@ -5,6 +5,7 @@
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/spec_change.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/availability.h"
@@ -297,19 +298,25 @@ static bool needs_new_process(struct tally *tally, const struct step *step,
     return tally->needs_new_process;
 }
 
-bool step_needs_surge(const struct step *step, const struct child_record *child)
+bool step_needs_surge(const struct state *state, const struct step *step,
+                      const struct child_record *child)
 {
     const struct change *change = step->change;
     if (change->rule == NULL || !change->rule->start_first || step->surge != SURGE_NONE ||
         step_target(step) == NULL || !child_serves(child) ||
         (step->action == STEP_ACTION(NONE) && child->prefetch == NULL))
         return false;
-    message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
-    message_autofree Brood__ChildSpec *target = spec_unpack(step_surge_spec(step, child));
-    /* Its start would hand the directories that the two share to another user. */
-    if (target->n_directories > 0 && !spec_same_user(now, target)) return false;
-    return (step->action == STEP_ACTION(RESTART) || spec_needs_restart(now, target)) &&
-           surge_obstacle(step->name, target) == NULL;
+    if (!surge_is_possible(child, step_surge_spec(step, child))) return false;
+    if (step->action == STEP_ACTION(RESTART)) return true;
+    message_autofree Brood__ChildSpec *now =
+        child_unpack_spec(child, child_assigned_spec(child), NULL);
+    message_autofree Brood__ChildSpec *target = child_unpack_spec(child, change->target, NULL);
+    if (spec_needs_restart(now, target)) return true;
+    /* New placement rules may exclude the child's node. */
+    Brood__PlanStep plan = BROOD__PLAN_STEP__INIT;
+    plan_update(state, child, now, target, &plan);
+    g_free(plan.reason);
+    return plan.moves && surge_fits_move(state, child, change->target);
 }
 
 static struct decision check_surge(const struct state *state, const struct step *step,
@@ -319,8 +326,9 @@ static struct decision check_surge(const struct state *state, const struct step 
     const struct child_record *other = state_child(state, name);
     if (step->surge == SURGE_SERVING && !child_is_up(other))
         return blocked(BLOCKED_UNTIL_READY, name);
-    bool is_taken = other != NULL || state_step(state, name) != NULL;
-    if (is_taken && step_needs_surge(step, child)) return blocked(BLOCKED_UNTIL_GONE, name);
+    /* The step replaces the surge replica of a move, which may be failing without this release. */
+    bool is_taken = surge_name_is_taken(state, child) || (other != NULL && other->removing);
+    if (is_taken && step_needs_surge(state, step, child)) return blocked(BLOCKED_UNTIL_GONE, name);
     return decided(MAY_BEGIN);
 }
 
@@ -543,7 +551,8 @@ static struct decision evaluate_put(struct pacer *pacer, const struct step *step
     if (worker_step_awaits_sleep(pacer->state, step))
         return blocked(BLOCKED_UNTIL_ASLEEP, step->name);
     if (stops_child(step, child)) decision = evaluate_stop(pacer, step, child);
-    else if (step_needs_surge(step, child)) decision = check_surge(pacer->state, step, child);
+    else if (step_needs_surge(pacer->state, step, child))
+        decision = check_surge(pacer->state, step, child);
     decision.takes_slot = needs_slot(pacer, step);
     decision.shares_slot = decision.takes_slot && is_down_already(pacer, step, child);
     return decision;

@@ -322,6 +322,7 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     if (node->drain_until_ms != 0)
         MESSAGE_SET(&message, drain_deadline_at, node->drain_deadline_at);
     if (node->certified_at != 0) MESSAGE_SET(&message, certified_at, node->certified_at);
+    if (node->awaits_surge) MESSAGE_SET(&message, awaits_surge, true);
     if (node->leaving) MESSAGE_SET(&message, leaving, true);
     MESSAGE_SET(&message, session, node->session);
     MESSAGE_SET(&message, registered_ms, node->registered_ms);

@@ -125,6 +125,7 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     node->drain_deadline_at = message->drain_deadline_at;
     node->certified_at = message->certified_at;
     node->leaving = message->leaving;
+    node->awaits_surge = message->awaits_surge;
     node->claims_ignored = message->claims_ignored;
     node->condition = message->condition;
     node->losses = message->losses;

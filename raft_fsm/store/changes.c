@@ -164,6 +164,25 @@ static void deployments_note_child(struct state *state, const struct child_recor
         step_set_state(step, STEP(STARTING));
 }
 
+void surge_touch(struct state *state, const char *name)
+{
+    g_tree_insert(state->touched_surges, g_strdup(name), NULL);
+}
+
+static void surges_note_child(struct state *state, const struct child_record *child)
+{
+    if (child->is_worker) return;
+    if (child->rare->surge) {
+        g_autofree char *original = surge_original_name(child->name);
+        surge_touch(state, original);
+        return;
+    }
+    g_autofree char *surge = surge_name(child->name);
+    if (child->assigned->restart_waits || child->assigned->move_surges ||
+        state_child(state, surge) != NULL)
+        surge_touch(state, child->name);
+}
+
 void changes_record_child(struct state *state, const struct child_record *old,
                           const struct child_record *next)
 {
@@ -171,6 +190,7 @@ void changes_record_child(struct state *state, const struct child_record *old,
     touch_places(state, old, next);
     note_departure(state, old, next);
     followers_note_child(state, old, next);
+    surges_note_child(state, next != NULL ? next : old);
     waiting_moves_note_child(state->waiting_moves, old, next);
     if (may_make_room(old, next)) room_touch(state);
     deployments_note_child(state, old, next);
@@ -181,6 +201,7 @@ bool changes_are_pending(const struct state *state)
     return g_tree_nnodes(state->deployments->touched) > 0 ||
            g_tree_nnodes(state->services->touched_nodes) > 0 ||
            g_tree_nnodes(state->touched_followers) > 0 || g_tree_nnodes(state->restarting) > 0 ||
+           g_tree_nnodes(state->touched_surges) > 0 ||
            waiting_moves_are_touched(state->waiting_moves);
 }
 
@@ -197,6 +218,7 @@ void changes_discard(struct state *state)
     g_tree_remove_all(state->services->touched_nodes);
     g_tree_remove_all(state->touched_followers);
     g_tree_remove_all(state->touched_places);
+    g_tree_remove_all(state->touched_surges);
     g_tree_remove_all(state->restarting);
     g_ptr_array_unref(waiting_moves_take_touched(state->waiting_moves));
 }

@@ -23,6 +23,8 @@ void deployments_note_write(struct state *state, const char *service);
 void deployments_note_stop(struct state *state, const char *workload);
 /* Marks the deployments and moves that may be waiting for a node that fits. */
 void room_touch(struct state *state);
+/* Marks a child and its surge replica for surges_advance. */
+void surge_touch(struct state *state, const char *name);
 /* Marks the node for per_node_review. */
 void per_node_touch(struct state *state, const char *node);
 /* What changed on a node that affects placement. A later value includes the earlier ones. */

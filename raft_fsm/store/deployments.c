@@ -278,7 +278,7 @@ uint64_t deployment_number(const char *id)
 
 char *step_surge_name(const struct step *step)
 {
-    return g_strconcat(step->name, SURGE_SUFFIX, NULL);
+    return surge_name(step->name);
 }
 
 char *step_subject(const struct step *step)
@@ -753,7 +753,7 @@ const struct step *state_step(const struct state *state, const char *name)
 {
     const struct step *step = g_hash_table_lookup(state->deployments->steps, name);
     if (step != NULL || !g_str_has_suffix(name, SURGE_SUFFIX)) return step;
-    g_autofree char *covered = g_strndup(name, strlen(name) - strlen(SURGE_SUFFIX));
+    g_autofree char *covered = surge_original_name(name);
     step = g_hash_table_lookup(state->deployments->steps, covered);
     return step != NULL && step->surge != SURGE_NONE ? step : NULL;
 }

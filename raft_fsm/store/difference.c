@@ -35,6 +35,7 @@ enum difference child_difference(const struct child_record *child)
             return DIFFERENCE_OUTDATED;
         if (!is_job && (child->assigned->misplaced != NULL || child->assigned->move_unplaced))
             return DIFFERENCE_MISPLACED;
+        if (child->assigned->restart_waits) return DIFFERENCE_QUEUED;
         if (!is_job && child->assigned->move_waits && !child_is_left_to_sleep(child))
             return DIFFERENCE_QUEUED;
         return child_assigned_spec(child)->has_time_limit ? DIFFERENCE_WORKING : DIFFERENCE_NONE;

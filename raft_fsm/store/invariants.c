@@ -49,6 +49,10 @@ const char *child_check_invariants(const struct child_record *child)
     }
     if (child->prefetch != NULL && (child->node == NULL || child->want_down))
         return "a child is waiting for artifacts, although it has no node or is stopping";
+    if (child->assigned->move_surges && !child->assigned->move_waits)
+        return "a child needs a surge replica for a move that is not waiting";
+    if (child->assigned->restart_waits && (child->node == NULL || child->want_down))
+        return "a child is waiting to be restarted, although it has no node or is stopping";
     if (child->assigned->move_waits &&
         (child->node == NULL || child->want_down || child->rare->handoff_index != 0))
         return "a child is waiting to be moved, although it has no node or is already leaving";

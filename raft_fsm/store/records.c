@@ -9,6 +9,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/history.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/waiting_moves.h"
 #include "raft_fsm/store/worker_health.h"
 #include <string.h>
 
@@ -348,6 +349,7 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
         child->desired == BROOD__DESIRED__DESIRED_RUNNING)
         return WAITING_FOR(SCHEDULE);
     if (child_is_left_to_sleep(child)) return WAITING_FOR(SLEEP);
+    if (child_awaits_surge(child)) return WAITING_FOR(SURGE);
     if (child->assigned->move_waits || child->prefetch != NULL) {
         if (child_is_left_to_finish(child)) return WAITING_FOR(RUN_END);
         if (child->assigned->move_after != NULL) return WAITING_FOR(DEPENDENTS);

@@ -52,6 +52,14 @@ static GPtrArray *peer_sets(const struct child_record *child)
     return sets;
 }
 
+bool child_awaits_surge(const struct child_record *child)
+{
+    const Brood__ChildAssigned *assigned = child->assigned;
+    if (assigned->restart_waits) return true;
+    return assigned->move_surges && assigned->move_waits_for == NULL &&
+           assigned->move_after == NULL;
+}
+
 bool child_waits_to_leave(const struct child_record *child)
 {
     return child->assigned->move_waits ||
@@ -90,6 +98,12 @@ void waiting_moves_touch(struct waiting_moves *moves, const char *peers)
         g_tree_insert(moves->touched, g_strdup(peers), NULL);
 }
 
+void waiting_moves_touch_child(struct waiting_moves *moves, const char *name)
+{
+    if (g_tree_lookup(moves->all, name) != NULL)
+        g_tree_insert(moves->touched, g_strdup(name), NULL);
+}
+
 static void touch_peers(struct waiting_moves *moves, const struct child_record *child)
 {
     if (child == NULL) return;
@@ -102,6 +116,7 @@ static bool is_same_to_peers(const struct child_record *a, const struct child_re
 {
     return a->state == b->state && child_serves(a) == child_serves(b) &&
            child_is_missed(a) == child_is_missed(b) && spec_equal(a->spec, b->spec) &&
+           a->assigned->move_surges == b->assigned->move_surges &&
            a->rare->n_joined == b->rare->n_joined;
 }
 

@@ -15,6 +15,10 @@ struct record_walk walk_waiting_moves(const struct state *state);
  * spec. */
 uint64_t drain_due_ms(const struct node_record *node, const struct child_record *child);
 
+/* Whether a restart or a move of the child is waiting only for a surge replica, or for room for
+ * one. */
+bool child_awaits_surge(const struct child_record *child);
+
 /* ---- for raft_fsm/ only */
 struct waiting_moves;
 struct waiting_moves *waiting_moves_new(void);
@@ -33,6 +37,8 @@ void waiting_moves_note_child(struct waiting_moves *moves, const struct child_re
 #define UNPLACED_MOVES ""
 /* Marks the moves of a service's replicas, or of a group's members. */
 void waiting_moves_touch(struct waiting_moves *moves, const char *peers);
+/* Marks the move of one child, if it is waiting. */
+void waiting_moves_touch_child(struct waiting_moves *moves, const char *name);
 bool waiting_moves_are_touched(const struct waiting_moves *moves);
 /* Clears the marks, and returns references to the marked children, each once, in the order of
  * names. The caller unrefs the array. */

@@ -85,6 +85,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_STOP_BESIDE_STRANDED] = "  beside a stranded one",
     [COVERED_MOVE_WAITED] = "move waited for a peer",
     [COVERED_SURGE_SERVED] = "surge replica served",
+    [COVERED_SURGE_FOR_MOVE] = "surge replica served in a move",
     [COVERED_ROLLOUT_WAITED] = "rollout waited for a peer",
     [COVERED_ROLLOUT_UNPLACED] = "rollout waited for a node",
     [COVERED_DRAIN_UNPLACED] = "drain waited for a node",

@@ -141,7 +141,8 @@ struct stop {
     const struct service_record *service;
     const struct step *step; /* NULL: it is a move */
     uint32_t limit;
-    bool may_be_move; /* and the step has only followed, because the replica was stopping */
+    bool may_be_forced; /* by a drain with `force` or a deadline */
+    bool may_be_move;   /* and the step has only followed, because the replica was stopping */
 };
 
 struct step_search {
@@ -231,6 +232,9 @@ static bool find_stop(const struct state *state, const Brood__Command *command,
         child->rare->pinned_node != NULL && g_strcmp0(child->reason, MOVE_REASON_DRAIN) == 0;
     *stop = (struct stop){child, service, step, .limit = step != NULL ? limit_of_step(step) : 0,
                           .may_be_move = step == NULL || is_drained || may_move(command, old)};
+    stop->may_be_forced =
+        command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE &&
+        (command->node_change->force || state_node(state, child->node)->drain_until_ms != 0);
     if (overrides_budget(state, command, child->node) &&
         (!child->spec->bound || command->node_change->force))
         stop->limit = NO_LIMIT;
@@ -308,6 +312,19 @@ static void count_stop(const struct stop *stop)
     if (stop->child->rare->pinned_node != NULL) coverage_count(COVERED_STOP_PER_NODE);
 }
 
+/* Without room for a surge replica, another replica that serves is enough. */
+static void check_move_starts_first(const struct state *state, const struct stop *stop,
+                                    struct peers peers)
+{
+    const struct child_record *child = stop->child;
+    if (!stop->service->start_first || child->removing || child->rare->pinned_node != NULL ||
+        child->spec->bound || child->rare->recovery != NULL)
+        return;
+    if (has_stand_in(state, child)) coverage_count(COVERED_SURGE_FOR_MOVE);
+    else if (peers.serving == 0 && !stop->may_be_forced)
+        world_fail("a move stops %s, and nothing stands in", child->name);
+}
+
 /* Faults may take any number of replicas out of service, but a voluntary stop takes no more. */
 static void check_stop(const struct state *state, const GArray *stops, const struct stop *stop)
 {
@@ -333,6 +350,7 @@ static void check_stop(const struct state *state, const GArray *stops, const str
     if (is_needed && peers.serving == 0 && !has_stand_in(state, child))
         world_fail("%s stops %s, the last replica that serves", who, child->name);
     if (peers.stranded > 0) coverage_count(COVERED_STOP_BESIDE_STRANDED);
+    if (change == NULL) check_move_starts_first(state, stop, peers);
     if (stop->may_be_move || change->rule == NULL || !change->rule->start_first || child->removing)
         return;
     coverage_count(COVERED_SURGE_SERVED);

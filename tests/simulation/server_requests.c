@@ -121,6 +121,7 @@ static char *reported_text(const struct apply_result *result)
 {
     Brood__ReportResponse message = BROOD__REPORT_RESPONSE__INIT;
     message.index = result->revision;
+    if (result->awaits_surge) MESSAGE_SET(&message, awaits_surge, true);
     if (result->states != NULL) MESSAGE_BORROW_ARRAY(&message, states, result->states);
     return json_encode_text(&message.base, NULL);
 }

@@ -4,10 +4,13 @@
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/signals.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/waiting_moves.h"
 #include <string.h>
 
 static bool is_at_rest(const struct child_record *child)
@@ -80,6 +83,26 @@ static void judge_absent(struct judgement *judgement, const struct child_record 
     }
 }
 
+void judge_surge_wait(struct judgement *judgement, const struct child_record *child,
+                      bool ends_by_itself)
+{
+    const struct child_record *other = surge_counterpart(judgement->state, child);
+    g_autoptr(GString) wait = g_string_new(NULL);
+    if (other == NULL) {
+        g_string_printf(wait, "%s: %s", child->name, child->reason);
+    } else {
+        g_autofree char *condition = child_condition(other);
+        g_string_printf(wait, "%s is waiting for %s to become ready (%s is %s)", child->name,
+                        other->name, other->name, condition);
+        judgement->verdict->bounded |= is_in_bounded_phase(other);
+    }
+    bool is_stuck = child->assigned->move_unplaced || surge_is_stuck(judgement->state, other);
+    if (is_stuck && !ends_by_itself)
+        judgement_find(judgement, OUTCOME(BLOCKED), OUTCOME_GRACE_MS, "the move is blocked: %s",
+                       wait->str);
+    else judgement_find(judgement, OUTCOME(PENDING), 0, "%s", wait->str);
+}
+
 static void judge_running(struct judgement *judgement, const struct child_record *child,
                           enum goal goal)
 {
@@ -99,6 +122,14 @@ static void judge_running(struct judgement *judgement, const struct child_record
         find(judgement, child, child->prefetch->error != NULL ? OUTCOME(FAILED) : OUTCOME(PENDING));
     } else if (child->state != CHILD_STATE(RUNNING)) {
         judge_absent(judgement, child, goal);
+    } else if (goal == GOAL_RUNNING && child->assigned->restart_waits) {
+        judge_surge_wait(judgement, child, true);
+    } else if (goal == GOAL_RUNNING &&
+               child->assigned->restart_cancelled_index > judgement->expected->since) {
+        judgement_find(judgement, OUTCOME(FAILED), 0, "%s keeps running: %s", child->name,
+                       child->assigned->restart_cancelled_reason);
+    } else if (goal == GOAL_MOVED && child_awaits_surge(child)) {
+        judge_surge_wait(judgement, child, false);
     } else if (goal == GOAL_MOVED && child->assigned->move_waits) {
         find(judgement, child, OUTCOME(PENDING));
     } else if (!child->spec->has_readiness && !child->is_worker && !goal_is_of_deployment(goal)) {

@@ -4,11 +4,13 @@
 #include "controlplane/decide/terms_planner.h"
 #include "controlplane/decide/verdict/judges.h"
 #include "lib/base/message.h"
+#include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/waiting_moves.h"
 #include "raft_fsm/store/worker_health.h"
 #include <string.h>
 
@@ -61,6 +63,7 @@ static char *describe_wait(const struct state *state, const struct child_record 
         }
     bool is_held = peer->node != NULL && node_is_gone(state_node(state, peer->node));
     *is_stuck = !others_move && (child_is_unplaced(peer) || !child_wants_to_run(peer) || is_held);
+    if (peer->rare->surge) *is_stuck = surge_is_stuck(state, peer);
     g_autofree char *condition = child_condition(peer);
     return g_strdup_printf("%s is waiting for %s to become ready (%s is %s)", child->name,
                            peer->name, peer->name, condition);
@@ -83,6 +86,12 @@ static void judge_remaining(struct judgement *judgement, const struct node_recor
                            child->assigned->move_after);
             continue;
         }
+        if (child_awaits_surge(child) && child_serves(child)) {
+            judgement_note(judgement, "%s: %s", child->name, child->reason);
+            judge_surge_wait(judgement, child, node->drain_until_ms != 0);
+            waits = true;
+            continue;
+        }
         if (!child->assigned->move_waits || (peer != NULL && !g_hash_table_add(peers, peer)))
             continue;
         bool is_stuck;
@@ -98,7 +107,7 @@ static void judge_remaining(struct judgement *judgement, const struct node_recor
     if (moves || !waits)
         judgement_find(judgement, OUTCOME(PENDING), 0, "children still on %s: %u", node->name,
                        children->len);
-    judgement->verdict->bounded = awaits_sleep || node->drain_until_ms > judgement->steady_ms;
+    judgement->verdict->bounded |= awaits_sleep || node->drain_until_ms > judgement->steady_ms;
 }
 
 /* ------------------------------------------------------------------ the node is empty */

@@ -39,5 +39,9 @@ void judge_last_stop(struct judgement *judgement, const struct child_record *chi
 /* Warns of unsuccessful exits in the stops since the request, and finds the kills of removed
  * children. Cost: O(events since the request), so it is called once the goal has been reached. */
 void judge_stop_events(struct judgement *judgement);
+/* Records what a child for which child_awaits_surge holds is waiting for. If that needs an
+ * operator, the outcome is `blocked`, unless the wait `ends_by_itself`. */
+void judge_surge_wait(struct judgement *judgement, const struct child_record *child,
+                      bool ends_by_itself);
 
 #endif

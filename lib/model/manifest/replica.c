@@ -80,6 +80,18 @@ bool replica_is_within(const char *service, int32_t count, const char *name)
     return index >= 0 && index < count;
 }
 
+char *surge_name(const char *name)
+{
+    return g_strconcat(name, SURGE_SUFFIX, NULL);
+}
+
+char *surge_original_name(const char *surge)
+{
+    size_t size = strlen(surge);
+    if (g_str_has_suffix(surge, SURGE_SUFFIX)) size -= strlen(SURGE_SUFFIX);
+    return g_strndup(surge, size);
+}
+
 const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_ports; i++)

@@ -42,6 +42,9 @@ bool replica_is_within(const char *service, int32_t count, const char *name);
 
 /* With start_first, "web.next" serves while "web" is replaced. */
 #define SURGE_SUFFIX ".next"
+/* "web.next" for "web", and the reverse. Both are for g_free. */
+char *surge_name(const char *name);
+char *surge_original_name(const char *surge);
 /* The reason (a static string) why the child `name` cannot have a surge replica with this spec, or
  * NULL. */
 const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec);

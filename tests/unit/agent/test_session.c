@@ -650,7 +650,7 @@ START_TEST(a_leave_is_sent_after_all_other_reports)
 {
     open_session(fake_server_address(plane.server));
     UNTIL(logged("all 7"));
-    session_announce_leave(session, TEST_TIMEOUT_MS);
+    session_announce_leave(session, TEST_TIMEOUT_MS, 0);
     UNTIL(logged("announced"));
     ck_assert_ptr_nonnull(strstr(plane.last_report, "\"shutting_down\":true"));
     put("first", true);
@@ -691,7 +691,7 @@ END_TEST
 START_TEST(an_unacknowledged_leave_ends_at_its_limit)
 {
     open_session("127.0.0.1:1");
-    session_announce_leave(session, 50);
+    session_announce_leave(session, 50, 0);
     UNTIL(logged("announced"));
     session_leave(session, 200);
     UNTIL(logged("left 0"));

@@ -11,6 +11,7 @@ Suite *suite_apply(void);
 Suite *suite_artifacts(void);
 Suite *suite_manifest(void);
 Suite *suite_members(void);
+Suite *suite_surge(void);
 Suite *suite_releases(void);
 Suite *suite_rollout(void);
 Suite *suite_runs(void);

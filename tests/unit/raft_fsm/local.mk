@@ -45,6 +45,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_start_elsewhere.c \
 	tests/unit/raft_fsm/test_supervisors.c \
 	tests/unit/raft_fsm/test_join.c \
+	tests/unit/raft_fsm/test_surge.c \
 	tests/unit/raft_fsm/test_tokens.c \
 	tests/unit/raft_fsm/test_members.c \
 	tests/unit/raft_fsm/test_trials.c \

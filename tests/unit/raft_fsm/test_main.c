@@ -16,6 +16,7 @@ int main(void)
     srunner_add_suite(runner, suite_trials());
     srunner_add_suite(runner, suite_failing_workers());
     srunner_add_suite(runner, suite_members());
+    srunner_add_suite(runner, suite_surge());
     srunner_add_suite(runner, suite_names());
     srunner_add_suite(runner, suite_handoff());
     srunner_add_suite(runner, suite_overlap());
