@@ -16,9 +16,10 @@ START_TEST(unset_fields_show_their_default_or_null)
     expect_text(&backoff.base, "{'initial_ms':100,'factor':2.0,'max_ms':30000,'jitter':0.2,"
                                "'reset_after_ms':10000,'min_ms':0}");
     Brood__Name name = BROOD__NAME__INIT;
-    expect_text(&name.base, "{'name':null,'node':null,'address':null,'ports':{},'epoch':null,"
-                            "'fence':null,'pid':null,'state':null,'ready':null,'meta':{},'ttl_ms':"
-                            "null,'external':false,'service':null,'key':null,'groups':[]}");
+    expect_text(&name.base,
+                "{'name':null,'node':null,'address':null,'ports':{},'epoch':null,"
+                "'fence':null,'pid':null,'state':null,'ready':null,'meta':{},'ttl_ms':"
+                "null,'external':false,'service':null,'key':null,'groups':[],'local_ports':{}}");
     Brood__LastExit last_exit = BROOD__LAST_EXIT__INIT;
     expect_text(&last_exit.base, "{'code':null,'signal':null,'oom':false,'at':null}");
 }
