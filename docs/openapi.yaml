@@ -5061,7 +5061,7 @@ components:
         type: {"type": "string", "enum": ["http", "tcp", "command", "notify"], "x-default": "http", "description": "As in `ready`, except that `notify` expects `WATCHDOG=1` at least every `interval_ms` times `failures`."}
         port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "For `http` and `tcp`: a label from `ports`, or a number. The listener must belong to the child."}
         path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
-        headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`.", "example": {"X-Forwarded-Proto": "https"}}
+        headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`."}
         status: {"type": "integer", "format": "int64", "minimum": 200, "maximum": 599, "nullable": true, "description": "The HTTP status that passes. By default, any status from 200 to 299 does."}
         command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "x-default": 5000, "description": "The time between checks."}
@@ -5793,7 +5793,7 @@ components:
         type: {"type": "string", "enum": ["none", "notify", "http", "tcp", "command"], "x-default": "none", "description": "The check passes when the child sends `READY=1` (`notify`), answers a request (`http`), accepts a connection (`tcp`) or passes a `command`. With `none`, only the health check applies. The default becomes `command` if a command is given, and `http` if a port is."}
         port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "For `http` and `tcp`: a label from `ports`, or a number. The listener must belong to the child."}
         path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
-        headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`.", "example": {"X-Forwarded-Proto": "https"}}
+        headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`."}
         status: {"type": "integer", "format": "int64", "minimum": 200, "maximum": 599, "nullable": true, "description": "The HTTP status that passes. By default, any status from 200 to 299 does."}
         command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 30000, "description": "The start fails if the child is not ready by then."}

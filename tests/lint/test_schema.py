@@ -18,6 +18,7 @@ from tests.lint import tree
 # The other fields that a valid file needs in order to have a field with this prefix.
 CONTEXT = {
     "health.": {"health": {"port": 80}},
+    "ready.status": {"ready": {"port": 80}},
     "on_demand.": {"count": "on_demand", "channel": True},
     "schedule.every": {},
     "schedule.": {"schedule": {"every_ms": 1000}},

@@ -166,6 +166,8 @@ def test_a_readiness_notification_survives_an_agent_restart(cluster):
         equal_to=[early["pid"], True, "running"],
     )
     tell(cluster, "early", "mute")
+    wait_until("the watchdog has ended it", lambda: not process_alive(early["pid"]))
+    untell(cluster, "early", "mute")
     another_pid(cluster, early, 40)
     expect(
         any("watchdog" in reason for reason in reasons(cluster, "early")),
