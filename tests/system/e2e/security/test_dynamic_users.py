@@ -126,6 +126,52 @@ def test_two_keys_cannot_reach_each_other(cluster, var_lib):
         shell(cluster, APP, "echo | tee -a $BROOD_DATA_DIR/f $STATE_DIRECTORY/f")
 
 
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_exec_has_the_user_environment_and_sandbox_of_a_key(cluster, var_lib):
+    deploy(
+        cluster,
+        "room",
+        directories=STATE + [{"type": "runtime", "path": "${BROOD_NAME}"}],
+        secrets={"PASSWORD": "confidential"},
+        ports={"http": 0},
+        env={"URL": "http://localhost:${BROOD_PORT_HTTP}"},
+        artifacts=[{"text": "private", "to": "settings"}],
+        cwd="${BROOD_ARTIFACTS}",
+        on_demand={"idle_ms": 0},
+    )
+    files = "$HOME/f $STATE_DIRECTORY/f $RUNTIME_DIRECTORY/f /tmp/f /dev/shm/f"
+    name = shell(cluster, ANN, f"echo $BROOD_NAME | tee {files}")
+    describe = (
+        f"id; umask; pwd; cat settings {files}; grep NoNewPrivs /proc/self/status;"
+        "readlink /proc/self/ns/ipc; env | grep -v ^BROOD_CHANNEL | sort"
+    )
+    seen = brood(
+        cluster,
+        "exec",
+        "--no-stdin",
+        "room",
+        "--worker=ann",
+        "--",
+        "sh",
+        "-ec",
+        "cat /dev/stdin;" + describe,
+    )
+    assert seen.splitlines() == shell(cluster, ANN, describe).splitlines()
+    assert "PASSWORD=confidential" in seen
+    terminal = brood(
+        cluster,
+        "exec",
+        "--no-stdin",
+        "-t",
+        name,
+        "--",
+        "sh",
+        "-c",
+        "stat -c %u.%a $(tty) >/dev/tty",
+    )
+    assert terminal.strip() == f"{uid_of(cluster, ANN)}.600"
+
+
 @pytest.mark.cluster(servers=1, agents=2)
 def test_replicas_and_a_similar_job_share_a_user_on_all_nodes(cluster):
     deploy(cluster, "app", count="per_node")
