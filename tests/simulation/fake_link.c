@@ -141,3 +141,29 @@ bool agent_http_drain(struct agent_http *http, bool refuse)
     (void)http, (void)refuse;
     return true;
 }
+
+/* `brood exec` changes no state, and simulated nodes have no sessions. */
+
+struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct supervisor *supervisor,
+                                         struct launch *launch)
+{
+    (void)loop, (void)supervisor, (void)launch;
+    return NULL;
+}
+
+void exec_sessions_close(struct exec_sessions *sessions)
+{
+    (void)sessions;
+}
+
+void exec_sessions_set_cgroup(struct exec_sessions *sessions, const char *path,
+                              const char *fenced_prefix)
+{
+    (void)sessions, (void)path, (void)fenced_prefix;
+}
+
+bool exec_sessions_use(const struct exec_sessions *sessions, const char *name)
+{
+    (void)sessions, (void)name;
+    return false;
+}
