@@ -445,7 +445,7 @@ static const struct {
     enum difference difference;
     uint64_t seconds;
 } allowances[] = {
-    {"", CHILD(STOPPING), DIFFERENCE_STOPPING, 5}, /* dead, but its exit is never reported */
+    {"", CHILD(STOPPING), DIFFERENCE_STOPPING, 35}, /* dead, but its exit is never reported */
     {",'shutdown_ms':600000,'stop_delay_ms':7000", CHILD(STOPPING), DIFFERENCE_STOPPING, 607},
     {"", CHILD(STARTING), DIFFERENCE_STARTING, 30},
     {",'ready':{'type':'notify','timeout_ms':900000}", CHILD(STARTING), DIFFERENCE_STARTING, 900},
@@ -546,7 +546,7 @@ START_TEST(a_drain_must_make_progress)
     submit(report(state, "b", CHILD(COMPLETED), true));
     now_ms += CONVERGENCE_UNSPECIFIED_MS;
     ck_problems("");
-    now_ms += 60 * SECOND;
+    now_ms += 90 * SECOND;
     ck_problems("node/n1/node_stuck=node_stuck");
     submit(report(state, "a", CHILD(COMPLETED), true));
     now_ms += DAY;

@@ -85,9 +85,11 @@ END_TEST
 
 START_TEST(a_deadline_counts_from_when_it_first_arrived)
 {
-    want_down(s, "web delay=60000");
-    at(s, 2000), want_down(s, "web delay=60000 stop_within=20000"), expect_wake(s, 17000);
-    at(s, 9000), want_down(s, "web delay=60000 stop_within=20000"), expect_wake(s, 17000);
+    want_down(s, "web delay=60000 shutdown=5000");
+    at(s, 2000), want_down(s, "web delay=60000 shutdown=5000 stop_within=20000"),
+        expect_wake(s, 17000);
+    at(s, 9000), want_down(s, "web delay=60000 shutdown=5000 stop_within=20000"),
+        expect_wake(s, 17000);
 }
 END_TEST
 
@@ -101,13 +103,13 @@ END_TEST
 
 START_TEST(the_wait_for_dependents_leaves_time_for_the_stop)
 {
-    message_autofree Brood__Assignment *dns = assignment_of("dns", ++s->index);
+    message_autofree Brood__Assignment *dns = assignment_of("dns shutdown=5000", ++s->index);
     MESSAGE_SET(dns, per_node, true);
     step(s, &(struct supervisor_event){.kind = EVENT_WANT, .name = "dns", .assignment = dns});
     started(s, "dns", 1), leave(s, 60000), at(s, 4000), timer(s), g_string_truncate(s->text, 0);
     at(s, 55999), timer(s), expect_nothing(s);
     ck_assert(supervisor_awaits_dependents(s->supervisor));
-    at(s, 56000), timer(s), expect(s, "stop dns SIGTERM 35000; report dns stopping");
+    at(s, 56000), timer(s), expect(s, "stop dns SIGTERM 5000; report dns stopping");
 }
 END_TEST
 
