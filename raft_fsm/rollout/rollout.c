@@ -49,6 +49,9 @@ bool deployment_confirms_specs(const struct state *state, const struct deploymen
 static bool has_quit(const struct state *state, const struct step *step,
                      const struct child_record *child)
 {
+    /* A spec that has run well must still survive the stable time after a restart. */
+    if (step->action == STEP_ACTION(RESTART) && step->state != STEP(DONE))
+        return child_is_completed_server(child);
     return !change_is_job(step->change) && child_has_quit(state, child);
 }
 
@@ -124,11 +127,11 @@ static void step_pass(struct state *state, struct step *step)
 
 /* Describes the child's failure. While the child is restarting, its agent reports the cause; once
  * it runs again, only its last exit is known, unless a check has caused that. For g_free. */
-static char *failure_of(const struct state *state, const struct child_record *child)
+static char *failure_of(const struct child_record *child)
 {
     if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
         return g_strdup("it was stopped on request before it became stable");
-    if (child_has_quit(state, child))
+    if (child_is_completed_server(child))
         return g_strdup("it exited successfully, but is expected to keep running");
     if (child->assigned->last_failure != NULL && child->prefetch == NULL)
         return g_strdup(child->assigned->last_failure);
@@ -201,7 +204,7 @@ static void judge(struct state *state, struct step *step)
                     child->desired == BROOD__DESIRED__DESIRED_RUNNING;
     if (given_up || prefetch_has_failed(child) ||
         step->failures >= step->change->update->max_failures) {
-        g_autofree char *reason = failure_of(state, child);
+        g_autofree char *reason = failure_of(child);
         step_fail(state, step, child, reason);
     } else if (step->state != STEP(DONE) && change_has_stopped_job(step->change, child)) {
         g_autofree char *reason = g_strdup_printf(

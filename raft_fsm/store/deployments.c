@@ -758,14 +758,19 @@ const struct step *state_step(const struct state *state, const char *name)
     return step != NULL && step->surge != SURGE_NONE ? step : NULL;
 }
 
-bool child_has_quit(const struct state *state, const struct child_record *child)
+bool child_is_completed_server(const struct child_record *child)
 {
     if (child->state != BROOD__CHILD_STATE__COMPLETED || child->epoch == 0 ||
-        child_ran_well(state, child) || child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
+        child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
         child->rare->ended_at_ms < child->lineage.steady_ms)
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     return spec->n_ports > 0 || spec_checks_readiness(spec);
+}
+
+bool child_has_quit(const struct state *state, const struct child_record *child)
+{
+    return child_is_completed_server(child) && !child_ran_well(state, child);
 }
 
 /* --------------------------------------------------------------- invariants */

@@ -90,8 +90,10 @@ bool change_starts_no_run(const struct change *change);
 bool change_is_irreversible(const struct change *change);
 /* Does an apply need `child` to complete, although it is stopped? */
 bool change_has_stopped_job(const struct change *change, const struct child_record *child);
-/* Whether the child is a server process that exited successfully before its spec had run well. A
- * port or a readiness check distinguishes a transient server from a job. */
+/* Whether the child is a server process that has exited successfully. A port or a readiness check
+ * distinguishes a transient server from a job. */
+bool child_is_completed_server(const struct child_record *child);
+/* Whether such a server exited before its spec had run well. */
 bool child_has_quit(const struct state *state, const struct child_record *child);
 
 /* The first invariant that does not hold, or NULL. */

@@ -356,6 +356,7 @@ START_TEST(a_child_that_ends_too_often_on_one_node_is_tried_on_another)
         ck_assert_str_eq(rig_get(rig, "db")->node, node);
     }
     rig_end(rig, "db", 1, 0);
+    rig_wait(rig, 1000); /* the shortest delay of a crash loop */
     ck_assert_str_ne(rig_get(rig, "db")->node, node);
 }
 END_TEST

@@ -1,6 +1,7 @@
 #include "tests/simulation/checks.h"
 #include "controlplane/decide/scheduler.h"
 #include "lib/base/message.h"
+#include "lib/model/restart_policy.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/deployments.h"
@@ -365,6 +366,21 @@ static void check_state_directories(const struct state *state)
     }
 }
 
+/* Neither the agent nor the servers delay the reported child for longer than its backoff.max. */
+static void check_restart_delay(const struct state *state, const Brood__ChildStatus *status)
+{
+    const struct child_record *child = state_child(state, status->name);
+    if (child == NULL || child->epoch != status->epoch ||
+        child->state != BROOD__CHILD_STATE__BACKOFF)
+        return;
+    if (child->rare->turn != TURN(NONE)) return; /* the delay may be a sibling's */
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    uint64_t at_ms =
+        child->node != NULL ? child->rare->restart_steady_ms : child->rare->not_before_ms;
+    if (at_ms > state_steady_ms(state) + (uint64_t)restart_backoff(spec)->max_ms)
+        world_fail("%s waits for longer than its backoff.max", child->name);
+}
+
 static void check_state(const struct state *state, const uint8_t *bytes, size_t size,
                         const struct apply_result *result)
 {
@@ -384,6 +400,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
         if (command->child_request->rebind) history_of(command->child_request->name)->rebinds++;
     } else if (command->kind_case == BROOD__COMMAND__KIND_REPORT) {
         for (size_t i = 0; i < command->report->report->n_children; i++) {
+            check_restart_delay(state, command->report->report->children[i]);
             if (command->report->report->children[i]->limit_reached)
                 coverage_count(COVERED_LIMIT_REACHED);
             if (command->report->report->children[i]->conflict != NULL)

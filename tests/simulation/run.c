@@ -150,7 +150,7 @@ static void assist_all(void)
         assist_node(node);
 }
 
-/* A child that exhausted its restart budget waits up to LIMIT_RESTART_WAIT_MS longer. */
+/* A rollout, or a child that waits to be rescheduled, extends the time. */
 static void settle(const struct setting *setting)
 {
     moment begun = world_now();

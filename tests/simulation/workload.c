@@ -356,6 +356,7 @@ static char *draw_spec(const char *name)
         "\"],"
         "\"restart\":\"%s\",\"shutdown_ms\":%d,\"partition\":\"%s\",\"retain_ms\":20000,"
         "\"channel\":%s,\"handoff_timeout_ms\":1000,"
+        "\"backoff\":{\"max_ms\":%d},"
         "\"restart_limit\":{\"max\":%u,\"within_ms\":30000}}",
         is_limited ? "\"retries\":2,\"time_limit_ms\":8000," : "", placement, name, supervisor,
         random_below(RANDOM_WORKLOAD, 12) == 0 ? "/no/such" : "/bin/work",
@@ -364,7 +365,8 @@ static char *draw_spec(const char *name)
         : process_may_overlap(name) ? "overlap"
         : name_hash / 503 % 4 == 0  ? "fence"
                                     : "auto",
-        name_hash / 211 % 2 == 0 ? "true" : "false", 2 + (unsigned)(name_hash / 7 % 3));
+        name_hash / 211 % 2 == 0 ? "true" : "false", name_hash / 13 % 2 == 0 ? 700 : 30000,
+        2 + (unsigned)(name_hash / 7 % 3));
 }
 
 /* An external name; it is refreshed only when it happens to be drawn again. */

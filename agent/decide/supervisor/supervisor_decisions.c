@@ -46,6 +46,8 @@ static uint64_t run_time_ms(const struct supervisor *supervisor, const struct ch
 static void record_run_time(const struct supervisor *supervisor, struct child *child)
 {
     MESSAGE_SET(child->status, ran_ms, run_time_ms(supervisor, child));
+    /* restart_limit does not slow sibling restarts, so their streak must grow in a fast loop. */
+    if (child->assignment->ordered && child->status->ran_ms < RESTART_LOOP_MIN_MS) return;
     if (restart_run_ends_streak(child->assignment->spec, child->status->ran_ms))
         child->status->streak = 0;
 }

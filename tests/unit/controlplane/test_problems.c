@@ -84,8 +84,11 @@ static void exit_with(const char *name, int code)
     MESSAGE_SET(status->last_exit, code, code);
     MESSAGE_SET(status->last_exit, at, now_ms);
     MESSAGE_SET(status, ran_ms, now_ms - status->started_at);
-    if (code != 0) MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
-    else MESSAGE_SET(status, failures, 0);
+    const struct child_record *child = state_child(state, name);
+    bool has_failed = code != 0 || child->state == CHILD(STARTING);
+    if (has_failed) MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
+    else MESSAGE_SET(status, failures, child->rare->ends);
+    if (has_failed && status->ran_ms >= 10 * SECOND) MESSAGE_SET(status, streak, 1);
     submit(command);
 }
 
@@ -268,9 +271,7 @@ START_TEST(a_child_that_exits_with_code_0_before_it_is_ready_is_down)
     now_ms += 20 * SECOND;
     exit_with("a", 0);
     ck_problems("child/a=child_down");
-    Brood__Command *ready = start("a", CHILD(RUNNING));
-    MESSAGE_SET(status_in(ready), failures, 0);
-    submit(ready);
+    submit(start("a", CHILD(RUNNING)));
     ck_problems("");
 }
 END_TEST

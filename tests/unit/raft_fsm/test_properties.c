@@ -3,6 +3,7 @@
  */
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/restart_policy.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/memory.h"
@@ -167,6 +168,9 @@ static Brood__Command *random_put(GRand *random, const char *name)
         command->put_child->spec->channel = true;
     }
     if (g_rand_int_range(random, 0, 5) == 0) add_random_schedule(random, command->put_child->spec);
+    command->put_child->spec->backoff =
+        message_of(&brood__backoff__descriptor,
+                   g_rand_boolean(random) ? "{'max_ms':300,'initial_ms':280}" : "{'max_ms':900}");
     add_random_placement(random, command->put_child->spec);
     bind_randomly(random, command->put_child->spec);
     MESSAGE_SET(command->put_child, adopt, true);
@@ -225,6 +229,8 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
             command->report->report->children[0]->limit_reached = true;
         }
         Brood__ChildStatus *status = command->report->report->children[0];
+        MESSAGE_SET(status, failures, (uint32_t)g_rand_int_range(random, 0, 9));
+        MESSAGE_SET(status, streak, (uint32_t)g_rand_int_range(random, 0, 20));
         MESSAGE_SET(status, keeps_files, g_rand_boolean(random));
         if (reported == BROOD__CHILD_STATE__FAILED) {
             status->has_failure = true;
@@ -391,6 +397,17 @@ static void ck_placements(const struct state *state)
         find_stray_follower(child, state);
 }
 
+/* A sibling waits for the back-off of the child that exited, which may have the higher maximum. */
+static void ck_delays(const struct state *state)
+{
+    EACH_CHILD (child, walk_children(state, NULL)) {
+        if (child->node != NULL || child->state != BROOD__CHILD_STATE__BACKOFF) continue;
+        message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+        int64_t max_ms = child->ordered ? 900 : restart_backoff(spec)->max_ms;
+        ck_assert_uint_le(child->rare->not_before_ms, state_steady_ms(state) + (uint64_t)max_ms);
+    }
+}
+
 /* The alarm about a missing key relies on this. */
 static void ck_key_is_noted(const char *name, const Brood__SecretEntry *secret, void *state)
 {
@@ -418,6 +435,7 @@ START_TEST(random_commands_preserve_invariants_and_determinism)
         const char *fault = state_check_invariants(first);
         ck_assert_msg(fault == NULL, "seed %u, step %d: %s", seed, step, fault);
         ck_placements(first);
+        ck_delays(first);
         state_each_secret(first, ck_key_is_noted, first);
         for (int i = 0; i < 12; i++) { /* an epoch of a name never falls */
             char name[8];

@@ -285,6 +285,18 @@ START_TEST(a_transient_service_that_exits_with_success_has_failed)
 }
 END_TEST
 
+START_TEST(a_transient_server_that_exits_within_the_stable_time_fails_a_rolling_restart)
+{
+    DO(apply_manifest(
+        "{'supervisor':'shop','update':{},'children':["
+        "{'name':'web','count':3,'command':['2'],'restart':'transient','ports':{'a':0}}]}"));
+    pass("web-0"), pass("web-1"), pass("web-2");
+    DO(service_request("{'name':'web','kind':'restart'}"));
+    bring_up("web-0"), complete("web-0");
+    EXPECT("failed: 2/failed 2/skipped 2/skipped");
+}
+END_TEST
+
 START_TEST(a_release_with_nothing_to_return_to_is_not_called_rolled_back)
 {
     DO(apply_manifest("{'children':[{'name':'new','command':['1']}]}"));
@@ -538,6 +550,8 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, prune_takes_the_children_of_its_owner_alone_and_no_job);
     tcase_add_test(tests, a_child_that_is_stopped_on_trial_has_failed_and_stays_stopped);
     tcase_add_test(tests, a_transient_service_that_exits_with_success_has_failed);
+    tcase_add_test(tests,
+                   a_transient_server_that_exits_within_the_stable_time_fails_a_rolling_restart);
     tcase_add_test(tests, a_release_with_nothing_to_return_to_is_not_called_rolled_back);
     tcase_add_test(tests, a_rollback_can_be_repeated_until_its_release_is_back);
     tcase_add_test(tests, a_rollback_restarts_children_stopped_by_stop_all);

@@ -281,3 +281,30 @@ def test_a_script_with_crlf_line_endings_fails_with_that_reason(cluster):
     cluster.put({"name": "script", "command": [script]}, wait=None)
     child = cluster.wait_state("script", "failed")
     expect("Windows line endings" in child["reason"], f"reason: {child['reason']}")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_exit_code_0_before_readiness_fails_a_rolling_restart_and_is_retried(cluster, tmp_path):
+    works = tmp_path / "works"
+    works.touch()
+    service = {
+        "name": "web",
+        "count": 2,
+        "restart": "transient",
+        "command": ["/bin/sh", "-c", f"test -e {works} && exec sleep 1000; exit 0"],
+        "ready": {"command": ["/usr/bin/test", "-e", str(works)]},
+        "backoff": {"max_ms": 100},
+        "update": {"stable_ms": 0},
+    }
+    cluster.apply([service])
+    cluster.wait_all_running(2)
+    spared = cluster.child("web-1")["pid"]
+    works.unlink()
+    restart = cluster.run("restart", "web")
+    assert restart.returncode != 0
+    assert "before it was ready" in restart.stdout + restart.stderr
+    assert cluster.child("web-1")["pid"] == spared
+    assert cluster.run("status").returncode != 0
+    wait_until("it has been rescheduled", lambda: cluster.child("web-0")["restarts"] > 6)
+    works.touch()
+    cluster.wait_all_running(2)

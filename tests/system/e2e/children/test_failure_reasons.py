@@ -136,6 +136,7 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             {
                 "command": ["/bin/sh", "-c", "exit 4"],
                 "restart_limit": {"max": 1, "within_ms": 60000},
+                "backoff": LATER,
             },
             ("backoff",),
             "crash",

@@ -172,6 +172,50 @@ START_TEST(a_transient_child_that_ends_well_is_completed)
 }
 END_TEST
 
+START_TEST(an_exit_before_readiness_is_a_failed_start_except_for_a_job)
+{
+    want_up(s, "a restart=transient ready=notify"), started(s, "a", 100);
+    want_up(s, "b restart=transient stable=30000 success=3"), started(s, "b", 101);
+    want_up(s, "c restart=permanent ready=notify"), started(s, "c", 102);
+    want_up(s, "job restart=temporary ready=notify"), started(s, "job", 103);
+    at(s, 20000), exited(s, "a", 0), exited(s, "b", 3), exited(s, "c", 0), exited(s, "job", 0);
+    expect_reason(s, "a", "restarting (exited with code 0 before it was ready)");
+    expect_reason(s, "b", "restarting (exited with code 3 before it was ready)");
+    ck_assert_uint_eq(status_of(s, "c")->failures, 1);
+    ck_assert_int_eq(status_of(s, "job")->state, BROOD__CHILD_STATE__COMPLETED);
+    started(s, "a", 104), ready(s, "a"), exited(s, "a", 0);
+    ck_assert_int_eq(status_of(s, "a")->state, BROOD__CHILD_STATE__COMPLETED);
+}
+END_TEST
+
+START_TEST(a_check_that_is_added_to_a_running_child_does_not_fail_its_exit)
+{
+    running("web restart=transient", "web");
+    want_up(s, "web restart=transient ready=notify"), exited(s, "web", 0);
+    ck_assert_int_eq(status_of(s, "web")->state, BROOD__CHILD_STATE__COMPLETED);
+}
+END_TEST
+
+START_TEST(a_lower_maximum_shortens_the_current_backoff)
+{
+    running("web initial=20000 streak=1", "web");
+    at(s, 20), exited(s, "web", 1), expect(s, "report web backoff"), expect_wake(s, 20020);
+    at(s, 50), want_up(s, "web max_wait=1000"), expect(s, "report web backoff");
+    expect_wake(s, 1050);
+}
+END_TEST
+
+START_TEST(a_long_run_ends_the_streak_but_a_fast_sibling_loop_does_not)
+{
+    want_up(s, "a streak=3 reset=0 ordered=1"), started(s, "a", 100);
+    want_up(s, "b streak=3 reset=1000"), started(s, "b", 101);
+    at(s, 20), exited(s, "a", 1);
+    ck_assert_uint_eq(status_of(s, "a")->streak, 4);
+    at(s, 2000), exited(s, "b", 1);
+    ck_assert_uint_eq(status_of(s, "b")->streak, 1);
+}
+END_TEST
+
 START_TEST(a_temporary_child_that_crashes_has_failed)
 {
     running("job restart=temporary", "job");
@@ -201,7 +245,7 @@ START_TEST(a_missing_command_is_retried_if_the_child_has_run_before)
 }
 END_TEST
 
-START_TEST(clean_exits_are_counted_and_use_no_restart_budget)
+START_TEST(clean_exits_use_no_restart_budget)
 {
     want_up(s, "web max=1 reset=1000"), started(s, "web", 100);
     for (uint32_t run = 1; run <= 5; run++) {
@@ -435,10 +479,14 @@ Suite *suite_supervisor(void)
     tcase_add_test(life, a_missed_exit_or_failed_start_of_an_ordered_child_is_reported);
     tcase_add_test(life, the_backoff_continues_from_the_assigned_failure_count);
     tcase_add_test(life, a_transient_child_that_ends_well_is_completed);
+    tcase_add_test(life, an_exit_before_readiness_is_a_failed_start_except_for_a_job);
+    tcase_add_test(life, a_check_that_is_added_to_a_running_child_does_not_fail_its_exit);
+    tcase_add_test(life, a_lower_maximum_shortens_the_current_backoff);
+    tcase_add_test(life, a_long_run_ends_the_streak_but_a_fast_sibling_loop_does_not);
     tcase_add_test(life, a_temporary_child_that_crashes_has_failed);
     tcase_add_test(life, a_command_that_does_not_exist_is_not_retried);
     tcase_add_test(life, a_missing_command_is_retried_if_the_child_has_run_before);
-    tcase_add_test(life, clean_exits_are_counted_and_use_no_restart_budget);
+    tcase_add_test(life, clean_exits_use_no_restart_budget);
     tcase_add_test(life, a_changed_readiness_check_applies_to_a_start_in_progress);
     tcase_add_test(life, a_passing_failure_to_start_is_tried_again_within_the_budget);
     tcase_add_test(life, a_start_that_never_reached_the_warden_uses_no_incarnation);

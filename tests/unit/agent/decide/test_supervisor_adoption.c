@@ -126,7 +126,7 @@ START_TEST(a_lost_record_adds_no_failures)
 {
     want_up(s, "web incarnation=5 ends=2");
     ck_assert_uint_eq(status_of(s, "web")->incarnation, 6);
-    ck_assert_uint_eq(status_of(s, "web")->failures, 0);
+    ck_assert_uint_eq(status_of(s, "web")->failures, 2);
 }
 END_TEST
 

@@ -40,6 +40,7 @@ Suite *spec_form_suite(void);
 Suite *manifest_suite(void);
 Suite *constraint_suite(void);
 Suite *cron_suite(void);
+Suite *restart_policy_suite(void);
 Suite *signals_suite(void);
 Suite *pattern_suite(void);
 Suite *secrets_suite(void);
