@@ -348,6 +348,7 @@ static void step_begin(struct state *state, struct step *step)
         step_fail(state, step, NULL, fault.detail);
     } else if (step->surge == SURGE_STARTING) {
         surge_create(state, child, step_surge_spec(step, child));
+        step->failures = 0; /* the removal of a move's surge replica is not a failure */
     } else if (child == NULL || child->removing) {
         create_child(state, step);
     } else if (step->action != STEP_ACTION(NONE) && child_risks_downgrade(child) &&

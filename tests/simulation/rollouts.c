@@ -313,6 +313,8 @@ static Brood__Command *draw_command(void)
                                               : DEPLOYMENT_REQUEST(RESUME));
     if (rollouts.deadly_lease != 0) /* nothing cuts such a release short */
         return newest->head->state == DEPLOYMENT(RUNNING) ? draw_move() : draw_apply();
+    const struct service_record *service = state_service(server_state(leader), SERVICE_COUNTED);
+    if (service != NULL && service->start_first && draw(3) == 0) return draw_move();
     unsigned dice = draw(100);
     return dice < 30   ? draw_apply()
            : dice < 68 ? draw_service_request(server_state(leader))

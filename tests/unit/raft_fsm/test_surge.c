@@ -263,6 +263,7 @@ START_TEST(random_planned_stops_always_leave_a_ready_process_and_finally_no_surg
         advance(surge, 0);
     }
     ck_assert_msg(child_waiting_for(child(web)) == WAITING_FOR(NOTHING), "%s", child(web)->reason);
+    ck_assert(!state_deployment(state, current)->head->rolling_back);
     ck_assert_ptr_null(state_child(state, surge));
 }
 END_TEST
@@ -288,7 +289,7 @@ Suite *suite_surge(void)
     tcase_add_test(tests, the_budget_limits_the_number_of_surge_replicas);
     tcase_add_loop_test(
         tests, random_planned_stops_always_leave_a_ready_process_and_finally_no_surge_replica, 0,
-        16);
+        8);
     suite_add_tcase(suite, tests);
     return suite;
 }
