@@ -58,6 +58,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/supervisor/supervisor_internal.h \
 	agent/decide/supervisor/supervisor_life.c agent/decide/supervisor/supervisor_life.h \
 	agent/decide/supervisor/supervisor_processes.c \
+	agent/decide/supervisor/supervisor_reload.c \
 	agent/decide/supervisor/supervisor_transition.c \
 	agent/decide/usage/process_sums.c agent/decide/usage/process_sums.h \
 	agent/decide/usage/usage_metrics.c agent/decide/usage/usage_metrics.h \

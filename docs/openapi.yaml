@@ -984,7 +984,7 @@ paths:
       operationId: reloadChild
       tags: ["children"]
       summary: "Reload a child’s configuration"
-      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`."
+      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The reload is done when the child is ready again (docs/guides/daemons.md)."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1747,8 +1747,7 @@ paths:
     post:
       operationId: reloadService
       tags: ["services"]
-      summary: "Reload the configuration of each running replica"
-      description: "The response does not wait for the reloads to finish: follow each replica’s `reload.state`."
+      summary: "Reload the replicas of a service, a few at a time"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1758,17 +1757,23 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
         - {"$ref": "#/components/parameters/wait"}
         - {"$ref": "#/components/parameters/timeout_ms"}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/ReloadRequest"}
+            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
       responses:
         "200":
-          description: "The service"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Service"}}}
+          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "No replica is running, or the spec has no `reload`"
+          description: "A rollout is changing the service, no replica is running, or the spec is a job or has no `reload`"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -5824,6 +5829,12 @@ components:
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
         discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
+    ReloadRequest:
+      type: "object"
+      additionalProperties: false
+      properties:
+        pace: {"$ref": "#/components/schemas/Pace"}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
     ReloadSpec:
       type: "object"
       nullable: true

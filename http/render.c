@@ -10,6 +10,7 @@
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 
 #include <stdlib.h>
@@ -148,8 +149,8 @@ static void fill_place(const struct child_record *child, const struct node_recor
 static Brood__ReloadStatus reload_of(const struct child_record *child)
 {
     Brood__ReloadStatus reload = BROOD__RELOAD_STATUS__INIT;
-    bool pending = child->assigned->reloaded_index < child->assigned->reload_index;
-    bool failed = !pending && child->assigned->reload_error != NULL;
+    bool pending = child_is_reloading(child);
+    bool failed = child_reload_error(child) != NULL;
     MESSAGE_SET(&reload, index, child->assigned->reload_index);
     reload.state = (char *)(pending ? "pending" : failed ? "failed" : "done");
     if (failed) reload.reason = child->assigned->reload_error;

@@ -116,7 +116,7 @@ const struct route routes[] = {
     ROUTE(POST, SERVICE "/stop", OPERATE, CHILD, ON_SERVICE(STOP), WAITS(STOPPED)),
     ROUTE(POST, SERVICE "/restart", OPERATE, CHILD, services_restart, WAITS(DEPLOYED)),
     ROUTE(POST, SERVICE "/signal", OPERATE, CHILD, services_signal),
-    ROUTE(POST, SERVICE "/reload", OPERATE, CHILD, ON_SERVICE(RELOAD), WAITS(RELOADED)),
+    ROUTE(POST, SERVICE "/reload", OPERATE, CHILD, services_reload, WAITS(DEPLOYED)),
     ROUTE(POST, SERVICE "/scale", DEPLOY, CHILD, services_scale, WAITS(DEPLOYED)),
     ROUTE(POST, SERVICE "/rollback", DEPLOY, CHILD, services_rollback, WAITS(ROLLED_BACK)),
 

@@ -109,6 +109,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/placement_warnings.c raft_fsm/store/placement_warnings.h \
 	raft_fsm/store/record_ref.h \
 	raft_fsm/store/records.c raft_fsm/store/records.h \
+	raft_fsm/store/reloads.h \
 	raft_fsm/store/removed_states.c \
 	raft_fsm/store/runs.c raft_fsm/store/runs.h \
 	raft_fsm/store/schedules.c raft_fsm/store/schedules.h \

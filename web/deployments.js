@@ -35,8 +35,8 @@ const actions = {
   rollback: {
     label: 'Roll back…',
     done: 'is being rolled back',
-    fits: (one) => one.kind !== 'restart' && one.state !== 'rolled_back' && !one.rolling_back &&
-        !one.superseded_by,
+    fits: (one) => !['restart', 'reload'].includes(one.kind) && one.state !== 'rolled_back' &&
+        !one.rolling_back && !one.superseded_by,
     describe: planList,
     warning: 'Update policies and the settings of supervisors are restored too. ' +
         'The effects of jobs are not undone.'

@@ -26,6 +26,15 @@ const actions = {
     describe: planList,
     text: 'The replicas are restarted a few at a time. If a replica fails, the restart stops.'
   },
+  reload: {
+    label: 'Reload…',
+    right: 'operate',
+    fits: ({desired, spec}) =>
+        desired === 'running' && Boolean(spec.reload) && spec.restart !== 'temporary',
+    done: 'is being reloaded',
+    describe: planList,
+    text: 'The replicas are reloaded a few at a time. If a replica fails, the reload stops.'
+  },
   rollback: {
     label: 'Roll back…',
     right: 'deploy',

@@ -229,17 +229,28 @@ static void on_probe_done(bool good, const char *why, void *data)
 static void on_notification(const struct notify_message *message, void *data)
 {
     struct subject *subject = data;
+    struct child_checks *checks = subject->checks;
+    struct warden_identity identity = subject->identity;
+    if (message->reloading)
+        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_RELOAD_ANNOUNCED});
+    if (message->stopping)
+        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_STOP_ANNOUNCED});
+    if (message->ready)
+        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_READY_ANNOUNCED});
+    subject = find_again(checks, &identity);
+    if (subject == NULL) return;
     if (message->extend_ms > 0 && subject->policy.phase == CHECK_QUIET) {
-        struct warden_identity identity = subject->identity;
-        feed(subject->checks, &identity,
+        feed(checks, &identity,
              (struct supervisor_event){.kind = EVENT_EXTEND,
                                        .limit_ms = (int64_t)message->extend_ms});
     }
-    if (message->stopping) {
-        struct warden_identity identity = subject->identity;
-        feed(subject->checks, &identity, (struct supervisor_event){.kind = EVENT_STOP_ANNOUNCED});
-    }
     struct notify_message shown = *message;
+    /* Within a reload, READY=1 undoes STOPPING=1. */
+    if (shown.stopping && shown.ready) {
+        const Brood__ChildStatus *status =
+            checks->hooks.watched(identity.name, checks->hooks.data).status;
+        shown.stopping = status != NULL && status->state == BROOD__CHILD_STATE__STOPPING;
+    }
     mask_secrets(subject, shown.text);
     struct check_decision decision = check_notified(&subject->policy, &shown, clock_boot_ms());
     apply_decision(subject, &decision);
@@ -399,21 +410,28 @@ static struct subject *add_subject(struct child_checks *checks, const char *name
     subject->deadline_ms = UINT64_MAX;
     g_strlcpy(subject->identity.name, name, sizeof subject->identity.name);
     check_open(&subject->policy, watched->status->status_text);
-    subject->policy.is_marked = status_is_marked_unready(watched->status);
     subject->policy.ready_has_passed = watched->status->awaits_health;
     g_hash_table_insert(checks->subjects, subject->identity.name, subject);
     return subject;
 }
 
-static enum check_phase phase_of(enum supervisor_watch watch)
+static void enter_phase(struct subject *subject, const struct supervisor_watched *watched)
 {
-    switch (watch) {
-    case WATCH_READINESS: return CHECK_READINESS;
-    case WATCH_HEALTH: return CHECK_HEALTH;
+    struct check *policy = &subject->policy;
+    const Brood__ChildSpec *spec = watched->assignment->spec;
+    uint64_t since_ms = watched->started_ms;
+    uint64_t now_ms = clock_boot_ms();
+    uint64_t seed = restart_seed(subject->identity.name, watched->epoch, watched->incarnation);
+    /* The mark may come from a previous agent, or from a failed reload. */
+    if (status_is_marked_unready(watched->status)) policy->is_marked = true;
+    switch (watched->watch) {
+    case WATCH_READINESS: check_enter(policy, CHECK_READINESS, spec, since_ms, seed, now_ms); break;
+    case WATCH_HEALTH: check_enter(policy, CHECK_HEALTH, spec, since_ms, seed, now_ms); break;
+    case WATCH_RELOADING: check_enter_reloading(policy, spec, since_ms, now_ms); break;
+    case WATCH_RELOADED: check_enter_reloaded(policy, spec, since_ms, now_ms); break;
     case WATCH_NOTHING:
-    case WATCH_QUIETLY: break;
+    case WATCH_QUIETLY: check_enter(policy, CHECK_QUIET, spec, since_ms, seed, now_ms); break;
     }
-    return CHECK_QUIET;
 }
 
 void child_checks_update(struct child_checks *checks, const char *name)
@@ -428,12 +446,11 @@ void child_checks_update(struct child_checks *checks, const char *name)
     }
     if (watched.watch != WATCH_NOTHING) {
         if (subject == NULL) subject = add_subject(checks, name, &watched);
-        uint64_t seed = restart_seed(name, watched.epoch, watched.incarnation);
-        check_enter(&subject->policy, phase_of(watched.watch), watched.assignment->spec,
-                    watched.started_ms, seed, clock_boot_ms());
+        enter_phase(subject, &watched);
         if (watched.assignment->check_index > watched.status->checked_index)
             check_request(&subject->policy, watched.assignment->check_index, clock_boot_ms());
-        if (watched.watch == WATCH_QUIETLY || subject->policy.next_ms != UINT64_MAX)
+        if (watched.watch == WATCH_QUIETLY || watched.watch == WATCH_RELOADING ||
+            subject->policy.next_ms != UINT64_MAX)
             cancel_probe(subject);
         subject->order_is_old = true;
         set_deadline(subject, check_deadline_ms(&subject->policy));

@@ -372,3 +372,46 @@ uint64_t check_deadline_ms(const struct check *check)
     if (has_stale_mark(check) || has_nothing_to_pass(check)) return 0;
     return MIN(check->text_due_ms, MIN(check->next_ms, check->limit_ms));
 }
+
+/* ---------------------------------------------------------------- reloads */
+
+static bool is_probe(enum check_means means)
+{
+    return means != CHECK_NOTHING && means != CHECK_NOTIFY;
+}
+
+bool check_has_probe(const Brood__ChildSpec *spec)
+{
+    return is_probe(ready_of(spec).means) || is_probe(health_of(spec).means);
+}
+
+void check_enter_reloading(struct check *check, const Brood__ChildSpec *spec, uint64_t since_ms,
+                           uint64_t now_ms)
+{
+    Brood__Ready ready = BROOD__READY__INIT;
+    ready.type = BROOD__READY__TYPE__NOTIFY;
+    ready.timeout_ms = spec_ready_timeout_ms(spec);
+    Brood__ChildSpec notifying = BROOD__CHILD_SPEC__INIT;
+    notifying.ready = &ready;
+    check->ready_has_passed = false;
+    check_enter(check, CHECK_READINESS, &notifying, since_ms, 0, now_ms);
+}
+
+void check_enter_reloaded(struct check *check, const Brood__ChildSpec *spec, uint64_t since_ms,
+                          uint64_t now_ms)
+{
+    Brood__ChildSpec probed = BROOD__CHILD_SPEC__INIT;
+    Brood__Ready ready = BROOD__READY__INIT;
+    if (spec->ready != NULL) ready = *spec->ready;
+    if (ready.type == BROOD__READY__TYPE__NOTIFY) ready.type = BROOD__READY__TYPE__NONE;
+    probed.ready = &ready;
+    Brood__Health health;
+    if (spec->health != NULL && is_probe(health_of(spec).means)) {
+        health = *spec->health;
+        health.on_failure = BROOD__HEALTH__ON_FAILURE__STOP; /* so that the timeout applies */
+        probed.health = &health;
+    }
+    check_enter(check, CHECK_READINESS, &probed, since_ms, 0, now_ms);
+    /* The child is in discovery, so its first failure is reported at once. */
+    if (check->failed == 0) check->explain_ms = now_ms;
+}

@@ -470,16 +470,32 @@ const struct command signal_command = {
 static const struct cli_option reload_options[] = {
     {"no-wait", 0, OPTION_FLAG(&wait_options.no_wait), "Do not wait for completion"},
     {"timeout", 't', OPTION_DURATION(&wait_options.timeout_ms),
-     "Maximum time to wait for each child (default: 2m)"},
+     "Maximum time to wait for each NAME"},
     {0},
 };
 
-static int run_reload(const struct invocation *call)
+/* A workload from a manifest has an update policy, so it is reloaded by a rollout. */
+static int reload_one(struct api *api, char **name, cJSON *body)
 {
     static const struct action action = {"POST", "/reload", "reload requested", GOAL_RELOADED};
-    int exit_code = EXIT_DONE;
+    resource_autoclear struct resource resource = {.name = *name};
+    int exit_code = resource_resolve(api, &resource);
+    if (exit_code != EXIT_DONE) return exit_code;
+    const cJSON *workload = resource_workload(&resource);
+    bool is_job = json_is(json_member(workload, "spec"), "restart", "temporary");
+    if (resource.service != NULL || (json_true(workload, "deployed") && !is_job))
+        return rollout_change(api, &resource, "POST", "/reload", body);
+    if (pace_is_given())
+        return command_fail(EXIT_USAGE, "--rolling and --stable need a workload from a manifest");
+    return send_and_await(api, name, 1, &action, NULL);
+}
+
+static int run_reload(const struct invocation *call)
+{
+    g_autoptr(cJSON) body = NULL;
+    int exit_code = rollout_body_new(&body);
     for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++)
-        exit_code = send_and_await(call->api, call->arguments + i, 1, &action, NULL);
+        exit_code = reload_one(call->api, call->arguments + i, body);
     return exit_code;
 }
 
@@ -487,10 +503,10 @@ const struct command reload_command = {
     .name = "reload",
     .summary = "Reload the configuration of a service or child",
     .usage = "NAME... [OPTION...]",
-    .description = "Reloads children one after the other, by the method given in their specs,\n"
-                   "and stops at the first failure. The running replicas of a service are\n"
-                   "all reloaded at the same time.",
+    .description = "Reloads each NAME by the method given in its spec, waits until it is ready\n"
+                   "again, and stops at the first failure. The replicas of a service are reloaded\n"
+                   "according to its update policy, as in a rolling restart.",
     .arguments = {1, UNLIMITED},
-    .options = {reload_options},
+    .options = {pace_options, reload_options},
     .run = run_reload,
 };

@@ -209,6 +209,8 @@ const struct cli_option spec_options[] = {
      "Run this command to reload the child (repeatable)"},
     {"reload-signal", 0, SPEC(field_text, "reload.signal", "SIGNAL"),
      "Send this signal to reload the child"},
+    {"reload-settle", 0, SPEC(field_duration, "reload.settle_ms", "DURATION"),
+     "Time that the child may take to begin a reload"},
     {"stop-mode", 0, SPEC(field_text, "stop_mode", "MODE"),
      "Send the stop signal to the main process first (main, the default) or to all at once (all)"},
     {"forking", 0, SPEC(field_flag, "process.forking", NULL),

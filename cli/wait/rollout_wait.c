@@ -156,6 +156,8 @@ static const char *step_word(const cJSON *deployment, const cJSON *child)
     bool restarts = json_is(child, "action", "restart") && json_string(child, "surge") == NULL;
     if (json_is(child, "state", "watching")) return "ready";
     if (json_is(child, "state", "done")) return goes ? "removed" : returns ? "restored" : "done";
+    if (json_is(child, "state", "starting") && json_is(child, "action", "reload"))
+        return "reloading";
     if (json_is(child, "state", "starting"))
         return goes ? "removing" : returns ? "restoring" : restarts ? "restarting" : "starting";
     return json_string_or_empty(child, "state");

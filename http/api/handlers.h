@@ -21,7 +21,7 @@ route_handler runs_get;
 route_interest children_interest;
 /* services.c */
 route_handler services_list, services_get, services_patch, services_delete, services_restart,
-    services_signal, services_scale, services_rollback, services_act;
+    services_reload, services_signal, services_scale, services_rollback, services_act;
 route_interest services_interest, service_interest;
 /* workers.c */
 route_handler workers_put, workers_delete, workers_call;

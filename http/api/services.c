@@ -185,6 +185,13 @@ void services_restart(struct request *request)
     if (body != NULL) submit(request, KIND(RESTART), &body->base, deployment_made);
 }
 
+void services_reload(struct request *request)
+{
+    message_autofree Brood__ReloadRequest *body =
+        request_decode(request, &brood__reload_request__descriptor);
+    if (body != NULL) submit(request, KIND(RELOAD), &body->base, deployment_made);
+}
+
 /* Refuses a patch of the count or the spec, and names the request that changes them. False after
  * responding with a problem. */
 static bool check_patchable(struct request *request)

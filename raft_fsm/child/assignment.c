@@ -219,7 +219,10 @@ static bool note_outcomes(struct state *state, const struct child_record *child,
                           const Brood__ChildStatus *status)
 {
     if (status == NULL) return false;
-    if (status->reloaded_index > child->assigned->reloaded_index) {
+    bool has_result = status->reloaded_index > child->assigned->reloaded_index ||
+                      (status->reload_trouble != NULL &&
+                       g_strcmp0(status->reload_trouble, child->assigned->reload_error) != 0);
+    if (has_result) {
         const char *error = status->reload_trouble;
         state_note_child(state, child, error != NULL ? "reload_failed" : "reloaded",
                          error != NULL ? error : "");
@@ -424,6 +427,7 @@ static bool is_unchanged(const struct child_record *child, const Brood__ChildSta
            child->assigned->checked_index == status->checked_index &&
            child->rare->restart_at_ms == status->restart_at && child->failure == status->failure &&
            child->assigned->reloaded_index == status->reloaded_index &&
+           child->assigned->reloading == status->reloading &&
            g_strcmp0(child->reported_reason, status->reason != NULL ? status->reason : "") == 0 &&
            (status->last_exit == NULL || child->exit_at_ms == status->last_exit->at) &&
            g_strcmp0(child->assigned->status_text, status->status_text) == 0 &&

@@ -2,6 +2,7 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/availability.h"
+#include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 
 /* The replicas of one service, or the members of one group. */
@@ -48,8 +49,9 @@ static enum absence absence_of(const struct budget *budget, const struct child_r
                                bool is_service)
 {
     if (delays_other_moves(budget, peer)) return ABSENCE_COUNTS;
-    if (child_serves(peer) || peer->rare->surge || is_surplus(budget->state, peer))
-        return ABSENCE_IGNORED;
+    if (peer->rare->surge || is_surplus(budget->state, peer)) return ABSENCE_IGNORED;
+    /* Nobody knows yet whether a reloading peer will go on serving. */
+    if (child_serves(peer)) return child_is_reloading(peer) ? ABSENCE_COUNTS : ABSENCE_IGNORED;
     if (child_is_missed(peer))
         return budget->judge != NULL ? budget->judge(peer, budget->data) : ABSENCE_COUNTS;
     /* A quorum also misses a member that was stopped on purpose. */

@@ -97,8 +97,8 @@ static bool check_move(const struct state *state, const struct child_record *chi
     return check_destination(&fit, to, fault);
 }
 
-static bool check_reload(const struct state *state, const struct child_record *child,
-                         struct fault *fault)
+bool child_check_can_reload(const struct state *state, const struct child_record *child,
+                            struct fault *fault)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     if (!spec_can_reload(spec))
@@ -109,7 +109,17 @@ static bool check_reload(const struct state *state, const struct child_record *c
     if (child->node != NULL && node_is_too_old(state_node(state, child->node), child->spec->level))
         return fault_set(fault, FAULT_CONFLICT, "", "cannot reload '%s': " REFUSAL_OLD_AGENT,
                          child->name);
-    if (child->state == BROOD__CHILD_STATE__RUNNING) return true;
+    return true;
+}
+
+static bool check_reload(const struct state *state, const struct child_record *child,
+                         struct fault *fault)
+{
+    if (!child_check_can_reload(state, child, fault)) return false;
+    /* A reload may be what repairs a child that its health check has marked unready. */
+    bool is_unready = child->state == BROOD__CHILD_STATE__STARTING &&
+                      child->failure == BROOD__CHILD_STATUS__FAILURE__HEALTH;
+    if (child->state == BROOD__CHILD_STATE__RUNNING || is_unready) return true;
     return fault_set(fault, FAULT_CONFLICT, "", "'%s' is not running: it is %s", child->name,
                      json_enum_name(&brood__child_state__descriptor, (int)child->state));
 }

@@ -16,5 +16,9 @@ bool child_request_apply(struct state *state, const struct child_record *old,
 /* Stops a child that has a node for a requested restart, without waiting for a surge replica. The
  * caller stores `next`. */
 void child_begin_restart(struct state *state, struct child_record *next);
+/* Whether the child's spec and its agent support a reload, whatever its state. Sets `fault` if not.
+ */
+bool child_check_can_reload(const struct state *state, const struct child_record *child,
+                            struct fault *fault);
 
 #endif

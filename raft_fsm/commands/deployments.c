@@ -85,10 +85,11 @@ static bool check_active(const Brood__Deployment *head, Brood__DeploymentRequest
     if (kind == REQUEST(PROMOTE) && !head->awaits_promotion)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "cannot promote %s: it is not waiting for promotion", head->id);
-    if (kind == REQUEST(ROLLBACK) && head->kind == DEPLOYMENT_KIND(RESTART))
+    if (kind == REQUEST(ROLLBACK) &&
+        (head->kind == DEPLOYMENT_KIND(RESTART) || head->kind == DEPLOYMENT_KIND(RELOAD)))
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "%s is a restart, which cannot be rolled back; it can be aborted",
-                         head->id);
+                         "%s is a %s, which cannot be rolled back; it can be aborted", head->id,
+                         head->kind == DEPLOYMENT_KIND(RELOAD) ? "reload" : "restart");
     return true;
 }
 

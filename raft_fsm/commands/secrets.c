@@ -26,7 +26,7 @@ static struct spec *stored_spec(const struct state *state, const Brood__ChildSpe
 {
     const struct change *change = state_change(state, requested->name);
     if (change != NULL && change->target != NULL && is_within_scope(requested, change->target) &&
-        change->deployment->head->kind != DEPLOYMENT_KIND(RESTART) &&
+        !deployment_keeps_specs(change->deployment) &&
         !(change_is_job(change) && change->deployment->head->rolling_back))
         return spec_ref(change->target);
     struct workload workload;

@@ -23,8 +23,7 @@
 
 static bool is_for_all_replicas(Brood__ServiceRequest__Kind kind)
 {
-    return kind == REQUEST(START) || kind == REQUEST(STOP) || kind == REQUEST(SIGNAL) ||
-           kind == REQUEST(RELOAD);
+    return kind == REQUEST(START) || kind == REQUEST(STOP) || kind == REQUEST(SIGNAL);
 }
 
 static Brood__ChildRequest request_for(const Brood__ServiceRequest *command, char *replica)
@@ -52,7 +51,7 @@ static GPtrArray *replica_names(const struct state *state, const char *service)
     return names;
 }
 
-/* A signal or a reload goes to the replicas that run, and is refused only if it reaches none. */
+/* A signal or a reload is refused only if no replica can receive it. */
 static bool check_reaches_any(const struct state *state, const Brood__ServiceRequest *command,
                               struct fault *fault)
 {
@@ -114,6 +113,12 @@ static void intent_clear(struct intent *intent)
     spec_unref(intent->target);
 }
 
+static const char *verb_of(Brood__Deployment__Kind kind)
+{
+    if (kind == DEPLOYMENT_KIND(RELOAD)) return "reload";
+    return kind == DEPLOYMENT_KIND(RESTART) ? "restart" : "change secrets of";
+}
+
 static bool plan_deployment(const struct state *state, const struct workload *workload,
                             const Brood__ServiceRequest *command, Brood__Deployment__Kind kind,
                             struct intent *intent, struct fault *fault)
@@ -122,12 +127,9 @@ static bool plan_deployment(const struct state *state, const struct workload *wo
     struct deployment *draft = intent->draft = workload_draft(state, workload, kind, command->pace);
     draft->changes[0].target = spec_ref(intent->target);
     draft->changes[0].count = intent->count;
-    draft->head->message =
-        kind == DEPLOYMENT_KIND(SCALE)
-            ? g_strdup_printf("scale '%s' to %d", workload->name, intent->count)
-            : g_strdup_printf("%s '%s'",
-                              kind == DEPLOYMENT_KIND(RESTART) ? "restart" : "change secrets of",
-                              workload->name);
+    draft->head->message = kind == DEPLOYMENT_KIND(SCALE)
+                               ? g_strdup_printf("scale '%s' to %d", workload->name, intent->count)
+                               : g_strdup_printf("%s '%s'", verb_of(kind), workload->name);
     return true;
 }
 
@@ -213,7 +215,7 @@ static bool plan_restart(const struct state *state, const struct workload *workl
                          struct fault *fault)
 {
     const struct change *change = state_change(state, workload->name);
-    if (change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(RESTART) &&
+    if (change != NULL && !deployment_keeps_specs(change->deployment) &&
         !deployment_only_watches(change->deployment) &&
         change->deployment->head->kind != DEPLOYMENT_KIND(SCALE))
         return fault_set(fault, FAULT_CONFLICT, "",
@@ -230,6 +232,30 @@ static bool plan_restart(const struct state *state, const struct workload *workl
     intent->count = workload->count;
     return check_stays(workload, change, fault) &&
            plan_deployment(state, workload, command, DEPLOYMENT_KIND(RESTART), intent, fault);
+}
+
+/* A reload does not supersede a restart, which would leave some of the old processes running. */
+static bool plan_reload(const struct state *state, const struct workload *workload,
+                        const Brood__ServiceRequest *command, struct intent *intent,
+                        struct fault *fault)
+{
+    const struct change *change = state_change(state, workload->name);
+    if (change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(RELOAD) &&
+        change->deployment->head->kind != DEPLOYMENT_KIND(SCALE) &&
+        !deployment_only_watches(change->deployment))
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "'%s' is being deployed by %s: wait for that deployment, or abort it",
+                         workload->name, change->deployment->head->id);
+    if (spec_is_job(workload->newest.spec))
+        return fault_set(
+            fault, FAULT_CONFLICT, "",
+            "'%s' is a job, so it has no rolling reload; reload its children individually",
+            workload->name);
+    if (!check_stays(workload, change, fault)) return false;
+    if (!check_reaches_any(state, command, fault)) return false;
+    intent->target = spec_ref(workload->newest.spec);
+    intent->count = workload->count;
+    return plan_deployment(state, workload, command, DEPLOYMENT_KIND(RELOAD), intent, fault);
 }
 
 /* The template with the request's secrets; NULL with a fault. */
@@ -275,7 +301,7 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
     const struct change *change = state_change(state, workload->name);
     if (!check_stays(workload, change, fault)) return false;
     g_auto(generation_scope) latest = generation_latest(&workload->newest);
-    bool is_changing = change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(RESTART);
+    bool is_changing = change != NULL && !deployment_keeps_specs(change->deployment);
     const struct spec *stored = is_changing ? change->target : latest.spec;
     intent->target = with_secrets(state, stored, command->spec, fault);
     intent->count = workload->count;
@@ -286,7 +312,7 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
     /* A first release could not roll the secret back. */
     if (change != NULL && !deployment_only_watches(change->deployment) &&
         change->deployment->head->kind != DEPLOYMENT_KIND(SCALE) &&
-        change->deployment->head->kind != DEPLOYMENT_KIND(RESTART)) {
+        !deployment_keeps_specs(change->deployment)) {
         intent->change = change;
         return check_can_amend(workload, intent, fault);
     }
@@ -369,6 +395,7 @@ static bool check(const struct state *state, const Brood__ServiceRequest *comman
     case REQUEST(REMOVE): return command->purge || check_removal_room(state, command->name, fault);
     case REQUEST(SCALE): return plan_scale(state, &workload, command, intent, fault);
     case REQUEST(RESTART): return plan_restart(state, &workload, command, intent, fault);
+    case REQUEST(RELOAD): return plan_reload(state, &workload, command, intent, fault);
     case REQUEST(SECRETS): return plan_secrets(state, &workload, command, intent, fault);
     case REQUEST(ROLLBACK): return plan_rollback(state, command, intent, fault);
     default: return check_reaches_any(state, command, fault);

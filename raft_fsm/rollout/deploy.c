@@ -242,7 +242,7 @@ void change_put_service(struct state *state, const struct change *change)
         child_pending_revision(child) != 0 || state_service(state, change->name) != NULL;
     if (child->deployed || kind == DEPLOYMENT_KIND(APPLY))
         child_put_policy(state, change->name, settings.update, settings.start_first);
-    if (is_behind && kind != DEPLOYMENT_KIND(RESTART))
+    if (is_behind && !deployment_keeps_specs(change->deployment))
         child_put_revision(state, change->name, &settings);
 }
 
@@ -511,7 +511,7 @@ uint64_t deployment_of_manifest(struct state *state, const Brood__ApplyManifest 
     /* Include the unchanged names too: another release may be about to change them. */
     for (size_t i = 0; i < command->n_children; i++) {
         const struct deployment *holder = holder_of(state, command->children[i]->name);
-        if (holder != NULL && holder != same && holder->head->kind != DEPLOYMENT_KIND(RESTART))
+        if (holder != NULL && holder != same && !deployment_keeps_specs(holder))
             g_array_append_val(rivals, holder->head->create_index);
     }
     if (rivals->len == 0 && same != NULL && covers(state, same, draft, plan)) {

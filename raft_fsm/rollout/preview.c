@@ -39,6 +39,10 @@ void change_preview(const struct state *state, const struct change *change,
     message_autofree Brood__ChildSpec *target = spec_unpack(change->target);
     step->privileged_field = g_strdup(spec_privileged_field(target));
     if (exists) plan_step_set_specs(step, now.newest.spec, change->target);
+    if (kind == DEPLOYMENT_KIND(RELOAD)) {
+        MESSAGE_SET(step, reloads, true);
+        return;
+    }
     step->restarts = kind == DEPLOYMENT_KIND(RESTART) ||
                      (kind != DEPLOYMENT_KIND(SCALE) && restarts_any(state, change));
 }

@@ -24,6 +24,7 @@
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/step_index.h"
@@ -148,8 +149,7 @@ static char *failure_of(const struct child_record *child)
 static bool reload_has_failed(const struct step *step, const struct child_record *child)
 {
     const Brood__Deployment *head = step->change->deployment->head;
-    return child->assigned->reload_error != NULL &&
-           child->assigned->reloaded_index == child->assigned->reload_index &&
+    return child_reload_error(child) != NULL &&
            child->assigned->reload_index >= head->create_index && !head->rolling_back;
 }
 
@@ -202,8 +202,11 @@ static void judge(struct state *state, struct step *step)
     }
     bool given_up = (child->state == BROOD__CHILD_STATE__FAILED || has_quit(state, step, child)) &&
                     child->desired == BROOD__DESIRED__DESIRED_RUNNING;
-    if (given_up || prefetch_has_failed(child) ||
-        step->failures >= step->change->update->max_failures) {
+    bool reloads = step->action == STEP_ACTION(RELOAD);
+    uint32_t max_failures = reloads ? 1 : step->change->update->max_failures;
+    if (reload_has_failed(step, child)) {
+        step_fail(state, step, child, child_reload_error(child));
+    } else if (given_up || prefetch_has_failed(child) || step->failures >= max_failures) {
         g_autofree char *reason = failure_of(child);
         step_fail(state, step, child, reason);
     } else if (step->state != STEP(DONE) && change_has_stopped_job(step->change, child)) {
@@ -211,10 +214,7 @@ static void judge(struct state *state, struct step *step)
             "the job is stopped and has not completed; run 'brood start %s' to start it",
             child->name);
         step_fail(state, step, NULL, reason);
-    } else if (reload_has_failed(step, child)) {
-        step_fail(state, step, child, child->assigned->reload_error);
-    } else if (step->state == STEP(STARTING) &&
-               child->assigned->reloaded_index >= child->assigned->reload_index) {
+    } else if (step->state == STEP(STARTING)) {
         judge_starting(state, step, child);
     }
 }
@@ -261,11 +261,26 @@ static void retry(struct state *state, const struct step *step)
     }
     bool is_down = child->state == BROOD__CHILD_STATE__FAILED ||
                    child->state == BROOD__CHILD_STATE__BACKOFF || has_quit(state, step, child);
-    bool is_stale = child->assigned->reload_error != NULL &&
-                    child->assigned->reloaded_index == child->assigned->reload_index;
+    bool is_stale = child_reload_error(child) != NULL;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->spec->scheduled) return;
     if (is_down) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
     else if (is_stale) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
+}
+
+/* A starting process may have read the old files, so its agent reloads it once it is ready. */
+static void begin_reload(struct state *state, struct step *step, const struct child_record *child)
+{
+    struct fault fault;
+    if (child->node == NULL || child->want_down || child->state == BROOD__CHILD_STATE__BACKOFF) {
+        retry(state, step);
+    } else if (!child_check_can_reload(state, child, &fault)) {
+        step_fail(state, step, NULL, fault.detail);
+    } else {
+        Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
+        request.kind = BROOD__CHILD_REQUEST__KIND__RELOAD;
+        g_autoptr(child_scope) kept = child_ref(child);
+        child_request_apply(state, kept, &request);
+    }
 }
 
 static void create_child(struct state *state, const struct step *step)
@@ -288,7 +303,8 @@ static void create_child(struct state *state, const struct step *step)
     if (change->target->service != NULL && change->count == COUNT_PER_NODE)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);
     Brood__Deployment__Kind kind = change->deployment->head->kind;
-    bool keeps_revisions = kind == DEPLOYMENT_KIND(SCALE) || kind == DEPLOYMENT_KIND(RESTART);
+    bool keeps_revisions =
+        kind == DEPLOYMENT_KIND(SCALE) || deployment_keeps_specs(change->deployment);
     const struct child_record *model =
         keeps_revisions && service != NULL ? trial_find_proven_replica(state, service) : NULL;
     if (model != NULL) origin.revision = model->lineage.revision;
@@ -351,6 +367,8 @@ static void step_begin(struct state *state, struct step *step)
         step->failures = 0; /* the removal of a move's surge replica is not a failure */
     } else if (child == NULL || child->removing) {
         create_child(state, step);
+    } else if (step->action == STEP_ACTION(RELOAD)) {
+        begin_reload(state, step, child);
     } else if (step->action != STEP_ACTION(NONE) && child_risks_downgrade(child) &&
                !deployment_confirms_specs(state, step->change->deployment)) {
         step_fail(state, step, NULL, REASON_DOWNGRADE);
@@ -473,7 +491,7 @@ static void record_outcome(struct state *state, const struct deployment *deploym
 {
     Brood__Deployment__Kind kind = deployment->head->kind;
     if (end == DEPLOYMENT(ABORTED) || kind == DEPLOYMENT_KIND(SCALE) ||
-        kind == DEPLOYMENT_KIND(RESTART))
+        deployment_keeps_specs(deployment))
         return;
     EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
         if (!change->unchanged && has_run_well(state, change) && !change_starts_no_run(change))
@@ -696,7 +714,7 @@ static void handle_failure(struct state *state, struct deployment *deployment, b
         last_failure(head, returns ? "the rollback has stopped, because " : "");
     Brood__UpdatePolicy__OnFailure on_failure = failure_action(deployment);
     bool has_no_way_back =
-        returns || (head->kind == DEPLOYMENT_KIND(RESTART) && on_failure != ON_FAILURE(PAUSE));
+        returns || (deployment_keeps_specs(deployment) && on_failure != ON_FAILURE(PAUSE));
     if (has_no_way_back || (on_failure == ON_FAILURE(CONTINUE) && !has_open_steps)) {
         rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
     } else if (on_failure == ON_FAILURE(ROLLBACK)) {

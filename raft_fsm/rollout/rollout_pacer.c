@@ -288,6 +288,7 @@ static bool needs_new_process(struct tally *tally, const struct step *step,
                               const struct child_record *child)
 {
     if (step->action == STEP_ACTION(RESTART)) return true;
+    if (step->action == STEP_ACTION(RELOAD)) return false;
     const struct spec *assigned = child_assigned_spec(child);
     if (assigned == tally->compared) return tally->needs_new_process;
     message_autofree Brood__ChildSpec *now = spec_unpack(assigned);
@@ -302,6 +303,7 @@ bool step_needs_surge(const struct state *state, const struct step *step,
                       const struct child_record *child)
 {
     const struct change *change = step->change;
+    if (step->action == STEP_ACTION(RELOAD)) return false;
     if (change->rule == NULL || !change->rule->start_first || step->surge != SURGE_NONE ||
         step_target(step) == NULL || !child_serves(child) ||
         (step->action == STEP_ACTION(NONE) && child->prefetch == NULL))
@@ -533,6 +535,7 @@ static struct decision check_canaries(const struct pacer *pacer, const struct st
 static bool stops_child(const struct step *step, const struct child_record *child)
 {
     if (!step->disrupts || child == NULL) return false;
+    if (step->action == STEP_ACTION(RELOAD)) return true; /* it may not survive */
     if (step->action == STEP_ACTION(RESTART) || child_runs_lost_spec(child)) return true;
     return !spec_equal(child_assigned_spec(child), step->change->target);
 }

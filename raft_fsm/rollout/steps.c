@@ -74,6 +74,12 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
                          stray->live->spec_digest != spec_digest(change->target);
         return !change_starts_no_run(change);
     }
+    if (deployment->head->kind == DEPLOYMENT_KIND(RELOAD)) {
+        step->action = STEP_ACTION(RELOAD);
+        step->disrupts = true;
+        return child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+               child->state != BROOD__CHILD_STATE__COMPLETED;
+    }
     if (deployment->head->kind == DEPLOYMENT_KIND(RESTART)) {
         step->action = STEP_ACTION(RESTART);
         step->disrupts = true;

@@ -120,6 +120,12 @@ struct deployment {
 struct spec *step_target(const struct step *step);
 /* Whether `spec` is the step's target, and has yet to prove that it works. */
 bool step_is_testing(const struct step *step, const struct spec *spec);
+/* Whether it is a restart or a reload. These change no spec, so there is nothing to roll back. */
+static inline bool deployment_keeps_specs(const struct deployment *deployment)
+{
+    Brood__Deployment__Kind kind = deployment->head->kind;
+    return kind == DEPLOYMENT_KIND(RESTART) || kind == DEPLOYMENT_KIND(RELOAD);
+}
 /* Whether the step updates, restarts or watches a worker. */
 bool step_is_of_worker(const struct step *step);
 /* Whether the child `name` was given the change's target ahead of the promotion. */

@@ -8,6 +8,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/history.h"
+#include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/waiting_moves.h"
 #include "raft_fsm/store/worker_health.h"
@@ -280,6 +281,7 @@ void child_copy_status(struct child_record *child, const Brood__ChildStatus *sta
     string_set(&child->assigned->user, status->user);
     string_set(&child->assigned->last_failure, status->last_failure);
     child->assigned->reloaded_index = status->reloaded_index;
+    child->assigned->reloading = status->reloading;
     string_set(&child->assigned->reload_error, status->reload_trouble);
     child->assigned->checked_index = status->checked_index;
     child->unkillable = status->unkillable;
@@ -384,7 +386,8 @@ bool child_serves(const struct child_record *child)
 
 bool child_is_up(const struct child_record *child)
 {
-    return child_serves(child) && child->assigned_generation == child->generation;
+    return child_serves(child) && child->assigned_generation == child->generation &&
+           !child_is_reloading(child);
 }
 
 bool child_is_missed(const struct child_record *child)

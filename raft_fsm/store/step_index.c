@@ -41,7 +41,7 @@ static bool stops_replica(const struct step *step, const struct child_record *ch
 {
     if (!step->disrupts || child->is_worker) return false;
     if (g_strcmp0(child->spec->service, step->change->name) != 0) return false;
-    return step->action == STEP_ACTION(RESTART) ||
+    return step->action == STEP_ACTION(RESTART) || step->action == STEP_ACTION(RELOAD) ||
            !spec_equal(child_assigned_spec(child), step->change->target);
 }
 

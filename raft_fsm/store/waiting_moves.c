@@ -1,6 +1,7 @@
 #include "raft_fsm/store/waiting_moves.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
@@ -115,6 +116,7 @@ static void touch_peers(struct waiting_moves *moves, const struct child_record *
 static bool is_same_to_peers(const struct child_record *a, const struct child_record *b)
 {
     return a->state == b->state && child_serves(a) == child_serves(b) &&
+           child_is_reloading(a) == child_is_reloading(b) &&
            child_is_missed(a) == child_is_missed(b) && spec_equal(a->spec, b->spec) &&
            a->assigned->move_surges == b->assigned->move_surges &&
            a->rare->n_joined == b->rare->n_joined;

@@ -90,6 +90,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_ROLLOUT_UNPLACED] = "rollout waited for a node",
     [COVERED_DRAIN_UNPLACED] = "drain waited for a node",
     [COVERED_HALTED] = "rollout paused by lost nodes",
+    [COVERED_RELOADED] = "replicas reloaded by a rollout",
     [COVERED_ROLLED_OUT] = "rollout succeeded",
     [COVERED_ROLLED_BACK] = "rollout taken back",
     [COVERED_SUPERSEDED] = "rollout superseded",

@@ -3,6 +3,7 @@
 #include "tests/simulation/kernel_internal.h"
 #include "tests/simulation/process_behaviour.h"
 #include "tests/simulation/programs.h"
+#include "tests/simulation/rollout_checks.h"
 #include "tests/simulation/scheduled_jobs.h"
 
 static bool crashes_stopped;
@@ -273,6 +274,10 @@ int kernel_signal(void *data, int pid, int number)
     }
     if (number == SIGKILL) {
         kernel_kill_soon(kernel, task);
+    } else if (number == SIGHUP) {
+        bool is_fatal = pid % 5 == 0;
+        if (is_fatal) end_task_in(kernel, task, 100 * MILLISECOND, 0, 0);
+        else rollout_checks_reloaded(task->name);
     } else if (number == SIGTERM || number == SIGINT) {
         struct process_behaviour behaviour =
             process_behaviour(task->name, task->epoch, task->incarnation);

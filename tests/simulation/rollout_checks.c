@@ -21,6 +21,8 @@ static struct {
     GHashTable *ready;    /* "name/fencing token" → moment of its first report as running */
     GHashTable *releases; /* "service/create_index/revision" → its release */
     GHashTable *targets;  /* deployment's id → the release that was requested, if that is known */
+    GHashTable *begun;    /* deployment's id → moment of its creation */
+    GHashTable *reloaded; /* child's name → moment of its last successful reload */
     uint64_t calm_index;  /* later deployments must succeed */
 } checks;
 
@@ -32,6 +34,8 @@ void rollout_checks_open(void)
     checks.ready = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.releases = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.targets = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    checks.begun = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    checks.reloaded = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     trial_checks_open();
     checks.calm_index = UINT64_MAX;
 }
@@ -44,6 +48,8 @@ void rollout_checks_close(void)
     g_hash_table_unref(checks.ready);
     g_hash_table_unref(checks.releases);
     g_hash_table_unref(checks.targets);
+    g_hash_table_unref(checks.begun);
+    g_hash_table_unref(checks.reloaded);
     trial_checks_close();
 }
 
@@ -477,6 +483,28 @@ static moment ready_for(const struct child_record *child)
     return 0;
 }
 
+static void note_moment(GHashTable *moments, const char *key)
+{
+    moment now = world_now();
+    g_hash_table_insert(moments, g_strdup(key), g_memdup2(&now, sizeof now));
+}
+
+void rollout_checks_reloaded(const char *name)
+{
+    note_moment(checks.reloaded, name);
+}
+
+/* A process that is older than the request must have received the signal, and survived it. */
+static void check_reloaded(const struct step *step, const struct child_record *child)
+{
+    const moment *requested = g_hash_table_lookup(checks.begun, step->change->deployment->head->id);
+    if (requested == NULL || world_now() - ready_for(child) >= *requested) return;
+    const moment *reloaded = g_hash_table_lookup(checks.reloaded, step->name);
+    if (reloaded == NULL || *reloaded < *requested)
+        world_fail("%s has passed without a successful reload", step->name);
+    coverage_count(COVERED_RELOADED);
+}
+
 static void check_step(const struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
@@ -488,6 +516,7 @@ static void check_step(const struct state *state, const struct step *step)
     if (passes && step->action != STEP_ACTION(DELETE) &&
         (!has_process(state, child) || ready_for(child) < stable * 95 / 100))
         world_fail("%s has passed before it was ready for stable_ms", step->name);
+    if (passes && step->action == STEP_ACTION(RELOAD) && child != NULL) check_reloaded(step, child);
 }
 
 static void check_replica(const Brood__Deployment *head, const struct service_record *service,
@@ -495,7 +524,8 @@ static void check_replica(const Brood__Deployment *head, const struct service_re
 {
     if (is_beyond_count(service, replica))
         world_fail("%s has ended well, and %s is beyond the count", head->id, replica->name);
-    if (head->kind == DEPLOYMENT_KIND(SCALE)) return; /* it leaves the revisions as they are */
+    if (head->kind == DEPLOYMENT_KIND(SCALE) || head->kind == DEPLOYMENT_KIND(RELOAD))
+        return; /* it leaves the revisions as they are */
     /* A rollout does not wait for the process of a worker that its user has deleted, even if the
      * key is in use again. The new worker starts with the target. */
     if (service->count == COUNT_ON_DEMAND && replica->epoch < replica->create_index &&
@@ -580,6 +610,7 @@ static void check_deployment(const struct deployment *deployment, const struct e
     if (head->create_index == state_revision(state)) {
         for (size_t i = 0; i < deployment->change_count; i++)
             check_policy(state, &deployment->changes[i], entry->command);
+        note_moment(checks.begun, head->id);
         g_hash_table_insert(checks.targets, g_strdup(head->id),
                             GUINT_TO_POINTER(requested_release(state, entry->command)));
     }

@@ -26,5 +26,7 @@ void rollout_checks_before(const struct state *state);
 void rollout_checks_applied(const struct state *state, const Brood__Command *command);
 /* Every deployment that is made after this revision must succeed. */
 void rollout_checks_expect_success(uint64_t revision);
+/* The process of this child has received its reload signal, and will survive it. */
+void rollout_checks_reloaded(const char *name);
 
 #endif

@@ -88,6 +88,7 @@ static void append_entry(GString *text, const char *name, const char *count)
     bool fits_nowhere = rollouts.release_is_broken && rollouts.releases % 3 == 0;
     g_string_append_printf(text,
                            "{'name':'%s','count':%s,%s'shutdown_ms':1000,'channel':%s,"
+                           "'reload':{'signal':'SIGHUP','settle_ms':500},"
                            "'handoff_timeout_ms':1000,'command':['%s','%u']%s",
                            name, count, has_own ? "'update':{'stable_ms':1200}," : "",
                            rollouts.has_channel ? "true" : "false",
@@ -190,7 +191,7 @@ static Brood__Command *draw_service_request(const struct state *state)
     Brood__Pace *pace = draw_pace();
     if (service == NULL) return service_command(name, SERVICE_REQUEST(ROLLBACK), 0, pace);
     if (draw(16) == 0) return service_command(name, SERVICE_REQUEST(REMOVE), 0, pace);
-    switch (draw(6)) {
+    switch (draw(7)) {
     case 0:
     case 1:
         return service_command(SERVICE_COUNTED, SERVICE_REQUEST(SCALE),
@@ -198,6 +199,7 @@ static Brood__Command *draw_service_request(const struct state *state)
     case 2: return service_command(name, SERVICE_REQUEST(RESTART), 0, pace);
     case 3: return service_command(name, SERVICE_REQUEST(SECRETS), rollouts.requests, pace);
     case 4: return service_command(name, SERVICE_REQUEST(ROLLBACK), 0, pace);
+    case 5: return service_command(name, SERVICE_REQUEST(RELOAD), 0, pace);
     default:
         return service_command(name, SERVICE_REQUEST(ROLLBACK),
                                1 + draw((unsigned)service->revision), pace);

@@ -28,6 +28,10 @@ static void parse_line(struct notify_message *message, const char *line, size_t 
     static const char status[] = "STATUS=", extend[] = "EXTEND_TIMEOUT_USEC=", pid[] = "MAINPID=";
     g_autofree char *text = g_strndup(line, size);
     if (strcmp(text, "READY=1") == 0) message->ready = true;
+    if (strcmp(text, "RELOADING=1") == 0) {
+        message->reloading = true;
+        message->ready = false;
+    }
     if (strcmp(text, "STOPPING=1") == 0) message->stopping = true;
     if (strcmp(text, "WATCHDOG=1") == 0) message->alive = true;
     if (strcmp(text, "WATCHDOG=trigger") == 0) message->trigger = true;
@@ -63,6 +67,7 @@ void notify_message_merge(struct notify_message *message, const char *bytes, siz
 char *notify_message_format(const struct notify_message *message)
 {
     GString *text = g_string_new(NULL);
+    if (message->reloading) g_string_append(text, "RELOADING=1\n");
     if (message->ready) g_string_append(text, "READY=1\n");
     if (message->stopping) g_string_append(text, "STOPPING=1\n");
     if (message->alive) g_string_append(text, "WATCHDOG=1\n");

@@ -12,6 +12,7 @@
 
 struct notify_message {
     bool ready;                      /* READY=1 */
+    bool reloading;                  /* RELOADING=1; with `ready`, that came afterwards */
     bool stopping;                   /* STOPPING=1 */
     bool alive;                      /* WATCHDOG=1 */
     bool trigger;                    /* WATCHDOG=trigger: it asks to be treated as failed */

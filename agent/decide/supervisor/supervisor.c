@@ -127,6 +127,7 @@ static void step_timer(struct supervisor *supervisor)
         else if (child->state == CHILD_DELAYING) end_delay(supervisor, child);
         else if (child_time_limit_end_ms(child) <= supervisor->now_ms)
             reach_time_limit(supervisor, child);
+        else if (child->reload != NULL) supervisor_enter(supervisor, child, LIFE_CHANGED);
         else supervisor_enter(supervisor, child, LIFE_READY);
     }
 }
@@ -162,6 +163,8 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_READY:
     case EVENT_UNHEALTHY:
     case EVENT_STOP_ANNOUNCED:
+    case EVENT_RELOAD_ANNOUNCED:
+    case EVENT_READY_ANNOUNCED:
     case EVENT_UNREADY:
     case EVENT_HEALTH:
     case EVENT_AWAITS_HEALTH:
@@ -230,6 +233,10 @@ struct supervisor_watched supervisor_watched(const struct supervisor *supervisor
     watched.assignment = child->assignment;
     watched.status = child->status;
     if (child->state == CHILD_RUNNING) watched.watch = WATCH_HEALTH;
+    if (child->state == CHILD_RUNNING && child->reload != NULL) {
+        watched.watch = supervisor_reload_watch(child);
+        watched.started_ms = child->reload->since_ms;
+    }
     if (child->state == CHILD_STARTING && child->executed && child->passed_ms == 0 &&
         child_checks_readiness(child) &&
         child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__EXECUTING))

@@ -27,7 +27,9 @@ enum supervisor_event_kind {
     EVENT_READY,          /* it passed its readiness check; stable_ms starts now */
     EVENT_UNHEALTHY,      /* it failed a check, or its state was refused; `failure` */
     EVENT_STOP_ANNOUNCED, /* it has sent STOPPING=1 */
-    EVENT_UNREADY,        /* its readiness check keeps failing; `text` */
+    EVENT_RELOAD_ANNOUNCED, /* it has sent RELOADING=1 */
+    EVENT_READY_ANNOUNCED,  /* it has sent READY=1; this matters only in a reload */
+    EVENT_UNREADY,          /* its readiness check keeps failing; `text` */
     EVENT_HEALTH, /* its health check marks it unready because of `text`; NULL: it has recovered */
     EVENT_AWAITS_HEALTH, /* it passed its `ready` check, and its health check is next */
     EVENT_CHECKED,       /* it passed the health check of its assignment's check_index */
@@ -146,12 +148,14 @@ enum supervisor_watch {
     WATCH_QUIETLY,   /* it lives, but no check applies now */
     WATCH_READINESS, /* it was started: is it ready? */
     WATCH_HEALTH,    /* it runs: is it healthy? */
+    WATCH_RELOADING, /* it has announced a reload: does it finish in time? */
+    WATCH_RELOADED,  /* it should have reloaded: does it pass its probes? */
 };
 struct supervisor_watched {
     enum supervisor_watch watch;
     uint64_t epoch; /* of the process. This and the rest are unset for WATCH_NOTHING */
     uint32_t incarnation;
-    uint64_t started_ms;
+    uint64_t started_ms;                 /* of the process, or of the present stage of its reload */
     const Brood__Assignment *assignment; /* borrowed until the next step, as is `status` */
     const Brood__ChildStatus *status;
 };

@@ -32,6 +32,7 @@ void child_free(struct child *child)
     if (child == NULL) return;
     message_free(child->assignment);
     message_free(child->next);
+    message_free(child->reload);
     message_free(child->status);
     message_free(child->window);
     g_free(child->failing_why);
@@ -139,6 +140,7 @@ static void forget_checks(struct child *child)
     child->was_running = false;
     child->status->has_awaits_health = child->status->awaits_health = FALSE;
     child->announced_stop = false;
+    g_clear_pointer(&child->reload, message_free);
     g_clear_pointer(&child->unready_why, g_free);
     child->failing = BROOD__CHILD_STATUS__FAILURE__NONE;
     g_clear_pointer(&child->failing_why, g_free);
@@ -163,7 +165,8 @@ bool child_is_checked(const struct child *child)
 {
     bool has_runner = child->status != NULL && child->status->runner != NULL;
     return child->assignment != NULL &&
-           (child_checks_readiness(child) || child->unready_why != NULL || has_runner);
+           (child_checks_readiness(child) || child->unready_why != NULL || has_runner ||
+            child->reload != NULL);
 }
 
 bool child_awaits_reload(const struct child *child)
@@ -171,9 +174,9 @@ bool child_awaits_reload(const struct child *child)
     return child->assignment->reload_index > child->status->reloaded_index;
 }
 
-void child_note_reload(struct child *child, const char *error_text)
+void child_note_reload(struct child *child, uint64_t index, const char *error_text)
 {
-    MESSAGE_SET(child->status, reloaded_index, child->assignment->reload_index);
+    MESSAGE_SET(child->status, reloaded_index, index);
     g_free(child->status->reload_trouble);
     child->status->reload_trouble = g_strdup(error_text);
 }
@@ -186,9 +189,7 @@ bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage sta
 /* A new process reads its configuration anyway, so a pending reload counts as done. */
 static void reset_runner(struct child *child)
 {
-    bool was_requested = child->reload_requested == child->assignment->reload_index;
-    if (child_awaits_reload(child))
-        child_note_reload(child, was_requested ? "the process exited during the reload" : NULL);
+    if (child_awaits_reload(child)) child_note_reload(child, child->assignment->reload_index, NULL);
     g_clear_pointer(&child->status->runner, message_free);
     if (spec_needs_runner(child->assignment->spec))
         child->status->runner = message_new(&brood__runner_report__descriptor);
@@ -453,6 +454,7 @@ static void show_nothing(struct child *child)
     show_failure(child, BROOD__CHILD_STATUS__FAILURE__NONE);
     status->has_ended = status->ended = FALSE;
     status->has_unkillable = status->unkillable = FALSE;
+    status->has_reloading = status->reloading = child->reload != NULL;
     status->has_awaits_dependents = status->awaits_dependents = FALSE;
     status->has_limit_reached = status->limit_reached = FALSE;
     if (!child_state_is_alive(child->state)) {
@@ -528,6 +530,18 @@ static void show_starting(struct child *child)
     set_reason(child, status->runner->missing_data);
 }
 
+/* It stays in discovery until there is evidence that it does not serve. */
+static void show_reloading(struct child *child)
+{
+    const char *unready = child->reload->unready;
+    bool serves = unready == NULL;
+    show_state(child->status, serves ? BROOD__CHILD_STATE__RUNNING : BROOD__CHILD_STATE__STARTING);
+    child->status->ready = serves;
+    g_autofree char *reason =
+        serves ? NULL : g_strconcat("reloading, and not ready: ", unready, NULL);
+    set_reason(child, serves ? "reloading" : reason);
+}
+
 /* A process that has announced its stop, or is marked unready, is still supervised as a running
  * one. */
 static void show_running(struct child *child)
@@ -541,6 +555,10 @@ static void show_running(struct child *child)
         show_state(child->status, BROOD__CHILD_STATE__STARTING);
         show_failure(child, BROOD__CHILD_STATUS__FAILURE__HEALTH);
         set_reason(child, child->unready_why);
+        return;
+    }
+    if (child->reload != NULL) {
+        show_reloading(child);
         return;
     }
     show_state(child->status, serves ? BROOD__CHILD_STATE__RUNNING : BROOD__CHILD_STATE__STOPPING);
@@ -631,6 +649,7 @@ uint8_t *child_pack_record(const struct child *child, size_t *size)
     record.assignment = child->assignment;
     record.status = child->status;
     record.window = child->window;
+    record.reload = child->reload;
     record.has_retry_ms = child->state == CHILD_BACKOFF || child->state == CHILD_WAITING;
     record.retry_ms = child->retry_ms;
     record.has_failing = child->failing != BROOD__CHILD_STATUS__FAILURE__NONE;
@@ -683,6 +702,7 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     }
     if (same_boot) {
         child->passed_ms = record->passed_ms;
+        if (record->reload != NULL) child->reload = message_copy(&record->reload->base);
         child->delay_began_ms = record->delay_began_ms;
         if (record->has_stop_by_ms) child->stop_by_ms = record->stop_by_ms;
         child->retry_ms = record->retry_ms;

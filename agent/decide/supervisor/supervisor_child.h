@@ -17,6 +17,7 @@ struct child {
     Brood__Assignment *next;       /* while disowned: the assignment that replaces it */
     uint32_t next_incarnation;     /* number of earlier starts of `next` */
     Brood__ChildStatus *status;    /* what is reported */
+    Brood__ReloadProgress *reload; /* NULL: no reload is in progress */
     uint64_t live_epoch;           /* of the process, also when it is disowned */
     uint32_t live_incarnation;
     bool executed;
@@ -78,8 +79,8 @@ bool child_has_conflict_response(const struct child *child);
 bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage stage);
 /* Does its assignment request a reload that has not been done? */
 bool child_awaits_reload(const struct child *child);
-/* Records that reload as done. `error_text` is copied; NULL if it succeeded. */
-void child_note_reload(struct child *child, const char *error_text);
+/* Records the result of the reload `index`. `error_text` is copied; NULL if it succeeded. */
+void child_note_reload(struct child *child, uint64_t index, const char *error_text);
 /* The warden sees only the runner's exit. This adds what the runner has reported about the program.
  * The result borrows from `child`. */
 struct child_exit child_exit_of_program(const struct child *child, const struct child_exit *exit);

@@ -150,7 +150,9 @@ static enum life_event decide_after_check(struct supervisor *supervisor, struct 
  * A child with neither is ready once it is executed. A job's result is its exit code. */
 static bool has_exited_before_ready(const struct supervisor *supervisor, const struct child *child)
 {
-    if (child->was_running || assignment_is_temporary(child->assignment)) return false;
+    if (assignment_is_temporary(child->assignment)) return false;
+    if (child->reload != NULL) return true; /* it had to become ready again */
+    if (child->was_running) return false;
     if (child_checks_readiness(child) && child->passed_ms == 0) return true;
     const Brood__Ready *ready = child->assignment->spec->ready;
     if (ready == NULL || ready->stable_ms == 0) return false;

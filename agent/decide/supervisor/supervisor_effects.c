@@ -27,6 +27,15 @@ struct supervisor_effect *supervisor_add_effect(struct supervisor *supervisor,
     return &g_array_index(items, struct supervisor_effect, items->len - 1);
 }
 
+void supervisor_request_runner(struct supervisor *supervisor, const struct child *child,
+                               enum runner_request request, int32_t value)
+{
+    struct supervisor_effect *effect =
+        supervisor_add_effect(supervisor, child, EFFECT_RUNNER_REQUEST);
+    effect->request = request;
+    effect->value = value;
+}
+
 void supervisor_save_and_report(struct supervisor *supervisor, const struct child *child)
 {
     supervisor_add_effect(supervisor, child, EFFECT_SAVE);

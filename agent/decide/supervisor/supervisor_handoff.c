@@ -38,6 +38,7 @@ bool supervisor_admits_calls(const struct supervisor *supervisor, const char *na
 {
     const struct child *child = g_tree_lookup(supervisor->children, name);
     if (child == NULL || !is_ready(child) || child->conflict || child->announced_stop) return false;
+    if (child->reload != NULL && child->reload->unready != NULL) return false;
     if (awaits_conflict_state(child)) return false;
     if (child->handoff_requested != 0 || child->status->handoff != NULL) return false;
     return child->delay_began_ms == 0 || supervisor->now_ms < child_delay_end_ms(child);

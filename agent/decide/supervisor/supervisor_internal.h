@@ -40,6 +40,9 @@ struct supervisor {
 struct supervisor_effect *supervisor_add_effect(struct supervisor *supervisor,
                                                 const struct child *child,
                                                 enum supervisor_effect_kind kind);
+/* A runner ignores a repeated request, so a new agent simply sends it again. */
+void supervisor_request_runner(struct supervisor *supervisor, const struct child *child,
+                               enum runner_request request, int32_t value);
 void supervisor_save_and_report(struct supervisor *supervisor, const struct child *child);
 /* Both set `error` and return false. */
 bool supervisor_stale(GError **error, const char *name, const char *why);
@@ -64,6 +67,21 @@ bool supervisor_step_conflict_response(struct supervisor *supervisor,
                                        const struct supervisor_event *event, GError **error);
 bool supervisor_step_conflict_delivered(struct supervisor *supervisor,
                                         const struct supervisor_event *event, GError **error);
+
+/* supervisor_reload.c */
+/* Begins, advances or ends the child's reload. Call it in every transition, once the new state is
+ * set. Returns true if a running child must be saved and reported. */
+bool supervisor_follow_reload(struct supervisor *supervisor, struct child *child);
+/* Records what a notification or a check result means for a reload. Returns true if it has changed
+ * anything; a transition must then follow. */
+bool supervisor_note_reload_event(const struct supervisor *supervisor, struct child *child,
+                                  const struct supervisor_event *event);
+/* Continues the reload, if any, that a previous agent has recorded. */
+void supervisor_adopt_reload(const struct supervisor *supervisor, struct child *child);
+/* When the child's reload advances without an event, or NO_DEADLINE. */
+uint64_t supervisor_reload_deadline_ms(const struct child *child);
+/* The checks that apply to a child whose reload is in progress. */
+enum supervisor_watch supervisor_reload_watch(const struct child *child);
 
 /* supervisor_transition.c */
 /* A child in state CHILD_NEW, owned by the supervisor. */

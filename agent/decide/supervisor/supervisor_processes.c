@@ -163,7 +163,7 @@ static bool step_runner(struct supervisor *supervisor, struct child *child,
 
 static void step_stop_announced(struct supervisor *supervisor, struct child *child)
 {
-    if (child->state != CHILD_RUNNING || child->announced_stop) return;
+    if (child->state != CHILD_RUNNING || child->announced_stop || child->reload != NULL) return;
     child->announced_stop = true;
     child_show(child, supervisor->now_ms, supervisor->wall_ms);
     supervisor_add_effect(supervisor, child, EFFECT_REPORT);
@@ -217,6 +217,12 @@ bool supervisor_step_process(struct supervisor *supervisor, const struct supervi
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL || !child_state_is_alive(child->state) || !is_same(child, event))
         return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "process not found");
+    bool affects_reload = supervisor_note_reload_event(supervisor, child, event);
+    if (affects_reload) {
+        supervisor_enter(supervisor, child, LIFE_CHANGED);
+        supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+        return true;
+    }
     switch (event->kind) {
     case EVENT_STARTED: return step_started(supervisor, child, event, error);
     case EVENT_NOT_STARTED: return step_not_started(supervisor, child, event, error);
@@ -224,6 +230,8 @@ bool supervisor_step_process(struct supervisor *supervisor, const struct supervi
     case EVENT_READY: return step_ready(supervisor, child, event, error);
     case EVENT_UNHEALTHY: return step_unhealthy(supervisor, child, event, error);
     case EVENT_STOP_ANNOUNCED: step_stop_announced(supervisor, child); return true;
+    case EVENT_RELOAD_ANNOUNCED:
+    case EVENT_READY_ANNOUNCED: return true;
     case EVENT_HEALTH: step_health(supervisor, child, event->text); return true;
     case EVENT_AWAITS_HEALTH: step_awaits_health(supervisor, child); return true;
     case EVENT_CHECKED: step_checked(supervisor, child); return true;
@@ -327,7 +335,8 @@ bool supervisor_step_alive(struct supervisor *supervisor, const struct superviso
                          event->stopping ? LIFE_ADOPT_STOPPING : LIFE_ADOPT_STOP);
     } else if (event->executed && child->failing != BROOD__CHILD_STATUS__FAILURE__NONE) {
         supervisor_enter(supervisor, child, LIFE_ADOPT_UNHEALTHY);
-    } else if (event->executed && (ready || child->unready_why != NULL)) {
+    } else if (event->executed && (ready || child->unready_why != NULL || child->reload != NULL)) {
+        supervisor_adopt_reload(supervisor, child);
         supervisor_enter(supervisor, child, LIFE_ADOPT_RUNNING);
     } else {
         supervisor_enter(supervisor, child, LIFE_ADOPT_STARTING);

@@ -92,35 +92,10 @@ static void act(struct supervisor *supervisor, struct child *child, unsigned act
     if ((actions & ACTION_REPORT) != 0) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
 }
 
-/* A runner ignores a repeated request, so a new agent simply sends it again. */
-static void request_runner(struct supervisor *supervisor, const struct child *child,
-                           enum runner_request request, int32_t value)
+static uint64_t running_deadline_ms(const struct child *child)
 {
-    struct supervisor_effect *effect =
-        supervisor_add_effect(supervisor, child, EFFECT_RUNNER_REQUEST);
-    effect->request = request;
-    effect->value = value;
-}
-
-static void follow_reload(struct supervisor *supervisor, struct child *child)
-{
-    if (child->state != CHILD_RUNNING || !child_awaits_reload(child)) return;
-    const Brood__Reload *reload = spec_reload(child->assignment->spec);
-    const Brood__RunnerReport *runner = reload->n_commands > 0 ? child->status->runner : NULL;
-    uint64_t index = child->assignment->reload_index;
-    int32_t number = (int32_t)(index % INT32_MAX) + 1; /* fits in a signal's value, and is not 0 */
-    if (runner != NULL && runner->reloaded != (uint32_t)number) {
-        if (child->reload_requested != index)
-            request_runner(supervisor, child, RUNNER_RELOAD, number);
-        child->reload_requested = index;
-        return;
-    }
-    child_note_reload(child, runner != NULL ? runner->reload_trouble : NULL);
-    /* Signal before saving: if the agent dies in between, two reloads are better than none. */
-    if (child->status->reload_trouble == NULL && reload->signal != NULL)
-        supervisor_add_effect(supervisor, child, EFFECT_SIGNAL)->signal =
-            signal_from_name(reload->signal);
-    supervisor_save_and_report(supervisor, child);
+    uint64_t stop_ms = MIN(child_time_limit_end_ms(child), supervisor_stop_step_ms(child));
+    return MIN(stop_ms, supervisor_reload_deadline_ms(child));
 }
 
 void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event)
@@ -144,7 +119,9 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
     if (child->state == CHILD_BACKOFF) supervisor_set_deadline(supervisor, child, child->retry_ms);
     else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
         supervisor_set_deadline(supervisor, child, NO_DEADLINE);
-    act(supervisor, child, rule->actions);
+    /* Signal before saving: if the agent dies in between, two reloads are better than none. */
+    bool has_advanced = supervisor_follow_reload(supervisor, child);
+    act(supervisor, child, rule->actions | (has_advanced ? ACTION_SAVE | ACTION_REPORT : 0));
     bool lives = was_alive || child_state_is_alive(child->state);
     bool checked = child_is_checked(child);
     if (lives && (checked || child->watched))
@@ -154,9 +131,7 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
     if (child->state == CHILD_DELAYING)
         supervisor_set_deadline(supervisor, child, supervisor_stop_step_ms(child));
     else if (child->state == CHILD_RUNNING)
-        supervisor_set_deadline(
-            supervisor, child, MIN(child_time_limit_end_ms(child), supervisor_stop_step_ms(child)));
-    follow_reload(supervisor, child);
+        supervisor_set_deadline(supervisor, child, running_deadline_ms(child));
     if (child->state == CHILD_GONE) remove_child(supervisor, child);
 }
 
@@ -192,7 +167,7 @@ static bool await_runner(struct supervisor *supervisor, struct child *child)
     /* The health check may depend on the after_start commands. */
     bool may_run_hooks = child->passed_ms != 0 || child->status->awaits_health;
     if (runner->stage == BROOD__RUNNER_REPORT__STAGE__EXECUTING && may_run_hooks)
-        request_runner(supervisor, child, RUNNER_READY, 0);
+        supervisor_request_runner(supervisor, child, RUNNER_READY, 0);
     return runner->stage != BROOD__RUNNER_REPORT__STAGE__STARTED;
 }
 

@@ -9,6 +9,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/waiting_moves.h"
 #include <string.h>
@@ -103,6 +104,32 @@ void judge_surge_wait(struct judgement *judgement, const struct child_record *ch
     else judgement_find(judgement, OUTCOME(PENDING), 0, "%s", wait->str);
 }
 
+static void judge_reloaded(struct judgement *judgement, const struct child_record *child)
+{
+    if (child_is_reloading(child)) {
+        /* The timeouts of its commands and of its readiness check limit the reload. */
+        judgement->verdict->bounded |=
+            child->assigned->reloading && child->state != CHILD_STATE(UNKNOWN);
+        judgement_find(judgement, OUTCOME(PENDING), 0, "%s: the reload is still pending",
+                       child->name);
+    } else if (child->assigned->reload_index == 0) {
+        judgement_find(judgement, OUTCOME(FAILED), 0, "%s: exited during the reload", child->name);
+    } else if (child_reload_error(child) != NULL) {
+        judgement_find(judgement, OUTCOME(FAILED), 0, "%s: %s", child->name,
+                       child_reload_error(child));
+    } else if (child->state != CHILD_STATE(RUNNING)) {
+        find_waiting(judgement, child); /* a new process has taken the place of the reload */
+    }
+}
+
+/* Whether the awaited request has changed the config_version, and that reload has not succeeded. */
+static bool owes_reload(const struct judgement *judgement, const struct child_record *child)
+{
+    uint64_t index = child->assigned->reload_index;
+    if (index == 0 || index != judgement->expected->since) return false;
+    return child_is_reloading(child) || child_reload_error(child) != NULL;
+}
+
 static void judge_running(struct judgement *judgement, const struct child_record *child,
                           enum goal goal)
 {
@@ -120,6 +147,8 @@ static void judge_running(struct judgement *judgement, const struct child_record
         return; /* its schedule is what runs */
     } else if (child->prefetch != NULL && goal != GOAL_READY) {
         find(judgement, child, child->prefetch->error != NULL ? OUTCOME(FAILED) : OUTCOME(PENDING));
+    } else if (goal == GOAL_RUNNING && owes_reload(judgement, child)) {
+        judge_reloaded(judgement, child);
     } else if (child->state != CHILD_STATE(RUNNING)) {
         judge_absent(judgement, child, goal);
     } else if (goal == GOAL_RUNNING && child->assigned->restart_waits) {
@@ -174,19 +203,6 @@ static void judge_completed(struct judgement *judgement, const struct child_reco
     else if (!is_at_rest(child)) find_waiting(judgement, child);
     else if (child->state == CHILD_STATE(FAILED)) find(judgement, child, OUTCOME(FAILED));
     else if (child->state != CHILD_STATE(COMPLETED)) find(judgement, child, OUTCOME(CONFLICT));
-}
-
-static void judge_reloaded(struct judgement *judgement, const struct child_record *child)
-{
-    const Brood__ChildAssigned *assigned = child->assigned;
-    if (assigned->reload_index == 0)
-        judgement_find(judgement, OUTCOME(FAILED), 0, "%s: exited during the reload", child->name);
-    else if (assigned->reloaded_index < assigned->reload_index)
-        judgement_find(judgement, OUTCOME(PENDING), 0, "%s: the reload is still pending",
-                       child->name);
-    else if (assigned->reload_error != NULL)
-        judgement_find(judgement, OUTCOME(FAILED), 0, "%s: %s", child->name,
-                       assigned->reload_error);
 }
 
 static bool reports_kills(enum goal goal)

@@ -104,6 +104,7 @@ class Driver:
             entry["restart"] = "temporary"
         else:
             entry["ready"] = {"type": "notify", "timeout_ms": NEVER_MS}
+            entry["reload"] = {"signal": "SIGHUP", "settle_ms": NEVER_MS}
         if workload.count is not None:
             entry["count"] = workload.count
         elif self.counted:

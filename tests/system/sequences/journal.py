@@ -35,7 +35,7 @@ class Journal:
 
     def begin_period(self):
         self.alive_before, self.ready_before = set(self.alive), set(self.ready)
-        self.events = []  # of this period: ("start", "ready" or "stop", Process)
+        self.events = []  # of this period: ("start", "ready", "reload" or "stop", Process)
 
     def has_news(self):
         return self.path.stat().st_size > self.offset

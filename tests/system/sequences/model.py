@@ -92,6 +92,7 @@ class Step:
     budgeted: bool = True
     resumable: bool = True  # a client that loses its server can send it again for the same answer
     restarts: typing.Collection = ()  # their processes must be replaced
+    reloads: typing.Collection = ()  # their processes must reload
     may_stop: typing.Collection = ()  # their processes may be replaced, even repeatedly
     runs: typing.Collection = ()  # the (version, secret) of each job that must run once
     attempts: dict | None = None  # the workloads of a failing release, whose budgets also apply

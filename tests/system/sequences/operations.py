@@ -241,6 +241,12 @@ def restart(model, rng):
 
 
 @operation
+def reload(model, rng):
+    for name in "web", any_name(model, rng):
+        yield Step(call("control", "reload", name), reloads=[name])
+
+
+@operation
 def change_a_secret(model, rng):
     name = any_name(model, rng)
     model.secrets[name] = model.unique("secret")

@@ -82,6 +82,12 @@ def no_process_is_stopped_needlessly(seen):
         expect(process.is_job or is_among(process, step.may_stop), f"{process} came and went")
 
 
+def the_requested_reloads_have_finished(seen):
+    journal = seen.journal
+    wanted = {each for each in journal.alive if is_among(each, seen.step.reloads)}
+    assert wanted <= journal.recorded("reload") & journal.recorded("ready")
+
+
 def the_budget_holds(seen):
     if not seen.step.budgeted:
         return
@@ -90,9 +96,11 @@ def the_budget_holds(seen):
         models.append(dataclasses.replace(seen.after, workloads=seen.step.attempts))
     for event, process in seen.journal.events:
         name = process.workload
+        if event == "reload" and seen.has_fault:
+            continue  # an agent that dies just after the signal sends it again
         if event == "ready":
             ready.add(process)
-        elif event == "stop" and process in ready:
+        elif event in ("stop", "reload") and process in ready:
             ready.remove(process)
             if count := min(len(model.instances(name)) for model in models):
                 budget = max(model.workloads[name].budget for model in models)
@@ -179,6 +187,7 @@ GOALS = [the_processes_are_those_requested, brood_reports_the_real_processes]
 # These are checked once the goals hold.
 INVARIANTS = [
     no_process_is_stopped_needlessly,
+    the_requested_reloads_have_finished,
     the_budget_holds,
     no_name_runs_twice,
     a_bound_instance_stays_on_its_node,

@@ -1,5 +1,5 @@
-/* recorder.c — a test child that appends its start, readiness and stop to a journal. All children
- * share that file, so the order of its lines is the order of the events.
+/* recorder.c — a test child that appends its start, readiness, reloads and stop to a journal. All
+ * children share that file, so the order of its lines is the order of the events.
  *
  *   recorder JOURNAL VERSION
  *
@@ -42,9 +42,8 @@ static void record(int journal, const char *event, const char *version)
         err(2, "write to the journal");
 }
 
-static void notify_ready(void)
+static void notify(const char *message)
 {
-    static const char message[] = "READY=1";
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     strncpy(address.sun_path, variable("NOTIFY_SOCKET"), sizeof address.sun_path - 1);
     size_t size = offsetof(struct sockaddr_un, sun_path) + strlen(address.sun_path);
@@ -56,14 +55,29 @@ static void notify_ready(void)
     close(fd);
 }
 
+static void serve(int journal, const char *version, const sigset_t *signals)
+{
+    for (;;) {
+        int received = sigwaitinfo(signals, NULL);
+        if (received == SIGTERM && !has_prefix(version, "stubborn")) return;
+        if (received != SIGHUP) continue;
+        record(journal, "reload", version);
+        notify("RELOADING=1");
+        usleep(STARTUP_US);
+        record(journal, "ready", version);
+        notify("READY=1");
+    }
+}
+
 int main(int argc, char **argv)
 {
     if (argc != 3) errx(2, "usage: recorder JOURNAL VERSION");
     const char *version = argv[2];
-    sigset_t stop;
-    sigemptyset(&stop);
-    sigaddset(&stop, SIGTERM);
-    sigprocmask(SIG_BLOCK, &stop, NULL);
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGHUP);
+    sigprocmask(SIG_BLOCK, &signals, NULL);
     int journal = open(argv[1], O_WRONLY | O_APPEND | O_CLOEXEC);
     if (journal < 0) err(2, "open %s", argv[1]);
 
@@ -73,10 +87,9 @@ int main(int argc, char **argv)
     if (!fails && !has_prefix(version, "job")) {
         if (!has_prefix(version, "hang")) {
             record(journal, "ready", version);
-            notify_ready();
+            notify("READY=1");
         }
-        while (sigwaitinfo(&stop, NULL) != SIGTERM || has_prefix(version, "stubborn"))
-            continue;
+        serve(journal, version, &signals);
     }
     record(journal, "stop", version);
     return fails ? 1 : 0;

@@ -88,6 +88,35 @@ START_TEST(scaling_does_not_resume_an_aborted_rollout)
 }
 END_TEST
 
+static void report_reload(const char *name, bool is_reopened, const char *trouble)
+{
+    const struct child_record *child = state_child(state, name);
+    Brood__Command *command = report(state, name, BROOD__CHILD_STATE__RUNNING, false);
+    Brood__ChildStatus *status = command->report->report->children[0];
+    status->incarnation = child->incarnation;
+    MESSAGE_SET(status, reloaded_index, child->assigned->reload_index);
+    MESSAGE_SET(status, reloading, is_reopened);
+    status->reload_trouble = g_strdup(trouble);
+    DO(command);
+}
+
+START_TEST(a_reload_waits_for_each_result_and_stops_at_a_failure)
+{
+    deploy(apply_manifest("{'supervisor':'shop','children':[{'name':'web','count':2,"
+                          "'command':['1'],'reload':{'signal':'SIGHUP'}}]}"));
+    DO(WEB("'reload'"));
+    EXPECT("running: 1/starting 1/waiting");
+    ck_assert(child_serves(state_child(state, "web-0")));
+    report_reload("web-0", false, NULL);
+    EXPECT("running: 1/watching 1/waiting");
+    report_reload("web-0", true, NULL);
+    EXPECT("running: 1/starting 1/waiting");
+    report_reload("web-0", false, "broken");
+    EXPECT("failed: 1/failed 1/skipped");
+    ck_assert_uint_eq(state_child(state, "web-1")->assigned->reload_index, 0);
+}
+END_TEST
+
 START_TEST(a_restart_goes_one_at_a_time_and_stops_at_a_failure)
 {
     deploy(apply_manifest(
@@ -416,6 +445,7 @@ Suite *suite_services(void)
     tcase_add_test(tests, a_lower_count_removes_the_highest_replicas_without_prune);
     tcase_add_test(tests, a_lower_count_keeps_a_replica_that_serves_in_the_place_of_a_broken_one);
     tcase_add_test(tests, scaling_does_not_resume_an_aborted_rollout);
+    tcase_add_test(tests, a_reload_waits_for_each_result_and_stops_at_a_failure);
     tcase_add_test(tests, a_restart_goes_one_at_a_time_and_stops_at_a_failure);
     tcase_add_test(tests, a_restart_waits_for_a_replica_that_has_gone_down_since_its_turn);
     tcase_add_loop_test(tests, canaries_wait_for_promotion, 0, 3);

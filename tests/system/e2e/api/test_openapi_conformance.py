@@ -53,7 +53,12 @@ NOT_PROVOKED = {
 
 
 def service_manifest(version, **update):
-    entry = {"name": "api", "count": 2, "reload": {"signal": "SIGCONT"}, "env": {"V": version}}
+    entry = {
+        "name": "api",
+        "count": 2,
+        "reload": {"signal": "SIGCONT", "settle_ms": 0},
+        "env": {"V": version},
+    }
     return {"owner": "git:api", "children": [SLEEP | entry], "update": {"stable_ms": 0, **update}}
 
 
@@ -74,7 +79,7 @@ def furnish(api, cluster):
             "handoff_timeout_ms": 0,
             "may_call": ["web"],
             "groups": ["web"],
-            "reload": {"signal": "SIGCONT"},
+            "reload": {"signal": "SIGCONT", "settle_ms": 0},
             "artifacts": [{"blob": blob, "to": "hello"}],
             "secrets": {"PASSWORD": "correct horse"},
         },
@@ -339,10 +344,9 @@ def services(api):
     api("putService", 409)
     exercise(api, "putService", 200, SLEEP | {"count": 0}, name="spare")
     follow(api, exercise(api, "scaleService", 200, {"count": 1}))
-    for name in ("updateService", "restartService"):
+    for name in ("updateService", "restartService", "reloadService"):
         follow(api, exercise(api, name, 200))
-    for name in ("reloadService", "signalService"):
-        exercise(api, name, 200)
+    exercise(api, "signalService", 200)
     exercise(api, "stopService", 200, wait="true")
     for name in ("reloadService", "signalService"):
         api(name, 409)

@@ -28,7 +28,7 @@ def test_every_request_to_a_service_has_taken_effect_when_its_wait_ends(cluster)
     def versions():
         return [child["spec"]["env"]["V"] for child in cluster.children("state=running")]
 
-    waited(cluster, "POST", "apply", manifest("1", reload={"signal": "SIGCONT"}))
+    waited(cluster, "POST", "apply", manifest("1", reload={"signal": "SIGCONT", "settle_ms": 0}))
     waited(cluster, "POST", "services/web/reload")
     expect_equal(cluster.child("web-1")["reload"]["state"], "done", "the reload")
     canary = waited(cluster, "POST", "apply", manifest("2", 1), 409, "awaits_promotion")

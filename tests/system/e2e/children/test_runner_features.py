@@ -271,6 +271,7 @@ def test_a_reload_keeps_the_process_and_tells_when_it_fails(cluster):
         f"sh -c '{gate('slow')}'",
         "--reload-command",
         "sh -c 'kill -0 $0' ${MAINPID}",
+        "--reload-settle=0",
         "--reload-signal",
         "SIGHUP",
         "--",
@@ -304,6 +305,7 @@ def test_a_rollout_reloads_one_replica_at_a_time_and_ends_at_a_reload_that_fails
     def roll(version):
         reload = {
             "config_version": version,
+            "settle_ms": 0,
             "commands": [hook("echo $BROOD_NAME >>diary; cat config")],
         }
         spec = {"name": "web", "count": 2, "cwd": str(web.home), "command": SLEEP, "reload": reload}

@@ -73,7 +73,7 @@ def test_other_spellings_mean_the_same_and_yaml_equals_json(cluster):
 SITE = """name: site
 count: 1
 command: [sleep, "%d"]
-reload: {signal: SIGCONT}
+reload: {signal: SIGCONT, settle: 0s}
 ready: {stable_ms: 1}
 update: {stable_ms: 0}
 """

@@ -43,7 +43,7 @@ def web(release, count=3, **fields):
         **({} if count is None else {"count": count}),
         "command": ["/bin/sh", "-c", SCRIPT],
         "env": {"V": str(release)},
-        "reload": {"signal": "SIGUSR1"},
+        "reload": {"signal": "SIGUSR1", "settle_ms": 0},
         **fields,
     }
 

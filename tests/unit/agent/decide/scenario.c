@@ -240,6 +240,7 @@ static void set_assignment(Brood__Assignment *assignment, const char *key, const
     else if (strcmp(key, "incarnation") == 0)
         SET(assignment, incarnation, (uint32_t)strtoul(value, NULL, 10));
     else if (strcmp(key, "signal_index") == 0) SET(assignment, signal_index, (uint64_t)number);
+    else if (strcmp(key, "reload_index") == 0) SET(assignment, reload_index, (uint64_t)number);
     else if (strcmp(key, "ordered") == 0) SET(assignment, ordered, number != 0);
     else if (strcmp(key, "streak") == 0) SET(assignment, streak, (uint32_t)number);
     else if (strcmp(key, "ends") == 0) SET(assignment, ends, (uint32_t)number);

@@ -49,6 +49,24 @@ START_TEST(a_checked_child_runs_once_it_is_found_ready)
 }
 END_TEST
 
+START_TEST(a_silent_reload_ends_when_an_agent_has_watched_it_settle)
+{
+    running("web ready=notify health=notify", "web");
+    at(s, 100), want_up(s, "web ready=notify health=notify reload_index=7");
+    ck_assert_int_eq(watch_of("web"), WATCH_QUIETLY);
+    ck_assert(!ready(s, "web")); /* that would be the old code */
+    ck_assert(status_of(s, "web")->ready && status_of(s, "web")->reloading);
+    expect_wake(s, 10100);
+    at(s, 20000), agent_restarts(s, true);
+    alive(s, "web", 1, 1, "executed"), listed(s);
+    ck_assert_uint_eq(status_of(s, "web")->reloaded_index, 0);
+    at(s, 30000), timer(s);
+    ck_assert_uint_eq(status_of(s, "web")->reloaded_index, 7);
+    ck_assert_ptr_null(status_of(s, "web")->reload_trouble);
+    ck_assert_int_eq(watch_of("web"), WATCH_HEALTH);
+}
+END_TEST
+
 START_TEST(the_stable_period_begins_when_the_child_is_ready)
 {
     want_up(s, "web ready=notify stable=500");
@@ -261,6 +279,7 @@ Suite *suite_checked(void)
     TCase *tests = tcase_create("checked children");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_checked_child_runs_once_it_is_found_ready);
+    tcase_add_test(tests, a_silent_reload_ends_when_an_agent_has_watched_it_settle);
     tcase_add_test(tests, the_stable_period_begins_when_the_child_is_ready);
     tcase_add_test(tests, a_readiness_timeout_restarts_the_child);
     tcase_add_loop_test(tests, a_failed_check_is_a_failure_even_with_exit_code_zero, 0,

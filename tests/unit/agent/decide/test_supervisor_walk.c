@@ -132,6 +132,8 @@ static void wish(struct walk *walk, struct place *place)
         (unsigned)walk->revision + pick(walk, 3), pick(walk, 3) == 0 ? (unsigned)walk->revision : 0,
         pick(walk, 3), pick(walk, 2) * 100);
     Brood__Assignment *assignment = assignment_of(words, ++walk->revision);
+    assignment->has_reload_index = true;
+    assignment->reload_index = walk->revision / 8;
     if (pick(walk, 3) == 0) assignment->want = BROOD__ASSIGNMENT__WANT__DOWN;
     apply_event(walk, &(struct supervisor_event){.kind = EVENT_WANT, .assignment = assignment});
     brood__assignment__free_unpacked(assignment, NULL);
@@ -184,9 +186,9 @@ static void live_on(struct walk *walk, struct place *place)
 /* What checks find out, at times that they would not choose. */
 static void check(struct walk *walk, struct place *place)
 {
-    static const enum supervisor_event_kind kinds[] = {EVENT_READY,         EVENT_UNHEALTHY,
-                                                       EVENT_STATUS_TEXT,   EVENT_STOP_ANNOUNCED,
-                                                       EVENT_AWAITS_HEALTH, EVENT_CHECKED};
+    static const enum supervisor_event_kind kinds[] = {
+        EVENT_READY,         EVENT_UNHEALTHY, EVENT_STATUS_TEXT,      EVENT_STOP_ANNOUNCED,
+        EVENT_AWAITS_HEALTH, EVENT_CHECKED,   EVENT_RELOAD_ANNOUNCED, EVENT_READY_ANNOUNCED};
     struct supervisor_event event = about(place, kinds[pick(walk, G_N_ELEMENTS(kinds))]);
     event.failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__HEALTH, true, "ill");
     event.text = pick(walk, 2) == 0 ? "" : "busy";
