@@ -73,6 +73,7 @@ children:
               nameserver local ${dns}
               accepted_payload_size 4096
               hold obsolete 0s
+              hold timeout 7d
           listen web
               bind :80
               server-template web 8 _http._tcp.web.brood resolvers brood init-addr none

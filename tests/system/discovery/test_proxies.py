@@ -1,19 +1,21 @@
-"""Traefik and Caddy, configured by the files in docs/guides/discovery.md, in front of the service
-of that page. Replaces all replicas under load, prints how many requests failed, and fails if any
-did. `--set no_delay=true` shows what stop_delay_ms prevents."""
+"""Traefik, Caddy and HAProxy, configured as in docs/guides/discovery.md, lose no request.
+`--set no_delay=true` shows what stop_delay_ms prevents."""
 
 import collections
 import concurrent.futures
 import contextlib
 import pathlib
 import re
+import shutil
+import signal
 import sys
 import time
 
 import pytest
 
-from tests.lib.harness import ROOT, call, expect, table, wait_until
-from tests.lib.programs import UNREACHABLE, Program, connect, send_request
+from tests.lib.harness import ROOT, assert_stays, call, expect, table, wait_until
+from tests.lib.programs import UNREACHABLE, Program, connect, fetch, send_request
+from tests.system.partitions import proxy_rig
 
 PORTS = {"Traefik": 8001, "Caddy": 8002}
 RATE = 40  # requests a second, for each proxy
@@ -130,3 +132,46 @@ def test_a_rollout_loses_no_request_behind_traefik_and_caddy(options, cluster):
         lost += failed
     table(rows)
     expect(lost == 0, f"{lost} requests failed")
+
+    with concurrent.futures.ThreadPoolExecutor(20) as pool:
+        cluster.programs["dns"].stop()
+        held = []
+        for _ in range(20):  # for longer than Caddy keeps the records
+            held.append(pool.submit(request, "Caddy"))
+            time.sleep(0.1)
+        cluster.programs["dns"].start()
+    assert {future.result()[:4] for future in held} == {"web-"}
+
+    assert cluster.run("stop", "web").returncode == 0
+    wait_until("Traefik answers 503 without a member", lambda: request("Traefik") == "GET: 503")
+
+
+@pytest.mark.manual
+@pytest.mark.root
+@pytest.mark.needs("haproxy")
+@pytest.mark.timeout(240)
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=30000)
+def test_haproxy_loses_no_request_in_reloads_or_while_the_name_server_is_down(cluster):
+    place = pathlib.Path(cluster.directory)
+    (place / "replica.cfg").write_text(proxy_rig.REPLICA)
+    (place / "haproxy.cfg").write_text(
+        f"{proxy_rig.DEFAULTS}frontend site\n bind 127.0.0.1:8003\n default_backend web\n"
+        + proxy_rig.documented("haproxy")
+    )
+    cluster.apply([proxy_rig.service(place, [shutil.which("haproxy")])])
+    cluster.wait_all_running(3)
+    dns = Program(cluster, "dns", [cluster.brood, "--server", cluster.url(), "name", "dns"])
+    haproxy = Program(cluster, "lb", ["haproxy", "-W", "-n", "200", "-f", f"{place}/haproxy.cfg"])
+    cluster.programs.update(dns=dns.start(), lb=haproxy.start())
+
+    def status():
+        return fetch("127.0.0.1:8003", "GET", "/").status
+
+    wait_until("HAProxy serves", lambda: status() == 200)
+    for _ in range(15):
+        haproxy.process.send_signal(signal.SIGUSR2)
+        assert_stays("the status in a reload", status, 1, equal_to=200, every=0.002)
+    assert haproxy.log_text().count("Reloading HAProxy") > 1
+    dns.stop()
+    # By default, HAProxy forgets the members after 30 s.
+    assert_stays("the status without a name server", status, 45, equal_to=200)
