@@ -175,7 +175,7 @@ static bool may_share_user(struct trial *trial, const Brood__ChildSpec *spec)
     bool exists = state_workload(trial->state, name, &owner);
     if (!exists || strcmp(owner.newest.spec->supervisor, spec->supervisor) != 0) {
         struct subject absent = {.name = name, .supervisor = spec->supervisor};
-        if (token_allows(trial->token, DEPLOY, &absent)) return true;
+        if (token_allows_user(trial->token, &absent, NULL)) return true;
         return token_lacks(trial->token, DEPLOY, "the workload", name, trial->fault);
     }
     message_autofree Brood__ChildSpec *shared = spec_unpack(owner.newest.spec);

@@ -430,8 +430,8 @@ END_TEST
 
 START_TEST(sharing_a_dynamic_user_requires_the_right_to_deploy_its_workload)
 {
-    g_autofree char *narrow =
-        made(create_token("{'name':'narrow','rules':[{'right':'deploy','scope':'prefix:job'}]}"));
+    g_autofree char *narrow = made(create_token(
+        "{'name':'narrow','rules':[{'right':'deploy','scope':'prefix:job','users':['www']}]}"));
     const char *sharing = "'dynamic_user':true,'dynamic_user_of':'web'";
     DO(by_token(narrow, put_with("job", "'dynamic_user':true")));
     ck_assert_int_eq(apply_code(state, by_token(narrow, put_with("job", sharing))),
