@@ -7,7 +7,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/budget.c raft_fsm/child/budget.h \
 	raft_fsm/child/child_requests.c raft_fsm/child/child_requests.h \
 	raft_fsm/child/child_specs.c raft_fsm/child/child_specs.h \
-	raft_fsm/child/drain_order.c raft_fsm/child/drain_order.h \
+	raft_fsm/child/stop_plan.c raft_fsm/child/stop_plan.h \
 	raft_fsm/child/due_runs.c raft_fsm/child/due_runs.h \
 	raft_fsm/child/lifecycle.c raft_fsm/child/lifecycle.h \
 	raft_fsm/child/misplaced.c raft_fsm/child/misplaced.h \
@@ -71,6 +71,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/rollout_pacer.c raft_fsm/rollout/rollout_pacer.h \
 	raft_fsm/rollout/service_changes.c raft_fsm/rollout/service_changes.h \
 	raft_fsm/rollout/steps.c \
+	raft_fsm/rollout/suspension.c raft_fsm/rollout/suspension.h \
 	raft_fsm/rollout/trial.c raft_fsm/rollout/trial.h \
 	raft_fsm/rollout/wake.c raft_fsm/rollout/wake.h \
 	raft_fsm/rollout/worker_trial.c raft_fsm/rollout/worker_trial.h \
@@ -89,6 +90,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/defect.h \
 	raft_fsm/store/deployments.c raft_fsm/store/deployments.h \
 	raft_fsm/store/deployments_internal.h \
+	raft_fsm/store/dependents.c raft_fsm/store/dependents.h \
 	raft_fsm/store/difference.c raft_fsm/store/difference.h \
 	raft_fsm/store/dynamic_users.c raft_fsm/store/dynamic_users.h \
 	raft_fsm/store/era.c raft_fsm/store/era.h \

@@ -163,10 +163,52 @@ static int send_and_await(struct api *api, char **names, int count, const struct
     return worst;
 }
 
-/* Appends the services and children that the arguments mean to `names`, for g_free. A supervisor
+/* The services and children that a command applies to. */
+typedef struct {
+    GPtrArray *names;
+    GHashTable *stop_ranks; /* by name, as /v1/resolve gives them */
+} target_list;
+
+static target_list targets_new(void)
+{
+    return (target_list){g_ptr_array_new_with_free_func(g_free),
+                         g_hash_table_new(g_str_hash, g_str_equal)};
+}
+
+static void targets_clear(target_list *targets)
+{
+    g_hash_table_unref(targets->stop_ranks);
+    g_ptr_array_unref(targets->names);
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(target_list, targets_clear)
+
+/* `workload` is from a response of /v1/resolve. */
+static void targets_add(target_list *targets, const cJSON *workload)
+{
+    char *name = g_strdup(name_of(workload));
+    double rank = json_number(workload, "stop_rank");
+    g_ptr_array_add(targets->names, name);
+    g_hash_table_insert(targets->stop_ranks, name, GINT_TO_POINTER((int)CLAMP(rank, 0, G_MAXINT)));
+}
+
+static int compare_stop_ranks(const void *a, const void *b, void *ranks)
+{
+    char *const *left = a, *const *right = b;
+    return GPOINTER_TO_INT(g_hash_table_lookup(ranks, *left)) -
+           GPOINTER_TO_INT(g_hash_table_lookup(ranks, *right));
+}
+
+/* A stop waits only for the dependents that are already stopping, so these must come first. The
+ * sort is stable. */
+static void targets_sort_for_stop(target_list *targets)
+{
+    g_ptr_array_sort_with_data(targets->names, compare_stop_ranks, targets->stop_ranks);
+}
+
+/* Appends the services and children that the arguments mean to `targets`. A supervisor
  * means its workloads, except those that have the flag `except` in the response of /v1/resolve.
  * Without `except`, the purpose is a removal. Returns the exit code. */
-static int expand_names(const struct invocation *call, const char *except, GPtrArray *names)
+static int expand_names(const struct invocation *call, const char *except, target_list *targets)
 {
     /* "brood rm secret web KEY" must not remove the workload "web". */
     const char *first = call->arguments[0];
@@ -187,7 +229,7 @@ static int expand_names(const struct invocation *call, const char *except, GPtrA
         const char *kind = json_string_or_empty(meaning, "kind");
         /* --purge also applies to a workload that has been removed. */
         if (resource_is_workload(meaning) || (options.purge && strchr(*text, '/') == NULL)) {
-            g_ptr_array_add(names, g_strdup(name_of(meaning)));
+            targets_add(targets, meaning);
             continue;
         }
         if (strcmp(kind, "supervisor") != 0)
@@ -203,8 +245,7 @@ static int expand_names(const struct invocation *call, const char *except, GPtrA
                                 "run 'brood rm supervisor/%s'",
                                 *text, *text);
         JSON_EACH (workload, json_member(meaning, "workloads")) {
-            if (except == NULL || !json_true(workload, except))
-                g_ptr_array_add(names, g_strdup(name_of(workload)));
+            if (except == NULL || !json_true(workload, except)) targets_add(targets, workload);
             else if (output_is_for_people()) printf("%s: job skipped\n", name_of(workload));
         }
     }
@@ -214,11 +255,13 @@ static int expand_names(const struct invocation *call, const char *except, GPtrA
 /* Stopping and starting a supervisor must not run its migrations again. */
 static int run_action(const struct invocation *call)
 {
-    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    int exit_code = expand_names(call, "finished", names);
+    g_auto(target_list) targets = targets_new();
+    const GPtrArray *names = targets.names;
+    int exit_code = expand_names(call, "finished", &targets);
     if (exit_code != EXIT_DONE) return exit_code;
-    return send_and_await(call->api, (char **)names->pdata, (int)names->len, call->command->data,
-                          NULL);
+    const struct action *action = call->command->data;
+    if (action->goal == GOAL_STOPPED) targets_sort_for_stop(&targets);
+    return send_and_await(call->api, (char **)names->pdata, (int)names->len, action, NULL);
 }
 
 #define SUPERVISOR_HELP "\n\nThe name of a supervisor means all of its workloads, except "
@@ -257,6 +300,7 @@ const struct command stop_command = {
 static int restart_children(struct api *api, GPtrArray *names)
 {
     static const struct action action = {"POST", "/restart", "restart requested", GOAL_RUNNING};
+    options.force = pace_is_forced();
     return send_and_await(api, (char **)names->pdata, (int)names->len, &action,
                           options.discard_state ? "{\"discard_state\":true}" : NULL);
 }
@@ -267,21 +311,30 @@ static int run_restart(const struct invocation *call)
     g_autoptr(cJSON) body = NULL;
     int exit_code = rollout_body_new(&body);
     if (options.discard_state) cJSON_AddTrueToObject(body, "discard_state");
-    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    if (exit_code == EXIT_DONE) exit_code = expand_names(call, "job", names);
+    g_auto(target_list) targets = targets_new();
+    const GPtrArray *names = targets.names;
+    if (exit_code == EXIT_DONE) exit_code = expand_names(call, "job", &targets);
+    targets_sort_for_stop(&targets);
     for (guint i = 0; i < names->len && exit_code_is_reached(exit_code); i++) {
         resource_autoclear struct resource resource = {.name = names->pdata[i]};
         int own = resource_resolve(call->api, &resource);
         if (own != EXIT_DONE) return own;
-        if (!json_true(resource_workload(&resource), "deployed"))
+        if (!json_true(resource_workload(&resource), "deployed")) {
             g_ptr_array_add(children, names->pdata[i]);
-        else own = rollout_change(call->api, &resource, "POST", "/restart", body);
+            continue;
+        }
+        /* The children so far may depend on this workload. */
+        if (g_hash_table_lookup(targets.stop_ranks, names->pdata[i]) != NULL) {
+            exit_code = exit_code_worse(exit_code, restart_children(call->api, children));
+            g_ptr_array_set_size(children, 0);
+            if (!exit_code_is_reached(exit_code)) break;
+        }
+        own = rollout_change(call->api, &resource, "POST", "/restart", body);
         exit_code = exit_code_worse(exit_code, own);
     }
     if (!exit_code_is_reached(exit_code)) return exit_code;
     if (pace_is_given() && children->len == names->len)
         return command_fail(EXIT_USAGE, "--rolling and --stable need a workload from a manifest");
-    options.force = pace_is_forced();
     return exit_code_worse(exit_code, restart_children(call->api, children));
 }
 
@@ -298,7 +351,8 @@ const struct command restart_command = {
     .description =
         "Restarts services and other manifest entries according to their update\n"
         "policies, one after the other, and stops at the first failure. Other children\n"
-        "and individual replicas are restarted last, all at the same time." SUPERVISOR_HELP "jobs.",
+        "and individual replicas are restarted together. Dependents go first." SUPERVISOR_HELP
+        "jobs.",
     .arguments = {1, UNLIMITED},
     .options = {restart_options, pace_options, action_options},
     .run = run_restart,
@@ -362,7 +416,7 @@ static int check_entry(struct api *api, const Brood__ChildSpec *entry)
 }
 
 /* As expand_names, for the entries of the manifests that -f names. */
-static int read_names(struct api *api, GPtrArray *names)
+static int read_names(struct api *api, target_list *targets)
 {
     manifest_set_autoclear struct manifest_set set = {0};
     int exit_code = manifest_set_read(&set, true);
@@ -374,7 +428,10 @@ static int read_names(struct api *api, GPtrArray *names)
         return command_fail(EXIT_USAGE, "%s", fault.detail);
     for (size_t i = 0; i < manifest.count && exit_code == EXIT_DONE; i++) {
         exit_code = check_entry(api, manifest.children[i]);
-        g_ptr_array_add(names, g_strdup(manifest.children[i]->name));
+        g_autoptr(cJSON) meaning = NULL;
+        if (exit_code == EXIT_DONE)
+            exit_code = resource_identify(api, manifest.children[i]->name, false, &meaning);
+        if (exit_code == EXIT_DONE) targets_add(targets, meaning);
     }
     manifest_clear(&manifest);
     return exit_code;
@@ -389,10 +446,12 @@ static int run_remove(const struct invocation *call)
             return command_fail(EXIT_USAGE, "--worker requires the name of one service");
         return workers_remove(call->api, call->arguments[0], options.key);
     }
-    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    g_auto(target_list) targets = targets_new();
+    const GPtrArray *names = targets.names;
     int exit_code =
-        call->count > 0 ? expand_names(call, NULL, names) : read_names(call->api, names);
+        call->count > 0 ? expand_names(call, NULL, &targets) : read_names(call->api, &targets);
     if (exit_code != EXIT_DONE) return exit_code;
+    targets_sort_for_stop(&targets);
     return send_and_await(call->api, (char **)names->pdata, (int)names->len, &action, NULL);
 }
 

@@ -36,7 +36,6 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
 {
     const struct node_record *node = state_node(state, name);
     collected->known = node != NULL;
-    collected->empties = node != NULL && (node->draining || node->leaving);
     collected->session = node != NULL ? node->session : 0;
     collected->revision = state_revision(state);
     collected->after = index;
@@ -69,10 +68,9 @@ static void add_artifacts(Brood__Assignment *assignment, const struct child_reco
     MESSAGE_SET(assignment, fetch_index, child->prefetch->index);
 }
 
-static void add_order(Brood__Assignment *assignment, const struct child_record *child,
-                      bool node_empties)
+static void add_order(Brood__Assignment *assignment, const struct child_record *child)
 {
-    if (child->want_down && node_empties) MESSAGE_SET(assignment, stops_in_order, true);
+    if (child->assigned->stop_after != NULL) MESSAGE_SET(assignment, awaits_dependents, true);
     if (child->rare->pinned_node != NULL) MESSAGE_SET(assignment, per_node, true);
     if (!child->ordered) return;
     MESSAGE_SET(assignment, ordered, true);
@@ -146,7 +144,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     assignment->has_stop_within_ms = child->assigned->stop_within_ms >= 0;
     assignment->stop_within_ms = child->assigned->stop_within_ms;
     MESSAGE_SET(assignment, restarts, child->restarts);
-    add_order(assignment, child, collected->empties);
+    add_order(assignment, child);
     if (child->rare->streak > 0) MESSAGE_SET(assignment, streak, child->rare->streak);
     if (child->rare->ends > 0) MESSAGE_SET(assignment, ends, child->rare->ends);
     if (child->incarnation > 0) MESSAGE_SET(assignment, incarnation, child->incarnation);

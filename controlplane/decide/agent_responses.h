@@ -8,7 +8,6 @@
  * they are references, so the response can be built without it. */
 struct agent_assignments {
     bool known;        /* there is such a node */
-    bool empties;      /* it is draining or leaving */
     bool forbids_root; /* see state_forbids_root_by_default */
     uint64_t session, revision, after;
     uint64_t *create_indexes; /* for each child: see Assignment */

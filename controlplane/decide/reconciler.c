@@ -132,6 +132,7 @@ static void set_due(struct reconciler *reconciler, const char *name, uint64_t at
 
 static bool wants_placement(const struct child_record *child)
 {
+    if (child->rare->suspended) return false;
     return child->node == NULL && child_wants_to_run(child) && child->rare->turn != TURN(WAITS);
 }
 

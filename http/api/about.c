@@ -3,6 +3,7 @@
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workload.h"
 
@@ -29,6 +30,7 @@ struct workloads {
     GPtrArray *children;
     guint next_child;
     char *last_service;
+    GHashTable *ranks; /* for stop_rank_of */
     bool has_begun, has_items;
 };
 
@@ -36,6 +38,7 @@ static void workloads_free(void *data)
 {
     struct workloads *workloads = data;
     g_ptr_array_unref(workloads->children);
+    g_hash_table_unref(workloads->ranks);
     g_free(workloads->last_service);
     g_free(workloads);
 }
@@ -52,6 +55,8 @@ static void write_workload(GString *out, struct workloads *workloads, const stru
         workload.finished &= child->state == BROOD__CHILD_STATE__COMPLETED ||
                              child->state == BROOD__CHILD_STATE__FAILED;
     workload.finished &= children->len > 0;
+    workload.stop_rank = stop_rank_of(workloads->ranks, state, name);
+    workload.has_stop_rank = workload.stop_rank > 0;
     g_autofree char *text = json_encode_text(&workload.base, NULL);
     if (workloads->has_items) g_string_append_c(out, ',');
     g_string_append(out, text);
@@ -104,11 +109,18 @@ void about_resolve(struct request *request)
         Brood__Selection response = BROOD__SELECTION__INIT;
         response.kind = request->about->kind;
         response.name = (char *)request->about->name;
+        if (response.kind == SELECTS(SERVICE) || response.kind == SELECTS(CHILD)) {
+            g_autoptr(GHashTable) ranks = stop_ranks_new();
+            response.stop_rank = stop_rank_of(ranks, request_read_lock(request), response.name);
+            request_read_unlock(request);
+        }
+        response.has_stop_rank = response.stop_rank > 0;
         response_message(request, MHD_HTTP_OK, &response.base);
         return;
     }
     /* Names are not secret. Omitting some would make an operation on all of them look complete. */
     struct workloads *workloads = g_new0(struct workloads, 1);
+    workloads->ranks = stop_ranks_new();
     workloads->children = state_supervised(request_read_lock(request), request->about->name);
     request_read_unlock(request);
     request_set_data(request, workloads, workloads_free);

@@ -161,7 +161,7 @@ static void release_to_place(const struct state *state, const struct child_recor
     STRINGS_CLEAR(next->rare, tried_nodes);
     if (!waits) {
         next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
-        shared_string_set(&next->reason, "");
+        shared_string_set(&next->reason, next->rare->suspended ? REASON_SUSPENDED : "");
         if (old->assigned_generation == old->generation)
             worker_delay_retry(state, next, state->steady_ms);
         return;

@@ -5,6 +5,7 @@
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/runs.h"
@@ -20,7 +21,9 @@ void child_store(struct state *state, struct child_record *next, const char *typ
     if (stays || !child_wants_to_run(next)) string_set(&next->rare->booked_node, NULL);
     if (stays || next->node == NULL) next->rare->falls_asleep = false;
     if (next->is_worker) worker_update_record(state, next);
-    workloads_note_child(state, state_child(state, next->name), next);
+    const struct child_record *old = state_child(state, next->name);
+    stop_plan_note_child(state, old, next);
+    workloads_note_child(state, old, next);
     state_store_child(state, next, type);
 }
 
@@ -102,30 +105,6 @@ void child_settle(const struct state *state, struct child_record *next)
                                              ? next->assigned->misplaced
                                              : "");
     }
-}
-
-void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms)
-{
-    /* A child that declines a pending request must be asked again, now that it has no choice. An
-     * agent that shuts down numbers its own request in the same way. */
-    if (next->rare->handoff_index != 0 && !next->want_down) {
-        next->rare->handoff_index = handoff_asks_child(state, next) ? next->epoch : 0;
-        next->rare->handoff_cause = STOP_FOR(STOP);
-    }
-    child_set_prefetch(next, NULL);
-    child_end_move_wait(next);
-    next->assigned->restart_waits = false;
-    next->want_down = true;
-    next->wanted_index = state->revision;
-    /* The deadline of a drain bounds every stop on its node, whatever has caused the stop. */
-    int64_t left_ms = drain_left_ms(state, state_node(state, next->node));
-    if (left_ms >= 0 && (stop_within_ms < 0 || left_ms < stop_within_ms)) stop_within_ms = left_ms;
-    if (stop_within_ms >= 0 && !child_is_member(next)) { /* a member may have had to wait */
-        next->assigned->stop_within_ms = next->assigned->stop_within_ms < 0
-                                             ? stop_within_ms
-                                             : MIN(next->assigned->stop_within_ms, stop_within_ms);
-    }
-    child_settle(state, next);
 }
 
 void child_set_idle(struct child_record *next, enum child_event event)

@@ -6,10 +6,12 @@
 #ifndef BROOD_RAFT_FSM_CHILD_LIFECYCLE_H
 #define BROOD_RAFT_FSM_CHILD_LIFECYCLE_H
 
+#include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/transitions.h"
 #include "raft_fsm/store/state.h"
 
 #define REASON_UPDATED "its spec has changed"
+#define REASON_SUSPENDED "its release is replacing a child that it depends on"
 #define REASON_STOPPED "stop requested"
 
 /* Updates the fields that are derived from the others (the runs, the memory reservation, and
@@ -22,8 +24,6 @@ void child_make_pending(struct state *state, struct child_record *next);
 void child_set_idle(struct child_record *next, enum child_event event);
 /* Stops the child, and removes its record as soon as its processes are gone. */
 void child_remove(struct state *state, const struct child_record *child);
-/* Requests that the agent stop the assignment. Begins no hand-off: see child_plan_stop. */
-void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms);
 /* Derives an assigned child's state and reason from its node, its assignment and the last
  * report. */
 void child_settle(const struct state *state, struct child_record *next);

@@ -63,19 +63,6 @@ void siblings_set_order(struct state *state, char *const *names)
         child_store(state, g_ptr_array_index(changed, i), NULL);
 }
 
-uint64_t child_order_index(const struct child_record *child)
-{
-    return child->rare->order_index != 0 ? child->rare->order_index : child->create_index;
-}
-
-int child_compare_order(const struct child_record *a, const struct child_record *b)
-{
-    uint64_t left = child_order_index(a), right = child_order_index(b);
-    if (left != right) return left < right ? -1 : 1;
-    if (a->place != b->place) return a->place < b->place ? -1 : 1;
-    return strcmp(a->name, b->name);
-}
-
 static int compare_siblings(const void *a, const void *b)
 {
     return child_compare_order(*(struct child_record *const *)a, *(struct child_record *const *)b);

@@ -4,7 +4,7 @@
 #ifndef BROOD_RAFT_FSM_CHILD_SIBLING_ORDER_H
 #define BROOD_RAFT_FSM_CHILD_SIBLING_ORDER_H
 
-#include "raft_fsm/store/state.h"
+#include "raft_fsm/store/dependents.h"
 
 struct sibling {
     const struct child_record *child; /* NULL: it is not created yet, and would come last */
@@ -16,10 +16,6 @@ bool siblings_are_in_order(GArray *siblings);
 /* Reorders the children in the NULL-terminated `names` to match that list. Ignores those that do
  * not exist or are not ordered. */
 void siblings_set_order(struct state *state, char *const *names);
-/* Siblings are ordered by creation, unless a manifest has reordered them. Negative: `a` is
- * first. */
-int child_compare_order(const struct child_record *a, const struct child_record *b);
-uint64_t child_order_index(const struct child_record *child);
 /* The names of a supervisor's children in the order in which it restarts them, for g_strfreev. NULL
  * if its strategy does not depend on an order. */
 char **state_sibling_order(const struct state *state, const struct supervisor_record *supervisor);

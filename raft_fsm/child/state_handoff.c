@@ -44,42 +44,12 @@ void child_replace_state(struct state *state, struct child_record *next, const c
     overwrite_state(state, next, text);
 }
 
-/* Whether a deployment that discards states has yet to replace the child's process. */
-static bool is_state_unwanted(const struct state *state, const struct child_record *child)
+bool handoff_is_unwanted(const struct state *state, const struct child_record *child)
 {
     const struct step *step = state_step(state, child->name);
     return step != NULL && step->change->deployment->head->discard_state &&
            (step->state == STEP(WAITING) ||
             (step->state == STEP(STARTING) && child->epoch < step->since_index));
-}
-
-/* The state is requested even if the child is not known to be ready: its agent may already have
- * delivered calls to it. */
-void child_plan_stop(struct state *state, struct child_record *next,
-                     Brood__PlannedStop__Cause cause, const char *reason)
-{
-    shared_string_set(&next->reason, reason);
-    if (next->want_down) {
-        child_settle(state, next);
-        return;
-    }
-    const struct spec *running = child_assigned_spec(state_child(state, next->name));
-    bool discards = is_state_unwanted(state, next);
-    bool hands_off = running->hands_off && next->spec->hands_off;
-    if (cause != STOP_FOR(IDLE) && (discards || !hands_off)) {
-        child_want_down(state, next, -1);
-        if (discards) handoff_discard(state, next);
-        return;
-    }
-    if (next->rare->handoff_index == 0) {
-        next->rare->handoff_index = next->wanted_index = state->revision;
-        string_set(&next->rare->handoff_error, NULL);
-        if (hands_off) state_note_child(state, next, "handoff_begun", reason);
-    }
-    if (cause != STOP_FOR(MOVE) && cause != STOP_FOR(IDLE)) child_want_down(state, next, -1);
-    next->rare->handoff_cause = cause;
-    child_end_move_wait(next);
-    child_settle(state, next);
 }
 
 bool handoff_asks_child(const struct state *state, const struct child_record *next)
@@ -215,7 +185,7 @@ void handoff_apply_end(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status)
 {
     if (status != NULL) handoff_apply_status(state, next, status);
-    if (is_state_unwanted(state, next)) child_set_stored(next, NULL);
+    if (handoff_is_unwanted(state, next)) child_set_stored(next, NULL);
     if (next->rare->handoff_index == 0) return;
     if (has_nothing_to_lose(state, next)) {
         end_request(state, next);

@@ -7,14 +7,9 @@
 
 #define MOVE_REASON_MOVE "it is being moved"
 #define MOVE_REASON_DRAIN "its node is being drained"
-#define STOP_FOR(cause) BROOD__PLANNED_STOP__CAUSE__##cause
 
-/* Begins a planned stop of an assigned child, with a hand-off if its spec has one. `reason` is
- * shown to users. A stop for MOVE or IDLE sets want_down only after a successful hand-off, and is
- * cancelled otherwise. Any other cause sets it at once, also during such a stop. An IDLE stop
- * without a hand-off uses the same request, to which the agent responds by itself. */
-void child_plan_stop(struct state *state, struct child_record *next,
-                     Brood__PlannedStop__Cause cause, const char *reason);
+/* Whether a deployment that discards states has yet to replace the child's process. */
+bool handoff_is_unwanted(const struct state *state, const struct child_record *child);
 /* Whether the pending request is for a state, and not only for the consent of the agent. */
 bool handoff_asks_child(const struct state *state, const struct child_record *next);
 /* Whether the status changes the hand-off. */

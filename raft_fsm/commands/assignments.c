@@ -146,7 +146,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
 {
     EACH_REPEATED (const Brood__Assign__Item, item, command, items) {
         const struct child_record *child = state_child(state, item->name);
-        if (child == NULL || child->node != NULL || child->removing ||
+        if (child == NULL || child->node != NULL || child->removing || child->rare->suspended ||
             child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
             child->generation != item->generation || child->modify_index != item->decided_at ||
             child->rare->ended_at_ms != 0 || child->rare->turn == TURN(WAITS)) {

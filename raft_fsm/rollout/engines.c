@@ -3,9 +3,11 @@
 #include "raft_fsm/child/misplaced.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/sibling_restart.h"
+#include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/rollout/per_node.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/suspension.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -67,10 +69,12 @@ static bool run_to_fixed_point(struct state *state)
         review_nodes(state, &rounds);
         sibling_restarts_advance(state);
         advance_deployments(state, &rounds);
+        suspensions_review(state);
         followers_advance(state);
         surges_advance(state);
         moves_advance(state);
         places_review(state);
+        if (!changes_are_pending(state)) stops_advance(state);
         /* Only now, because the engines must see a worker stop before its record goes. */
         if (!changes_are_pending(state)) sleepers_unload(state);
         if (!changes_are_pending(state)) return true;
@@ -97,6 +101,7 @@ void engines_run(struct state *state)
     /* A paused deployment begins no steps, which normally lets the remaining work finish. */
     pause_marked_deployments(state);
     if (run_to_fixed_point(state)) return;
+    stops_advance(state);
     sleepers_unload(state);
     changes_discard(state);
 }

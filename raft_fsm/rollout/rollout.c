@@ -21,6 +21,7 @@
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/rollout/rollout_pacer.h"
 #include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/rollout/suspension.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -458,6 +459,7 @@ static struct pacer_conclusion carry_out_plan(struct state *state, struct deploy
         case PACER_SKIP: step_skip(state, step); break;
         case PACER_STOP: stop_fetched_child(state, step, action.destination); break;
         }
+        if (action.kind != PACER_SKIP) suspend_dependents(state, step);
     }
     if (state->made != made && deployment->order != NULL)
         siblings_set_order(state, deployment->order);

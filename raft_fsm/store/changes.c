@@ -1,5 +1,6 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_claims.h"
+#include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
@@ -156,6 +157,8 @@ static void deployments_note_child(struct state *state, const struct child_recor
     /* The new process gets the whole deadline, however long the old one took to stop. */
     if (old->want_down && next->node == NULL && old->epoch < step->since_index)
         deployment->progress_index = state->revision;
+    if (old->assigned->stop_after != NULL && next->assigned->stop_after == NULL)
+        deployment->progress_index = state->revision;
     step->failures += child_new_failures(old, next);
     if (cuts_trial_short(step, old, next) && !(is_worker && (next->removing || next->node == NULL)))
         step->failures = step->change->update->max_failures;
@@ -191,6 +194,7 @@ void changes_record_child(struct state *state, const struct child_record *old,
     note_departure(state, old, next);
     followers_note_child(state, old, next);
     surges_note_child(state, next != NULL ? next : old);
+    dependents_note_child(state->dependents, old, next);
     waiting_moves_note_child(state->waiting_moves, old, next);
     if (may_make_room(old, next)) room_touch(state);
     deployments_note_child(state, old, next);

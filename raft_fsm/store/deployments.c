@@ -356,6 +356,8 @@ uint64_t deployment_grace_ms(const struct state *state, const struct deployment 
     EACH_STEP (step, deployment, STEPS_STARTING) {
         const struct child_record *child = state_child(state, step->name);
         if (child == NULL || !child->want_down) continue;
+        /* Its dependents have stop timeouts of their own. */
+        if (child->assigned->stop_after != NULL) return UINT64_MAX;
         if (seen != NULL && stop_settings_are_shared(seen, child)) continue;
         seen = child;
         message_autofree Brood__ChildSpec *spec = child_unpack_stop_spec(child);

@@ -21,7 +21,7 @@ enum difference child_difference(const struct child_record *child)
         return child->assigned->awaits_dependents ? DIFFERENCE_QUEUED : DIFFERENCE_STOPPING;
     if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
         return child_is_member(child) ? DIFFERENCE_ABSENT : DIFFERENCE_NONE;
-    if (rare->turn == TURN(WAITS)) return DIFFERENCE_QUEUED;
+    if (rare->turn == TURN(WAITS) || rare->suspended) return DIFFERENCE_QUEUED;
     if (child_is_unplaced(child)) return DIFFERENCE_UNPLACED;
     switch (child->state) {
     case CHILD(COMPLETED):

@@ -339,11 +339,12 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
 {
     const Brood__ChildRare *rare = child->rare;
     if (child->state == BROOD__CHILD_STATE__UNKNOWN) return WAITING_FOR(CONTACT);
+    if (child->assigned->stop_after != NULL) return WAITING_FOR(DEPENDENTS);
     if (rare->handoff_index != 0) return WAITING_FOR(HANDOFF);
     if (child->state == BROOD__CHILD_STATE__STOPPING) return WAITING_FOR(STOP);
     if (child_awaits_data(child)) return WAITING_FOR(DATA);
     if (child->no_node_fits || child->assigned->move_unplaced) return WAITING_FOR(NODE);
-    if (rare->turn == TURN(WAITS)) return WAITING_FOR(SIBLING);
+    if (rare->turn == TURN(WAITS) || rare->suspended) return WAITING_FOR(SIBLING);
     if (child->state == BROOD__CHILD_STATE__BACKOFF) return WAITING_FOR(BACKOFF);
     if (child->state == BROOD__CHILD_STATE__PENDING || child->state == BROOD__CHILD_STATE__LOST)
         return WAITING_FOR(PLACEMENT);

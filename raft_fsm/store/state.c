@@ -8,6 +8,7 @@
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/format.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -104,6 +105,7 @@ struct state *state_new(void)
     state->retained = retained_locations_new(state->claims);
     state->services = services_new();
     state->waiting_moves = waiting_moves_new();
+    state->dependents = dependents_new();
     state->deployments = deployments_new();
     state->owned = g_tree_new(compare_owned);
     state->penalised =
@@ -142,6 +144,7 @@ void state_free(struct state *state)
     keys_free(state->keys);
     retained_locations_free(state->retained);
     g_tree_unref(state->claims);
+    dependents_free(state->dependents);
     waiting_moves_free(state->waiting_moves);
     deployments_free(state->deployments);
     services_free(state->services);

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -97,6 +98,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     memory_sums_count(state->memory, child, one_more);
     claims_count(state->claims, child->name, child->spec, claims_of(child), one_more);
     keys_count_child(state, child, one_more);
+    dependents_count(state->dependents, child, one_more);
     schedules_count(state, child, one_more);
     if (child_waits_to_leave(child) && one_more) waiting_moves_add(state->waiting_moves, child);
     else if (child_waits_to_leave(child)) waiting_moves_remove(state->waiting_moves, child);

@@ -30,6 +30,14 @@ static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
     return spec;
 }
 
+static void spec_copy_stop_before(struct spec *spec, const Brood__ChildSpec *message)
+{
+    if (message->n_stop_before == 0) return;
+    spec->stop_before = g_new0(char *, message->n_stop_before + 1);
+    for (size_t i = 0; i < message->n_stop_before; i++)
+        spec->stop_before[i] = g_strdup(message->stop_before[i]);
+}
+
 static void spec_copy_blobs(struct spec *spec, const Brood__ChildSpec *message)
 {
     for (size_t i = 0, count = 0; i < message->n_artifacts; i++) {
@@ -49,7 +57,6 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->channel = message->channel;
     spec->exposed = message->expose != NULL;
     spec->may_run_twice = message->may_run_twice;
-    spec->has_stop_before = message->n_stop_before > 0;
     spec->scheduled =
         message->schedule != NULL && message->restart == BROOD__RESTART_POLICY__TEMPORARY;
     spec->bound = spec_is_bound(message);
@@ -74,6 +81,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
         (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
          spec->follows != NULL || placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
     spec_copy_blobs(spec, message);
+    spec_copy_stop_before(spec, message);
     spec->group_count = (uint32_t)message->n_groups;
     if (message->n_groups == 0) return;
     spec->groups = g_new0(char *, message->n_groups);
@@ -119,6 +127,7 @@ void spec_unref(struct spec *spec)
 {
     if (spec == NULL || !g_atomic_int_dec_and_test(&spec->references)) return;
     g_strfreev(spec->blobs);
+    g_strfreev(spec->stop_before);
     g_free(spec->follows);
     for (size_t i = 0; i < spec->group_count; i++)
         g_free(spec->groups[i]);

@@ -84,6 +84,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_STOP_OF_MEMBER] = "  of a service that is bound to its data",
     [COVERED_STOP_BESIDE_STRANDED] = "  beside a stranded one",
     [COVERED_MOVE_WAITED] = "move waited for a peer",
+    [COVERED_STOP_WAITED] = "stop waited for a dependent",
     [COVERED_SURGE_SERVED] = "surge replica served",
     [COVERED_SURGE_FOR_MOVE] = "surge replica served in a move",
     [COVERED_ROLLOUT_WAITED] = "rollout waited for a peer",

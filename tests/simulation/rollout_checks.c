@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/history.h"
 #include "tests/simulation/coverage.h"
@@ -124,7 +125,7 @@ void rollout_checks_before(const struct state *state)
     g_ptr_array_set_size(checks.leaves, 0);
     EACH_CHILD (child, walk_children(state, NULL))
         if (serves(child) && child->spec->service == NULL && !child->ordered &&
-            !child_assigned_spec(child)->has_stop_before && child->spec->follows == NULL)
+            child_assigned_spec(child)->stop_before == NULL && child->spec->follows == NULL)
             g_ptr_array_add(checks.leaves, child_ref(child));
     g_ptr_array_set_size(checks.serving, 0);
     g_hash_table_remove_all(checks.stranded);
@@ -422,6 +423,42 @@ static void check_drain_order(const struct state *state, const Brood__Command *c
         world_fail("a drain stops %s before %s has left", child->name, dependent);
 }
 
+/* ---- the order of all stops */
+
+static bool is_expected_to_exit(const struct state *state, const struct child_record *child)
+{
+    return child != NULL && child->node != NULL && !child->unkillable &&
+           (child->want_down || child->state == BROOD__CHILD_STATE__STOPPING) &&
+           !node_is_gone(state_node(state, child->node));
+}
+
+/* Every chain of waits ends at a child that is free to exit. */
+static void check_wait_ends(const struct state *state, const struct child_record *first)
+{
+    const struct child_record *at = first;
+    for (size_t links = 0; at->assigned->stop_after != NULL; links++) {
+        coverage_count(COVERED_STOP_WAITED);
+        at = state_child(state, at->assigned->stop_after);
+        if (!is_expected_to_exit(state, at) || links > state_child_count(state)) {
+            world_fail("the stop of %s would wait forever", first->name);
+            return;
+        }
+    }
+}
+
+/* Whatever has stopped it, a child that is in no cycle is not signalled before the dependents that
+ * were stopped no later. This scans all children, so that it does not rely on the index. */
+static void check_stop_order(const struct state *state, const struct child_record *child)
+{
+    if (child == NULL || !child->want_down || child->assigned->stop_after != NULL) return;
+    if (child->ordered || child->spec->follows != NULL || child->spec->stop_before != NULL) return;
+    EACH_CHILD (other, walk_children(state, NULL)) {
+        if (other == child || !is_expected_to_exit(state, other)) continue;
+        if (child_needs(other, child))
+            world_fail("%s may be signalled before %s has exited", child->name, other->name);
+    }
+}
+
 /* ---- what was requested */
 
 static char *revision_key(const struct service_record *service, uint64_t revision)
@@ -665,7 +702,11 @@ void rollout_checks_applied(const struct state *state, const Brood__Command *com
     EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
         check_deployment(deployment, &(struct entry){state, command});
     check_stops(state, command);
-    EACH_POINTER (const struct child_record, old, checks.leaves)
+    EACH_POINTER (const struct child_record, old, checks.leaves) {
         check_drain_order(state, command, state_child(state, old->name));
+        check_stop_order(state, state_child(state, old->name));
+    }
+    EACH_CHILD (child, walk_children(state, NULL))
+        check_wait_ends(state, child);
     trial_checks_applied(state, command);
 }

@@ -74,8 +74,7 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
     if (!child_wants_up(child) &&
         (was_up || sooner || other_signal || child->state == CHILD_DELAYING ||
          child_state_is_final(child->state))) {
-        if (now->stops_in_order && child->state == CHILD_RUNNING)
-            supervisor_await_dependents(supervisor, child);
+        supervisor_follow_order(supervisor, child);
         supervisor_stop(supervisor, child);
     } else {
         uint64_t latest_ms = supervisor->now_ms + restart_longest_delay_ms(now->spec);
@@ -180,6 +179,7 @@ bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment
     /* An assignment made just before the leave is reported as ended, so that the child moves at
      * once. */
     if (supervisor->stops_all) override_for_leave(supervisor, &overridden);
+    else if (supervisor->leaving) MESSAGE_SET(&overridden, stops_in_order, true);
     struct child *child = g_tree_lookup(supervisor->children, name);
     if (child == NULL) {
         begin_epoch(supervisor, supervisor_add_child(supervisor, name), assignment);
@@ -251,7 +251,7 @@ static gboolean override_one(gpointer key, gpointer value, gpointer data)
         return FALSE;
     }
     override_for_leave(supervisor, child->assignment);
-    if (child->state == CHILD_RUNNING) supervisor_await_dependents(supervisor, child);
+    supervisor_follow_order(supervisor, child);
     return FALSE;
 }
 

@@ -101,9 +101,11 @@ void supervisor_deliver_signal(struct supervisor *supervisor, struct child *chil
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
 
 /* supervisor_order.c */
-/* Makes the stop of a ready child, which the caller then begins, wait until the next review at
- * least. Its dependents may be told to stop later in the same batch of assignments. */
+/* Makes the stop of a ready child, which the caller then begins, wait if its assignment says so.
+ * In a shutdown, it waits until the next review at least. */
 void supervisor_await_dependents(struct supervisor *supervisor, struct child *child);
+/* Begins or ends that wait after a change of the assignment. Call supervisor_stop afterwards. */
+void supervisor_follow_order(struct supervisor *supervisor, struct child *child);
 /* Lets the stops proceed that no longer have to wait. */
 void supervisor_review_order(struct supervisor *supervisor);
 

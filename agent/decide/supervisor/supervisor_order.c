@@ -1,5 +1,6 @@
-/* supervisor_order.c — when the node is drained or shuts down, extends a child's stop delay until
- * the stopping children that depend on it have exited. */
+/* supervisor_order.c — extends a child's stop delay until the stopping children that depend on it
+ * have exited (step 4 in raft_fsm/child/stop_plan.h). The servers say when that is, except while
+ * the node shuts down. */
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "lib/model/stop_order.h"
 
@@ -30,8 +31,18 @@ static gboolean add_item(gpointer name, gpointer value, gpointer data)
 
 void supervisor_await_dependents(struct supervisor *supervisor, struct child *child)
 {
-    child->dependents_ms = NO_DEADLINE;
-    supervisor->order_review_ms = supervisor->now_ms;
+    const Brood__Assignment *assignment = child->assignment;
+    if (assignment->stops_in_order || assignment->awaits_dependents)
+        child->dependents_ms = NO_DEADLINE;
+    if (assignment->stops_in_order) supervisor->order_review_ms = supervisor->now_ms;
+}
+
+void supervisor_follow_order(struct supervisor *supervisor, struct child *child)
+{
+    bool was_waiting = child->state == CHILD_DELAYING && child->dependents_ms == NO_DEADLINE;
+    if (was_waiting) child->dependents_ms = supervisor->now_ms - child->delay_began_ms;
+    if (was_waiting || child->state == CHILD_RUNNING)
+        supervisor_await_dependents(supervisor, child);
 }
 
 void supervisor_review_order(struct supervisor *supervisor)
@@ -46,7 +57,7 @@ void supervisor_review_order(struct supervisor *supervisor)
     for (guint i = 0; i < items->len; i++) {
         const struct stop_item *item = &g_array_index(items, struct stop_item, i);
         struct child *child = g_tree_lookup(supervisor->children, item->name);
-        if (child->dependents_ms != NO_DEADLINE) continue;
+        if (child->dependents_ms != NO_DEADLINE || !child->assignment->stops_in_order) continue;
         if (item->waits_for != NULL) {
             any_waits = true;
         } else if (child->state == CHILD_DELAYING) {

@@ -328,7 +328,7 @@ bool supervisor_step_alive(struct supervisor *supervisor, const struct superviso
                      ? child->status->ready
                      : event->started_ms + child_stable_ms(child) <= supervisor->now_ms;
     if (child->delay_began_ms != 0 && !child_wants_up(child) && !event->stopping) {
-        if (child->assignment->stops_in_order) supervisor_await_dependents(supervisor, child);
+        supervisor_await_dependents(supervisor, child);
         supervisor_enter(supervisor, child, LIFE_DELAY_STOP);
     } else if (!child_wants_up(child)) {
         supervisor_enter(supervisor, child,

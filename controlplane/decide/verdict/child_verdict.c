@@ -44,6 +44,11 @@ static void find(struct judgement *judgement, const struct child_record *child,
     if (outcome == OUTCOME(FAILED) && judgement->verdict->failed_child == NULL)
         judgement->verdict->failed_child = g_strdup(child->name);
     judgement->verdict->bounded |= outcome == OUTCOME(PENDING) && is_in_bounded_phase(child);
+    if (child_waiting_for(child) == WAITING_FOR(DEPENDENTS) && child->want_down) {
+        judgement_find(judgement, outcome, 0,
+                       "%s is stopping: waiting for the children that depend on it", child->name);
+        return;
+    }
     judgement_find(judgement, outcome, outcome == OUTCOME(UNPLACED) ? OUTCOME_GRACE_MS : 0,
                    "%s is %s%s%s", child->name,
                    json_enum_name(&brood__child_state__descriptor, (int)child->state),

@@ -12,6 +12,7 @@ Suite *suite_artifacts(void);
 Suite *suite_manifest(void);
 Suite *suite_members(void);
 Suite *suite_surge(void);
+Suite *suite_stop_plan(void);
 Suite *suite_releases(void);
 Suite *suite_rollout(void);
 Suite *suite_runs(void);

@@ -43,6 +43,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_snapshot_file.c \
 	tests/unit/raft_fsm/test_spec_change.c \
 	tests/unit/raft_fsm/test_start_elsewhere.c \
+	tests/unit/raft_fsm/test_stop_plan.c \
 	tests/unit/raft_fsm/test_supervisors.c \
 	tests/unit/raft_fsm/test_join.c \
 	tests/unit/raft_fsm/test_surge.c \

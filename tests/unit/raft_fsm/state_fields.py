@@ -22,7 +22,7 @@ NOT_STORED = {
         state.caller state.made state.touched_followers state.touched_surges state.touched_places state.restarting
         services.touched_nodes waiting_moves.touched deployments.touched deployments.acting
         deployment.touched_first deployment.touched_end deployment.changed step.touched
-        keys.asleep key_totals.asleep state.begun_steps""",
+        keys.asleep key_totals.asleep state.begun_steps dependents.touched""",
     "points to values that are listed elsewhere": """
         step.change change.deployment deployment.names deployment.policies idempotency.link
         retained_locations.claims""",
@@ -68,6 +68,8 @@ RULES = {
     "blobs.uses": HASH_INDEX,
     "child_record.is_worker": "VISIT(text, child_key(it));",
     "child_record.ports": array("child_port", "port_count"),
+    "dependents.edges": TREE_INDEX,
+    "dependents.suspended": TREE_INDEX,
     "deployment.changes": array("change", "change_count"),
     "deployment.order": STRINGS,
     "deployment.steps": array("step", "step_count"),

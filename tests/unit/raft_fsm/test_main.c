@@ -17,6 +17,7 @@ int main(void)
     srunner_add_suite(runner, suite_failing_workers());
     srunner_add_suite(runner, suite_members());
     srunner_add_suite(runner, suite_surge());
+    srunner_add_suite(runner, suite_stop_plan());
     srunner_add_suite(runner, suite_names());
     srunner_add_suite(runner, suite_handoff());
     srunner_add_suite(runner, suite_overlap());

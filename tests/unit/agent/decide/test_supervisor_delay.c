@@ -113,6 +113,23 @@ START_TEST(the_wait_for_dependents_leaves_time_for_the_stop)
 }
 END_TEST
 
+START_TEST(the_servers_delay_a_stop_until_they_allow_it_or_the_node_shuts_down)
+{
+    message_autofree Brood__Assignment *web = assignment_of(WEB, ++s->index);
+    MESSAGE_SET(web, want, BROOD__ASSIGNMENT__WANT__DOWN);
+    MESSAGE_SET(web, awaits_dependents, true);
+    step(s, &(struct supervisor_event){.kind = EVENT_WANT, .name = "web", .assignment = web});
+    at(s, 900000);
+    timer(s);
+    expect(s, "report web stopping");
+    if (_i == 0) want_down(s, WEB);
+    else leave(s, 600000);
+    timer(s);
+    ck_assert_ptr_nonnull(strstr(s->text->str, "stop web SIGTERM"));
+    g_string_truncate(s->text, 0);
+}
+END_TEST
+
 START_TEST(a_leave_announces_a_delay_that_had_begun)
 {
     want_down(s, WEB), g_string_truncate(s->text, 0);
@@ -147,6 +164,8 @@ Suite *suite_stop_delay(void)
     tcase_add_loop_test(delay, a_leave_delays_the_stop_within_its_limit, 0, 2);
     tcase_add_test(delay, the_wait_for_dependents_leaves_time_for_the_stop);
     tcase_add_test(delay, a_leave_announces_a_delay_that_had_begun);
+    tcase_add_loop_test(delay, the_servers_delay_a_stop_until_they_allow_it_or_the_node_shuts_down,
+                        0, 2);
     tcase_add_test(delay, a_restarted_agent_waits_only_for_the_remaining_stop_delay);
     suite_add_tcase(suite, delay);
     return suite;

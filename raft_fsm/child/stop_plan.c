@@ -1,0 +1,184 @@
+#include "raft_fsm/child/stop_plan.h"
+#include "lib/model/stop_order.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/moves.h"
+#include "raft_fsm/child/prefetch.h"
+#include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/store/dependents.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/state_internal.h"
+
+void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms)
+{
+    /* A child that declines a pending request must be asked again, now that it has no choice. An
+     * agent that shuts down numbers its own request in the same way. */
+    if (next->rare->handoff_index != 0 && !next->want_down) {
+        next->rare->handoff_index = handoff_asks_child(state, next) ? next->epoch : 0;
+        next->rare->handoff_cause = STOP_FOR(STOP);
+    }
+    child_set_prefetch(next, NULL);
+    child_end_move_wait(next);
+    next->assigned->restart_waits = false;
+    next->want_down = true;
+    next->wanted_index = state->revision;
+    /* The deadline of a drain bounds every stop on its node, whatever has caused the stop. */
+    int64_t left_ms = drain_left_ms(state, state_node(state, next->node));
+    if (left_ms >= 0 && (stop_within_ms < 0 || left_ms < stop_within_ms)) stop_within_ms = left_ms;
+    if (stop_within_ms >= 0 && !child_is_member(next)) { /* a member may have had to wait */
+        next->assigned->stop_within_ms = next->assigned->stop_within_ms < 0
+                                             ? stop_within_ms
+                                             : MIN(next->assigned->stop_within_ms, stop_within_ms);
+    }
+    child_settle(state, next);
+}
+
+/* The state is requested even if the child is not known to be ready: its agent may already have
+ * delivered calls to it. */
+void child_plan_stop(struct state *state, struct child_record *next,
+                     Brood__PlannedStop__Cause cause, const char *reason)
+{
+    shared_string_set(&next->reason, reason);
+    if (next->want_down) {
+        child_settle(state, next);
+        return;
+    }
+    const struct spec *running = child_assigned_spec(state_child(state, next->name));
+    bool discards = handoff_is_unwanted(state, next);
+    bool hands_off = running->hands_off && next->spec->hands_off;
+    if (cause != STOP_FOR(IDLE) && (discards || !hands_off)) {
+        child_want_down(state, next, -1);
+        if (discards) handoff_discard(state, next);
+        return;
+    }
+    if (next->rare->handoff_index == 0) {
+        next->rare->handoff_index = next->wanted_index = state->revision;
+        string_set(&next->rare->handoff_error, NULL);
+        if (hands_off) state_note_child(state, next, "handoff_begun", reason);
+    }
+    if (cause != STOP_FOR(MOVE) && cause != STOP_FOR(IDLE)) child_want_down(state, next, -1);
+    next->rare->handoff_cause = cause;
+    child_end_move_wait(next);
+    child_settle(state, next);
+}
+
+void stop_plan_note_child(const struct state *state, const struct child_record *old,
+                          struct child_record *next)
+{
+    bool becomes_final = next->want_down && (old == NULL || !old->want_down);
+    if (!child_is_stopping(next)) next->assigned->stop_index = 0;
+    else if (becomes_final || next->assigned->stop_index == 0)
+        next->assigned->stop_index = state->revision;
+    if (!next->want_down) string_set(&next->assigned->stop_after, NULL);
+}
+
+/* ------------------------------------------------------------------ the order */
+
+/* Whether the child is stopping, and its exit can be expected. A silent node is soon heard again or
+ * lost. Accepts NULL. */
+static bool will_exit(const struct state *state, const struct child_record *child)
+{
+    if (child == NULL || child->node == NULL || !child_is_stopping(child)) return false;
+    return !child->unkillable && !node_is_gone(state_node(state, child->node));
+}
+
+static const struct child_record *awaited_by(const struct state *state,
+                                             const struct child_record *child)
+{
+    const char *name = child->assigned->stop_after;
+    return name != NULL ? state_child(state, name) : NULL;
+}
+
+/* Whether `from` waits for `to`, directly or not. The count guards against a damaged snapshot. */
+static bool waits_for(const struct state *state, const struct child_record *from,
+                      const struct child_record *to)
+{
+    for (size_t left = state_child_count(state); from != NULL && from != to && left > 0; left--)
+        from = awaited_by(state, from);
+    return from != NULL;
+}
+
+/* The replicas of per-node services are the last to leave a draining node. */
+static bool leaves_node_after(const struct state *state, const struct child_record *child,
+                              const struct child_record *other)
+{
+    return child->rare->pinned_node != NULL && other->rare->pinned_node == NULL &&
+           g_str_equal(child->node, other->node) && state_node(state, child->node)->draining;
+}
+
+struct stop {
+    const struct state *state;
+    const struct child_record *child;
+};
+
+static bool must_exit_first(const struct child_record *dependent, void *data)
+{
+    const struct stop *stop = data;
+    if (!will_exit(stop->state, dependent)) return false;
+    if (dependent->assigned->stop_index > stop->child->assigned->stop_index) return false;
+    if (leaves_node_after(stop->state, dependent, stop->child)) return false;
+    return !waits_for(stop->state, dependent, stop->child);
+}
+
+static const struct child_record *find_dependent(const struct state *state,
+                                                 const struct child_record *child)
+{
+    struct stop stop = {state, child};
+    if (child->rare->pinned_node != NULL && state_node(state, child->node)->draining)
+        EACH_CHILD (other, walk_assigned(state, child->node, 0))
+            if (other->rare->pinned_node == NULL && must_exit_first(other, &stop)) return other;
+    return dependents_find(state, child, DEPENDENTS_STOPPING, must_exit_first, &stop);
+}
+
+static void review_stop(struct state *state, const struct child_record *child)
+{
+    if (will_exit(state, awaited_by(state, child))) return;
+    const struct child_record *dependent = find_dependent(state, child);
+    if (dependent == NULL && child->assigned->stop_after == NULL) return;
+    struct child_record *next = child_copy(child);
+    string_set(&next->assigned->stop_after, dependent != NULL ? dependent->name : NULL);
+    /* A wait begins in the same revision as its stop, so only its end is news to the agent. */
+    if (dependent == NULL) next->wanted_index = state->revision;
+    child_store(state, next, dependent == NULL ? "state" : NULL);
+}
+
+void stops_advance(struct state *state)
+{
+    while (dependents_are_touched(state->dependents)) {
+        g_autofree char *name = dependents_take_touched(state->dependents);
+        const struct child_record *child = state_child(state, name);
+        if (child != NULL && child->want_down) review_stop(state, child);
+    }
+}
+
+/* ------------------------------------------------------------------ drains */
+
+GHashTable *drain_order_new(const struct state *state, const char *node, GHashTable *causes)
+{
+    g_autoptr(GArray) items = g_array_new(FALSE, FALSE, sizeof(struct stop_item));
+    EACH_CHILD (child, walk_assigned(state, node, 0)) {
+        if (child->rare->pinned_node != NULL) continue; /* these leave last in any case */
+        struct spec *spec = child_assigned_spec(child);
+        struct needs needs = child_stop_before(child);
+        struct stop_item item = {.name = child->name,
+                                 .service = spec->service,
+                                 .stop_before = needs.names,
+                                 .stop_before_count = needs.count,
+                                 .follows = child->spec->follows,
+                                 .ordered_by = child->ordered ? spec->supervisor : NULL,
+                                 .order_index = child_order_index(child),
+                                 .order_place = child->place,
+                                 .leaves_with_target = !child_is_left_to_finish(child),
+                                 .is_passive =
+                                     causes != NULL && !g_hash_table_contains(causes, child->name)};
+        g_array_append_val(items, item);
+    }
+    stop_order_resolve((void *)items->data, items->len);
+    GHashTable *order = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    for (guint i = 0; i < items->len; i++) {
+        const struct stop_item *item = &g_array_index(items, struct stop_item, i);
+        if (item->waits_for != NULL)
+            g_hash_table_insert(order, g_strdup(item->name), g_strdup(item->waits_for));
+    }
+    return order;
+}

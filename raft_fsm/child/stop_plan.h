@@ -1,0 +1,50 @@
+/* stop_plan.h — the plan that every planned stop follows (docs/reference/stopping.md). Pure.
+ *
+ *   1. Surge. If a replacement may run beside the child, it becomes ready first (surge.h).
+ *   2. Leave discovery. child_want_down makes the child `stopping`. There is no way back from here.
+ *   3. Delay. The agent lets a ready process serve for its stop_delay.
+ *   4. Order. The agent extends that delay for as long as `assigned->stop_after` names a dependent
+ *      that is stopping too, on any node. stops_advance maintains that field.
+ *   5. Signal. After the hand-off, the process is stopped as store/stop_settings.h describes.
+ *   6. Result. child_release records a kill or an unsuccessful exit.
+ *
+ * An operation only chooses the children and the time, and calls child_plan_stop or
+ * child_want_down. It gets the right order if it stops dependents no later than their dependencies:
+ * in the same command, or as drain_order_new, stop_rank_of and rollout/suspension.h arrange it.
+ *
+ * Step 4 cannot deadlock or starve. A stop waits only for stops that began no later than its own,
+ * and never for one that waits for it. The fence ignores the plan, and deadlines cut it short.
+ * An agent that shuts down cannot rely on servers, so it carries out step 4 for its node itself. */
+#ifndef BROOD_RAFT_FSM_CHILD_STOP_PLAN_H
+#define BROOD_RAFT_FSM_CHILD_STOP_PLAN_H
+
+#include "raft_fsm/store/state.h"
+
+#define STOP_FOR(cause) BROOD__PLANNED_STOP__CAUSE__##cause
+
+/* Begins a planned stop of an assigned child, with a hand-off if its spec has one. `reason` is
+ * shown to users. A stop for MOVE or IDLE sets want_down only after a successful hand-off, and is
+ * cancelled otherwise. Any other cause sets it at once, also during such a stop. An IDLE stop
+ * without a hand-off uses the same request, to which the agent responds by itself. */
+void child_plan_stop(struct state *state, struct child_record *next,
+                     Brood__PlannedStop__Cause cause, const char *reason);
+/* Requests that the agent stop the assignment, within `stop_within_ms` unless that is -1. Follows
+ * the same plan, but begins no hand-off. */
+void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms);
+
+/* Records when the stop of `next` began. Called by child_store; `old` may be NULL. */
+void stop_plan_note_child(const struct state *state, const struct child_record *old,
+                          struct child_record *next);
+
+/* The engine for step 4. It must run after the other engines have settled, so that it sees all the
+ * stops that the command begins. */
+void stops_advance(struct state *state);
+
+/* A drain can be blocked or cancelled, so it begins a child's stop only when its dependents have
+ * left the node. Maps the name of each child that has to stay to that of such a dependent. If
+ * `causes`, a set of names, is not NULL, only the waits that these children cause, directly or not,
+ * are included. The table owns its strings, and the caller unrefs it. Cost: O(n log n) in the
+ * node's children. */
+GHashTable *drain_order_new(const struct state *state, const char *node, GHashTable *causes);
+
+#endif

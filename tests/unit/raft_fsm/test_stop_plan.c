@@ -1,0 +1,159 @@
+/* The order of planned stops. The rig checks each command on a restored snapshot as well. */
+#include "lib/base/message.h"
+#include "raft_fsm/store/dependents.h"
+#include "tests/unit/raft_fsm/service_rig.h"
+
+static const struct child_record *child(const char *name)
+{
+    ck_assert_ptr_nonnull(state_child(state, name));
+    return state_child(state, name);
+}
+
+#define EXPECT_WAIT(name, awaited) ck_assert_pstr_eq(child(name)->assigned->stop_after, awaited)
+
+static void end(const char *name)
+{
+    DO(report(state, name, BROOD__CHILD_STATE__STOPPED, true));
+}
+
+static void open_cluster(void)
+{
+    state = state_new();
+    DO(register_node("n1", "n1", "boot"));
+    DO(register_node("n2", "n2", "boot"));
+}
+
+static void run(const char *name, const char *node, const char *needs)
+{
+    DO(apply_manifest("{'supervisor':'shop','children':[{'name':'%s','command':['1'],"
+                      "'stop_before':[%s]}]}",
+                      name, needs));
+    DO(assign(state, name, node));
+    pass(name);
+}
+
+START_TEST(a_stop_waits_until_its_dependent_has_exited_or_cannot)
+{
+    run("db", "n1", "");
+    run("app", "n2", "'db'");
+    DO(CHILD("app", STOP));
+    DO(CHILD("db", STOP));
+    EXPECT_WAIT("db", "app");
+    ck_assert_int_eq(child_waiting_for(child("db")), WAITING_FOR(DEPENDENTS));
+    if (_i == 0) {
+        end("app");
+    } else if (_i == 1) {
+        DO(NODE("n2", SILENT));
+        EXPECT_WAIT("db", "app");
+        DO(NODE("n2", LOST));
+    } else {
+        Brood__Command *stuck = report(state, "app", BROOD__CHILD_STATE__STOPPING, false);
+        MESSAGE_SET(stuck->report->report->children[0], unkillable, true);
+        DO(stuck);
+    }
+    EXPECT_WAIT("db", NULL);
+    ck_assert_uint_eq(child("db")->wanted_index, state_revision(state));
+}
+END_TEST
+
+START_TEST(a_stop_does_not_wait_for_running_dependents_or_later_stops)
+{
+    run("db", "n1", "");
+    run("early", "n2", "'db'");
+    run("late", "n2", "'db'");
+    run("running", "n2", "'db'");
+    DO(CHILD("early", STOP));
+    DO(CHILD("db", STOP));
+    DO(CHILD("late", STOP));
+    EXPECT_WAIT("db", "early");
+    end("early");
+    EXPECT_WAIT("db", NULL);
+}
+END_TEST
+
+START_TEST(a_cycle_is_broken_in_one_place)
+{
+    run("a", "n1", "'b'");
+    run("b", "n1", "'c'");
+    run("c", "n1", "'a'");
+    g_autoptr(GHashTable) ranks = stop_ranks_new();
+    ck_assert_uint_le(stop_rank_of(ranks, state, "a"), 3);
+    DO(forced_drain("n1"));
+    EXPECT_WAIT("a", "c");
+    EXPECT_WAIT("b", "a");
+    EXPECT_WAIT("c", NULL);
+}
+END_TEST
+
+START_TEST(a_rank_is_the_longest_chain_of_dependents)
+{
+    run("db", "n1", "");
+    run("api", "n2", "'db'");
+    run("site", "n1", "'api','db'");
+    g_autoptr(GHashTable) ranks = stop_ranks_new();
+    ck_assert_uint_eq(stop_rank_of(ranks, state, "db"), 2);
+    ck_assert_uint_eq(stop_rank_of(ranks, state, "api"), 1);
+    ck_assert_uint_eq(stop_rank_of(ranks, state, "site"), 0);
+}
+END_TEST
+
+static Brood__Command *stack(int number, const char *db, const char *app)
+{
+    return apply_manifest("{'children':[{'name':'db','command':['%d']%s},"
+                          "{'name':'app','command':['%d'],'after':{'db':'ready'}%s}]}",
+                          number, db, number, app);
+}
+
+START_TEST(a_release_suspends_a_dependent_until_its_dependency_has_passed_or_failed)
+{
+    deploy(stack(1, "", ""));
+    DO(stack(2, "", ""));
+    EXPECT_WAIT("db", "app");
+    end("app");
+    DO(assign(state, "app", "n1"));
+    ck_assert_ptr_null(child("app")->node);
+    if (_i == 0) {
+        pass("db");
+    } else if (_i == 1) {
+        bring_up("db");
+        crash("db");
+    } else {
+        DO(deployment_request(current, REQUEST(PAUSE)));
+    }
+    bring_up("app");
+    ck_assert(child_serves(child("app")));
+    ck_assert_uint_eq(child("app")->generation, _i == 0 ? 2 : 1);
+}
+END_TEST
+
+static const char *const available[] = {",'count':2", ",'update':{'start_first':true}",
+                                        ",'groups':['all']"};
+
+START_TEST(a_release_suspends_nothing_if_either_workload_stays_available)
+{
+    const char *db = _i % 2 == 0 ? available[_i / 2] : "";
+    const char *app = _i % 2 == 1 ? available[_i / 2] : "";
+    deploy(stack(1, db, app));
+    DO(stack(2, db, app));
+    EACH_CHILD (each, walk_children(state, NULL))
+        ck_assert(child_serves(each) || g_str_has_prefix(each->name, "db"));
+}
+END_TEST
+
+Suite *suite_stop_plan(void)
+{
+    Suite *suite = suite_create("stop_plan");
+    TCase *tests = tcase_create("order");
+    tcase_add_checked_fixture(tests, open_cluster, tear_down);
+    tcase_set_timeout(tests, 60);
+    tcase_add_loop_test(tests, a_stop_waits_until_its_dependent_has_exited_or_cannot, 0, 3);
+    tcase_add_test(tests, a_stop_does_not_wait_for_running_dependents_or_later_stops);
+    tcase_add_test(tests, a_cycle_is_broken_in_one_place);
+    tcase_add_test(tests, a_rank_is_the_longest_chain_of_dependents);
+    tcase_add_loop_test(
+        tests, a_release_suspends_a_dependent_until_its_dependency_has_passed_or_failed, 0, 3);
+    tcase_add_loop_test(tests, a_release_suspends_nothing_if_either_workload_stays_available, 0,
+                        2 * G_N_ELEMENTS(available));
+    suite_add_tcase(suite, tests);
+    return suite;
+}
