@@ -418,6 +418,7 @@ void http_thread_clear(struct http_thread *thread)
     thread->done_first = thread->done_last = NULL;
     waiters_free(thread->waiters);
     renderings_clear(&thread->renderings);
+    g_hash_table_unref(thread->verified_tokens);
     uv_loop_close(&thread->loop);
     g_mutex_clear(&thread->mutex);
 }
