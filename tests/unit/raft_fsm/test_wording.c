@@ -140,6 +140,8 @@ START_TEST(a_step_waits_for_a_new_health_check_and_reports_its_failure)
     ck_assert_uint_eq(state_child(state, "web-1")->assigned->check_index, 0);
     Brood__Command *command = report(state, "web-0", BROOD__CHILD_STATE__RUNNING, false);
     Brood__ChildStatus *status = command->report->report->children[0];
+    status->incarnation = 1;
+    status->failures = 0;
     MESSAGE_SET(status, checked_index, state_child(state, "web-0")->assigned->check_index);
     run(command);
     ck_assert_uint_ne(state_child(state, "web-1")->assigned->check_index, 0);

@@ -200,15 +200,6 @@ START_TEST(invalid_lifecycle_settings_are_rejected)
          "only with type http"},
         {"'ready':{'type':'command'}", "/ready/command", "'command' is required"},
         {"'ready':{'type':'none','command':['x']}", "/ready/command", "only with type command"},
-        {"'health':{'port':80,'headers':{'Host':''}}", "/health/headers/Host", "invalid host"},
-        {"'health':{'port':80,'headers':{'A':'b\\nc'}}", "/health/headers/A", "printable"},
-        {"'health':{'port':80,'headers':{'A:':'b'}}", "/health/headers/A:", "invalid header name"},
-        {"'health':{'port':80,'headers':{'A':'b','a':'c'}}", "/health/headers/a", "duplicate"},
-        {"'health':{'port':80,'headers':{'Content-length':'0'}}", "/health/headers/Content-length",
-         "cannot set"},
-        {"'health':{'type':'tcp','port':80,'status':200}", "/health/status", "only with type http"},
-        {"'local_ports':['a']", "/local_ports/0", "a label from"},
-        {"'ports':{'a':0},'local_ports':['a'],'expose':'a'", "/expose", "local_ports"},
         {"'health':{'port':80,'start_period_ms':-1}", "/health/start_period_ms", "between 0 and"},
         {"'health':{'type':'notify','start_period_ms':1}", "/health/start_period_ms",
          "only with type http, tcp or command"},
@@ -228,6 +219,24 @@ START_TEST(invalid_lifecycle_settings_are_rejected)
         {"'retain_ms':-1", "/retain_ms", "between 0"},
         {"'handoff_timeout_ms':-1", "/handoff_timeout_ms", "between 0"},
         {"'retain_ms':9000000000000000", "/retain_ms", "30 days"},
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++)
+        expect_refused(&refusals[i]);
+}
+END_TEST
+
+START_TEST(invalid_headers_and_local_ports_are_rejected)
+{
+    static const struct refusal refusals[] = {
+        {"'health':{'port':80,'headers':{'Host':''}}", "/health/headers/Host", "invalid host"},
+        {"'health':{'port':80,'headers':{'A':'b\\nc'}}", "/health/headers/A", "printable"},
+        {"'health':{'port':80,'headers':{'A:':'b'}}", "/health/headers/A:", "invalid header name"},
+        {"'health':{'port':80,'headers':{'A':'b','a':'c'}}", "/health/headers/a", "duplicate"},
+        {"'health':{'port':80,'headers':{'Content-length':'0'}}", "/health/headers/Content-length",
+         "cannot set"},
+        {"'health':{'type':'tcp','port':80,'status':200}", "/health/status", "only with type http"},
+        {"'local_ports':['a']", "/local_ports/0", "a label from"},
+        {"'ports':{'a':0},'local_ports':['a'],'expose':'a'", "/expose", "local_ports"},
     };
     for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++)
         expect_refused(&refusals[i]);
@@ -399,6 +408,7 @@ Suite *spec_suite(void)
     tcase_add_test(cases, a_variable_is_refused_where_it_would_not_be_expanded);
     tcase_add_test(cases, invalid_process_settings_are_rejected);
     tcase_add_test(cases, invalid_lifecycle_settings_are_rejected);
+    tcase_add_test(cases, invalid_headers_and_local_ports_are_rejected);
     tcase_add_test(cases, invalid_port_placement_and_log_settings_are_rejected);
     tcase_add_test(cases, list_and_map_sizes_are_limited);
     tcase_add_test(cases, string_lengths_are_limited);

@@ -26,7 +26,7 @@ START_TEST(the_canonical_form_omits_defaults)
         "'shutdown_ms':35000,'stop_signal':'SIGTERM','backoff':{'initial_ms':100,'factor':2,"
         "'max_ms':30000,'jitter':0.2,'reset_after_ms':10000},'restart_limit':{'max':5,"
         "'within_ms':60000},'ready':{'type':'none','timeout_ms':30000,'stable_ms':0,'port':null,"
-        "'path':'/','command':[],'host':null},'health':null,'ports':{},'groups':[],"
+        "'path':'/','command':[],'headers':{}},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'strategy':'spread'},"
         "'partition':'auto','retries':null,'keep_runs':10,'channel':false,"
         "'handoff_timeout_ms':5000,'limits':{},"
