@@ -51,8 +51,8 @@ bool deployment_confirms_specs(const struct state *state, const struct deploymen
 static bool has_quit(const struct state *state, const struct step *step,
                      const struct child_record *child)
 {
-    /* A spec that has run well must still survive the stable time after a restart. */
-    if (step->action == STEP_ACTION(RESTART) && step->state != STEP(DONE))
+    /* A spec that has run well must still survive the stable time after a restart or reload. */
+    if (deployment_keeps_specs(step->change->deployment) && step->state != STEP(DONE))
         return child_is_completed_server(child);
     return !change_is_job(step->change) && child_has_quit(state, child);
 }

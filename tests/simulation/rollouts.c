@@ -191,15 +191,14 @@ static Brood__Command *draw_service_request(const struct state *state)
     Brood__Pace *pace = draw_pace();
     if (service == NULL) return service_command(name, SERVICE_REQUEST(ROLLBACK), 0, pace);
     if (draw(16) == 0) return service_command(name, SERVICE_REQUEST(REMOVE), 0, pace);
-    switch (draw(7)) {
-    case 0:
+    switch (draw(6)) {
+    case 0: return service_command(name, SERVICE_REQUEST(RELOAD), 0, pace);
     case 1:
         return service_command(SERVICE_COUNTED, SERVICE_REQUEST(SCALE),
                                limit_count(1 + draw(COUNT_MAX)), pace);
     case 2: return service_command(name, SERVICE_REQUEST(RESTART), 0, pace);
     case 3: return service_command(name, SERVICE_REQUEST(SECRETS), rollouts.requests, pace);
     case 4: return service_command(name, SERVICE_REQUEST(ROLLBACK), 0, pace);
-    case 5: return service_command(name, SERVICE_REQUEST(RELOAD), 0, pace);
     default:
         return service_command(name, SERVICE_REQUEST(ROLLBACK),
                                1 + draw((unsigned)service->revision), pace);

@@ -164,9 +164,10 @@ uint64_t child_stable_ms(const struct child *child)
 bool child_is_checked(const struct child *child)
 {
     bool has_runner = child->status != NULL && child->status->runner != NULL;
-    return child->assignment != NULL &&
-           (child_checks_readiness(child) || child->unready_why != NULL || has_runner ||
-            child->reload != NULL);
+    /* The wait for READY=1 needs its timeout, even if a new spec withdraws the checks. */
+    bool is_announced = child->reload != NULL && child->reload->announced;
+    return child->assignment != NULL && (child_checks_readiness(child) ||
+                                         child->unready_why != NULL || has_runner || is_announced);
 }
 
 bool child_awaits_reload(const struct child *child)
