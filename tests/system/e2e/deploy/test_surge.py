@@ -40,8 +40,8 @@ def deploy(cluster):
 
 
 def ready_ports(cluster):
-    members = cluster.api("GET", "/v1/names/web/members?state=running")["members"]
-    return [member["ports"]["web"] for member in members]
+    members = cluster.api("GET", "/v1/names/web/members")["members"]
+    return [member["ports"]["web"] for member in members if member["state"] == "running"]
 
 
 def is_served(port):
