@@ -165,6 +165,33 @@ static bool may_delegate_api(struct trial *trial, const char *name, const Brood_
     return true;
 }
 
+/* The token must be allowed to call whatever has a listed name under the listed supervisor, now or
+ * later. The current state is therefore irrelevant. */
+static bool may_delegate_calls(struct trial *trial, const Brood__ChildSpec *spec)
+{
+    for (size_t i = 0; i < spec->n_may_call; i++) {
+        g_autofree char *supervisor = NULL;
+        const char *name = spec_callee(spec, i, &supervisor);
+        struct subject callee = {.name = name, .supervisor = supervisor};
+        if (strcmp(name, spec->name) == 0 && strcmp(supervisor, spec->supervisor) == 0) continue;
+        if (!token_allows(trial->token, BROOD__RULE__RIGHT__CALL, &callee))
+            return token_lacks(trial->token, BROOD__RULE__RIGHT__CALL,
+                               "the supervisor or a prefix of", spec->may_call[i], trial->fault);
+    }
+    return true;
+}
+
+/* A process beside one with this spec can use its user, its token and its channel. */
+static bool may_run_beside(struct trial *trial, const char *name, const struct spec *present,
+                           const struct child_record *member)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(present);
+    struct subject subject = access_subject(name, present, member);
+    if (!may_delegate_api(trial, name, spec->api)) return false;
+    if (!may_delegate_calls(trial, spec)) return false;
+    return may_run(trial, spec, &subject);
+}
+
 /* A process can read the files, secrets and token of the workload whose dynamic user it shares. The
  * files outlast that workload. */
 static bool may_share_user(struct trial *trial, const Brood__ChildSpec *spec)
@@ -178,10 +205,17 @@ static bool may_share_user(struct trial *trial, const Brood__ChildSpec *spec)
         if (token_allows_user(trial->token, &absent, NULL)) return true;
         return token_lacks(trial->token, DEPLOY, "the workload", name, trial->fault);
     }
-    message_autofree Brood__ChildSpec *shared = spec_unpack(owner.newest.spec);
-    struct subject sharer = access_subject(name, owner.newest.spec, owner.child);
-    if (!may_delegate_api(trial, name, shared->api)) return false;
-    return may_run(trial, shared, &sharer);
+    const struct spec *checked = owner.newest.spec;
+    if (!may_run_beside(trial, name, checked, owner.child)) return false;
+    /* During a release, processes of an earlier spec have the same user. */
+    g_autoptr(GPtrArray) children = workload_children(trial->state, name);
+    EACH_POINTER (const struct child_record, child, children) {
+        const struct spec *running = child_assigned_spec(child);
+        if (spec_equal(running, checked)) continue;
+        if (!may_run_beside(trial, name, running, owner.child)) return false;
+        checked = running;
+    }
+    return true;
 }
 
 /* A new spec inherits the child's secrets and its data directory, and a rollback would hand that
@@ -245,22 +279,6 @@ static bool may_follow(struct trial *trial, const Brood__ChildSpec *spec,
     struct subject subject = {target, spec->supervisor, spec->groups, spec->n_groups, NULL, 0};
     return token_allows(trial->token, OPERATE, &subject) ||
            token_lacks(trial->token, OPERATE, "the child", target, trial->fault);
-}
-
-/* The token must be allowed to call whatever has a listed name under the listed supervisor, now or
- * later. The current state is therefore irrelevant. */
-static bool may_delegate_calls(struct trial *trial, const Brood__ChildSpec *spec)
-{
-    for (size_t i = 0; i < spec->n_may_call; i++) {
-        g_autofree char *supervisor = NULL;
-        const char *name = spec_callee(spec, i, &supervisor);
-        struct subject callee = {.name = name, .supervisor = supervisor};
-        if (strcmp(name, spec->name) == 0 && strcmp(supervisor, spec->supervisor) == 0) continue;
-        if (!token_allows(trial->token, BROOD__RULE__RIGHT__CALL, &callee))
-            return token_lacks(trial->token, BROOD__RULE__RIGHT__CALL,
-                               "the supervisor or a prefix of", spec->may_call[i], trial->fault);
-    }
-    return true;
 }
 
 static bool may_take_directories(struct trial *trial, const Brood__ChildSpec *spec,
@@ -829,7 +847,9 @@ bool access_exec(const struct state *state, const Brood__Token *token,
     struct trial trial = {state, token, fault, NULL};
     if (!may_alter(&trial, child->name)) return false;
     /* While artifacts are fetched, the process still has the previous spec. */
-    return may_replace(&trial, child->name, child_assigned_spec(child), child);
+    const struct spec *running = child_assigned_spec(child);
+    if (!may_replace(&trial, child->name, running, child)) return false;
+    return may_run_beside(&trial, child->name, running, child);
 }
 
 bool access_is_preview(const struct state *state, const Brood__Command *command)

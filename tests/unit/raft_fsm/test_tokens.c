@@ -448,6 +448,34 @@ START_TEST(sharing_a_dynamic_user_requires_the_right_to_deploy_its_workload)
 }
 END_TEST
 
+START_TEST(running_beside_a_child_requires_the_right_to_make_its_calls)
+{
+    DO(put_with("teller", "'dynamic_user':true,'channel':true,'may_call':['bank/ledger']"));
+    start_on_node("teller");
+    ck_assert_int_eq(exec_code(ci, "teller", NULL), FAULT_FORBIDDEN);
+    FORBIDDEN(by_token(ci, put_with("job", "'dynamic_user':true,'dynamic_user_of':'teller'")));
+
+    /* Calls among a service's own replicas need no right. */
+    g_autofree char *narrow = made(create_token(
+        "{'name':'narrow','rules':[{'right':'deploy','scope':'group:own','users':['www']}]}"));
+    DO(apply_manifest(WEB_MANIFEST,
+                      WWW "'count':1,'groups':['own'],'channel':true,'may_call':['web']"));
+    start_on_node("web-0");
+    ck_assert_int_eq(exec_code(narrow, "web-0", NULL), FAULT_NONE);
+}
+END_TEST
+
+START_TEST(sharing_a_dynamic_user_requires_the_rights_of_replicas_with_an_earlier_spec)
+{
+    DO(apply_manifest(WEB_MANIFEST, "'dynamic_user':true,'count':2,'api':{'read':'all'},"
+                                    "'update':{'max_parallel':0,'stable_ms':0}"));
+    start_on_node("web-0");
+    start_on_node("web-1");
+    DO(apply_manifest(WEB_MANIFEST, "'dynamic_user':true,'count':2,'update':{'max_parallel':1}"));
+    FORBIDDEN(by_token(ci, put_with("job", "'dynamic_user':true,'dynamic_user_of':'web'")));
+}
+END_TEST
+
 START_TEST(a_rollback_restores_no_right_that_its_caller_lacks)
 {
     DO(apply_manifest(WEB_MANIFEST, delegations[_i].fields));
@@ -517,6 +545,9 @@ Suite *suite_tokens(void)
                         G_N_ELEMENTS(delegations));
     tcase_add_test(tests, exec_requires_the_right_to_deploy_as_the_user_of_the_running_process);
     tcase_add_test(tests, exec_chooses_a_replica_that_runs);
+    tcase_add_test(tests, running_beside_a_child_requires_the_right_to_make_its_calls);
+    tcase_add_test(tests,
+                   sharing_a_dynamic_user_requires_the_rights_of_replicas_with_an_earlier_spec);
     tcase_add_test(tests, sharing_a_dynamic_user_requires_the_right_to_deploy_its_workload);
     tcase_add_loop_test(tests, a_token_cannot_control_a_child_with_more_rights, 0,
                         G_N_ELEMENTS(delegations));
