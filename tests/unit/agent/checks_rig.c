@@ -60,6 +60,7 @@ static void on_event(const struct supervisor_event *event, void *data)
         text_count += 1;
         g_strlcpy(last, event->text, sizeof last);
         return;
+    case EVENT_READY_ANNOUNCED: return; /* it matters only in a reload */
     default: ck_abort_msg("an event of kind %d", event->kind);
     }
     child_checks_update(checks, "web");
