@@ -4,6 +4,7 @@
 
 #include "cli/command_names.h"
 #include "cli/options/config_file.h"
+#include "cli/standard_streams.h"
 #include "lib/base/log/log.h"
 #include <stdio.h>
 #include <string.h>
@@ -162,6 +163,7 @@ static int parse_and_run(struct invocation *call, char *const *words)
 
 int main(int argc, char **argv)
 {
+    standard_streams_reserve();
     log_init();
     if (argc > 1 && strcmp(argv[1], "--version") == 0) {
         puts("brood " PACKAGE_VERSION "\nlibraft " LIBRAFT_VERSION);

@@ -1,5 +1,6 @@
 #include "cli/standard_streams.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <glib.h>
 #include <poll.h>
 #include <signal.h>
@@ -10,6 +11,15 @@
 
 static struct termios original_mode;
 static volatile sig_atomic_t is_raw;
+
+void standard_streams_reserve(void)
+{
+    int fd;
+    do {
+        fd = open("/dev/null", O_RDONLY);
+    } while (fd >= 0 && fd <= STDERR_FILENO);
+    if (fd >= 0) close(fd);
+}
 
 bool standard_input_has_data(void)
 {

@@ -8,6 +8,10 @@
 #include <stddef.h>
 #include <sys/ioctl.h>
 
+/* Occupies those of the descriptors 0 to 2 that are closed, so that no file or connection is later
+ * mistaken for a standard stream. Such an input is empty, and writes to such an output still fail.
+ * Call it before opening anything. */
+void standard_streams_reserve(void);
 /* Whether standard input is a pipe, socket or file that has unread data now. */
 bool standard_input_has_data(void);
 /* Returns a new descriptor for uv_poll, which is readable whenever a read of standard input would

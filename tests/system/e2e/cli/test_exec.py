@@ -111,6 +111,8 @@ def test_exec_passes_on_arguments_streams_and_the_exit_code(cluster):
         assert console.run("head", "-c3", stdin=endless) == (0, b"\0\0\0", b"")
     with open("/dev/full", "wb") as full:
         assert console.run("echo", "lost", stdout=full)[0] == FAILED
+    assert console.run("cat", preexec_fn=lambda: os.close(0)) == (0, b"", b"")
+    assert console.run("echo", "lost", preexec_fn=lambda: os.close(1))[0] == FAILED
     with console.start("true") as client:  # its input stays open
         assert client.wait(console.timeout) == 0
 
