@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/stat.h>
 #include <termios.h>
 #include <unistd.h>
 
@@ -27,6 +28,16 @@ bool standard_input_has_data(void)
     if (isatty(STDIN_FILENO)) return false;
     if (ioctl(STDIN_FILENO, FIONREAD, &size) != 0) return false;
     return size != 0; /* it may be negative for a file of more than 2 GiB */
+}
+
+bool standard_input_has_writer(void)
+{
+    struct stat status;
+    if (fstat(STDIN_FILENO, &status) != 0) return false;
+    if (!S_ISFIFO(status.st_mode)) return false;
+    struct pollfd input = {.fd = STDIN_FILENO};
+    poll(&input, 1, 0);
+    return (input.revents & POLLHUP) == 0;
 }
 
 /* libuv would make standard input non-blocking if it watched that directly. */

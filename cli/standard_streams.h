@@ -14,6 +14,8 @@
 void standard_streams_reserve(void);
 /* Whether standard input is a pipe, socket or file that has unread data now. */
 bool standard_input_has_data(void);
+/* Whether standard input is a pipe that some process can still write to. */
+bool standard_input_has_writer(void);
 /* Returns a new descriptor for uv_poll, which is readable whenever a read of standard input would
  * not block; or -1 with errno set. */
 int standard_input_watch(void);

@@ -245,9 +245,13 @@ static int run(const struct invocation *call)
     if (options.like != NULL && standard_input_has_data())
         return command_fail(EXIT_USAGE, "a job cannot read standard input; " INPUT_ADVICE);
     int exit_code = run_from_options(call);
-    /* The other end of a pipe may have been slow to write. */
-    if (!standard_input_has_data()) return exit_code;
-    if (options.like != NULL && exit_code == EXIT_DONE)
+    /* The other end of a pipe may have been slow to write. If it still has not written, it may
+     * never do so, as under ssh, so that is only worth a warning. */
+    bool could_mislead = options.like != NULL && exit_code == EXIT_DONE;
+    bool may_get_data = could_mislead && standard_input_has_writer();
+    bool has_data = standard_input_has_data();
+    if (!has_data && !may_get_data) return exit_code;
+    if (has_data && could_mislead)
         return command_fail(EXIT_FAILED, "the job was run without standard input; " INPUT_ADVICE);
     fputs("warning: standard input was not passed on; " INPUT_ADVICE "\n", stderr);
     return exit_code;

@@ -127,13 +127,15 @@ def test_run_does_not_silently_discard_its_input(cluster):
         done = subprocess.run(line, stdin=reader, capture_output=True, text=True, check=False)
         return done.returncode, "standard input" in done.stderr
 
-    assert run("--like", "web") == (0, False)
+    assert run("--like", "web") == (0, True)  # the input may still come
     os.write(writer, b"exit 1\n")
     assert run("repair", "--like", "web") == (USAGE, True)
     assert cluster.get("/v1/children/repair").status == 404
     assert run("task", "--attach") == (0, True)
-    os.close(reader)
     os.close(writer)
+    assert os.read(reader, 100) == b"exit 1\n"
+    assert run("--like", "web") == (0, False)
+    os.close(reader)
 
 
 def test_exec_gives_a_shell_a_terminal_with_resizing_and_ctrl_c(cluster):
