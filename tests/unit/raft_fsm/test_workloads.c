@@ -230,10 +230,12 @@ static void expect_history(const char *expected)
     ck_assert_str_eq(text->str + 1, expected);
 }
 
+/* With an empty stop_before, "web" keeps running while "db" is replaced. */
 static Brood__Command *after_db(bool counted, int number)
 {
     return apply_manifest("{'supervisor':'shop','children':[{'name':'db','command':['%d']},"
-                          "{'name':'web','command':['%d'],'after':{'db':'ready'}%s}]}",
+                          "{'name':'web','command':['%d'],'after':{'db':'ready'},"
+                          "'stop_before':[]%s}]}",
                           number, number, counted ? ",'count':1" : "");
 }
 
