@@ -19,7 +19,8 @@ NOT_STORED = {
         child_record.rendered_child child_record.rendered_name service_record.converged
         state.strings state.unconverged state.impaired state.pruned_ms state.penalised""",
     "used only while a command is applied": """
-        state.caller state.made state.touched_followers state.touched_surges state.touched_places state.restarting
+        state.caller state.made state.touched_followers state.touched_surges
+        state.touched_places state.restarting
         services.touched_nodes waiting_moves.touched deployments.touched deployments.acting
         deployment.touched_first deployment.touched_end deployment.changed step.touched
         keys.asleep key_totals.asleep state.begun_steps dependents.touched""",
