@@ -197,7 +197,8 @@ END_TEST
 
 START_TEST(the_time_to_stop_does_not_count_against_the_deadline)
 {
-    DO(web_with(2, "'count':3,'shutdown_ms':9000,'stop_delay_ms':1000"));
+    deploy(web_with(1, "'count':3,'shutdown_ms':9000,'stop_delay_ms':1000"));
+    DO(web_with(2, "'count':3,'shutdown_ms':500"));
     ck_assert_uint_eq(deployment_grace_ms(state, state_deployment(state, current)), 10000);
     uint64_t before = state_revision(state);
     DO(report(state, "web-0", BROOD__CHILD_STATE__STOPPED, true));
