@@ -45,7 +45,6 @@ struct spec {
     bool channel : 1;
     bool exposed : 1; /* it has `expose` */
     bool may_run_twice : 1;
-    bool has_stop_before : 1;
     bool has_time_limit : 1;
     bool scheduled : 1;                          /* it has a schedule: see schedules.h */
     bool bound : 1;                              /* to its data: see data_locations.h */

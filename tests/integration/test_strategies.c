@@ -185,12 +185,12 @@ START_TEST(requests_during_a_sibling_restart_take_effect)
     rig_end(rig, "db", 1, 0);
     rig_expect(rig, "-web");
     ck_assert_int_eq(rig_do(rig, child_request("cache", KIND(STOP), NULL)), FAULT_NONE);
-    rig_expect(rig, "-cache");
+    rig_expect(rig, ""); /* its later sibling has to exit first */
     ck_assert_int_eq(rig_do(rig, child_request("db", KIND(REMOVE), NULL)), FAULT_NONE);
     ck_assert_int_eq(rig_do(rig, rig_child("late", "{}")), FAULT_NONE);
     rig_expect(rig, ""); /* while others stop nothing starts */
     rig_end(rig, "web", 0, 0);
-    rig_expect(rig, "");
+    rig_expect(rig, "-cache");
     rig_end(rig, "cache", 0, 0);
     rig_expect(rig, "+web +late");
     ck_assert_str_eq(rig_state(rig, "cache"), "stopped");
@@ -383,15 +383,16 @@ START_TEST(a_new_strategy_applies_from_the_next_exit)
 }
 END_TEST
 
-START_TEST(a_removed_supervisor_waits_for_no_plan)
+START_TEST(a_supervisor_removed_during_a_restart_stops_in_order)
 {
     three("one_for_all");
     rig->stubborn = true;
     rig_end(rig, "db", 1, 0);
     rig_expect(rig, "-web");
     ck_assert_int_eq(rig_do(rig, delete_supervisor("shop")), FAULT_NONE);
-    rig_expect(rig, "-cache");
+    rig_expect(rig, "");
     rig_end(rig, "web", 0, 0);
+    rig_expect(rig, "-cache");
     rig_end(rig, "cache", 0, 0);
     ck_assert_ptr_null(state_supervisor(rig->state, "shop"));
 }
@@ -419,6 +420,6 @@ TCase *strategy_tests(void)
     tcase_add_test(tests, a_sibling_restart_waits_for_a_held_child_on_a_lost_node);
     tcase_add_test(tests, a_child_that_ends_too_often_on_one_node_is_tried_on_another);
     tcase_add_test(tests, a_new_strategy_applies_from_the_next_exit);
-    tcase_add_test(tests, a_removed_supervisor_waits_for_no_plan);
+    tcase_add_test(tests, a_supervisor_removed_during_a_restart_stops_in_order);
     return tests;
 }
