@@ -213,7 +213,7 @@ START_TEST(many_connections_are_all_served)
         for (int i = 0; i < connections; i++)
             send_text(fds[i], "GET /v1/names/web?stale HTTP/1.1\r\nHost: x\r\n\r\n");
         for (int i = 0; i < connections; i++)
-            free(read_until(fds[i], "\"groups\":[]}"));
+            free(read_until(fds[i], "\"local_ports\":{}}"));
     }
     for (int i = 0; i < connections; i++)
         close(fds[i]);
