@@ -333,6 +333,8 @@ class Cluster:
             remark("without grandchildren: only cgroups find them")
             options = [option for option in options if option != "fork"]
         spec = {"name": name, "command": [self.witness, self.witness_dir, *options]}
+        if "fork" in options or "stubborn" in options:
+            spec["shutdown_ms"] = 5000  # every stop lasts until the kill
         spec.update(fields)
         return spec
 

@@ -35,4 +35,4 @@ def test_a_stopping_process_keeps_the_port_that_its_own_spec_exposed(cluster):
     log = pathlib.Path(cluster.data, "agent-n1.log")
     wait_until("the stop has begun", lambda: "stop delayed" in log.read_text())
     assert site.visit(cluster.proxy_address).status == 200
-    cluster.api("PUT", "/v1/children/site?adopt", spec | {"stop_delay_ms": 0})
+    cluster.api("PUT", "/v1/children/site?adopt", spec | {"expose": "admin", "stop_delay_ms": 0})
