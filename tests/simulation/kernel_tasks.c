@@ -276,8 +276,12 @@ int kernel_signal(void *data, int pid, int number)
         kernel_kill_soon(kernel, task);
     } else if (number == SIGHUP) {
         bool is_fatal = pid % 5 == 0;
-        if (is_fatal) end_task_in(kernel, task, 100 * MILLISECOND, 0, 0);
-        else rollout_checks_reloaded(task->name);
+        if (is_fatal) {
+            checks_will_end(task);
+            end_task_in(kernel, task, 100 * MILLISECOND, 0, 0);
+        } else {
+            rollout_checks_reloaded(task->name);
+        }
     } else if (number == SIGTERM || number == SIGINT) {
         struct process_behaviour behaviour =
             process_behaviour(task->name, task->epoch, task->incarnation);

@@ -92,11 +92,13 @@ static bool is_stranded(const struct state *state, const struct child_record *ch
     return child != NULL && (child->no_node_fits || is_on_lost_node(state, child));
 }
 
-/* Did it run when it was last reported, on a node that may be silent but is not going away? */
+/* Did it run when it was last reported, on a node that may be silent but is not going away? A node
+ * that shuts down keeps its children running while it awaits their surge replicas. */
 static bool has_process(const struct state *state, const struct child_record *child)
 {
-    return child->node != NULL && child->reported_state == BROOD__CHILD_STATE__RUNNING &&
-           !is_on_lost_node(state, child) && !state_node(state, child->node)->leaving;
+    if (child->node == NULL || child->reported_state != BROOD__CHILD_STATE__RUNNING) return false;
+    const struct node_record *node = state_node(state, child->node);
+    return !node_is_gone(node) && (!node->leaving || node->awaits_surge);
 }
 
 static bool is_told_to_stop(const struct child_record *child)

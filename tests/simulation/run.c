@@ -1,5 +1,6 @@
 #include "tests/simulation/run.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/deployments.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/network.h"
@@ -14,6 +15,7 @@
 
 #define POLL_INTERVAL SECOND /* the interval of checking whether all has settled */
 #define ASSIST_AFTER (30 * SECOND)
+#define ROLLOUT_DEADLINE (300 * SECOND) /* the default of update.deadline */
 
 /* What a seed decides before anything happens. */
 struct setting {
@@ -150,14 +152,25 @@ static void assist_all(void)
         assist_node(node);
 }
 
-/* A rollout, or a child that waits to be rescheduled, extends the time. */
+static bool is_rolling_back(void)
+{
+    const struct server *leader = servers_leader();
+    if (leader == NULL) return false;
+    EACH_ACTIVE_DEPLOYMENT (deployment, server_state(leader))
+        if (deployment->head->state == DEPLOYMENT(RUNNING) && deployment->head->rolling_back)
+            return true;
+    return false;
+}
+
+/* A rollout, or a child that waits to be rescheduled, extends the time. If neither the new nor the
+ * old revision fits any node, a rollout misses its deadline once in each direction. */
 static void settle(const struct setting *setting)
 {
     moment begun = world_now();
     /* Operators may have set three times the lease, and maintenance for six. A brake holds for 60
      * s. */
     moment bound = begun + (3 * 3 + 6) * setting->faults.lease + 75 * SECOND;
-    moment last = bound + 320 * SECOND;
+    moment last = bound + ROLLOUT_DEADLINE + 20 * SECOND;
     g_autofree char *why = NULL;
     bool waits, uncordoned = false;
     for (;;) {
@@ -168,7 +181,8 @@ static void settle(const struct setting *setting)
         g_free(why);
         why = checks_unsettled(&waits);
         if (why == NULL) break;
-        if (waits) bound = MAX(bound, MIN(world_now() + 10 * SECOND, last));
+        moment limit = is_rolling_back() ? last + ROLLOUT_DEADLINE : last;
+        if (waits) bound = MAX(bound, MIN(world_now() + 10 * SECOND, limit));
         if (world_now() >= bound) {
             world_fail("%.0f s after the last fault: %s", (double)(world_now() - begun) / 1e6, why);
             return;
