@@ -13,6 +13,7 @@ struct start_failure {
     bool retry;     /* it may succeed later without a change of the spec */
     bool postponed; /* not a failure: the node has no lease or no warden, or is shutting down */
     bool unused;    /* no request has reached the warden: the incarnation is free again */
+    bool not_found; /* the program does not exist; only the runner sets this */
     char reason[START_FAILURE_REASON_SIZE]; /* in plain words */
 };
 

@@ -13,7 +13,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define EXIT_SIGNAL_BASE 128 /* as in a shell */
+#define EXIT_SIGNAL_BASE 128    /* as in a shell */
+#define EXIT_NOT_EXECUTABLE 126 /* likewise */
 #define KILLED W_EXITCODE(0, SIGKILL)
 
 static _Noreturn void fail(const char *operation)
@@ -46,7 +47,9 @@ static _Noreturn void become_command(struct exec_context *context, pid_t parent)
         is_ready = sandbox_join(context, order->check_of, &failure);
     if (is_ready) failure = exec_context_execute(context, &command, parent, 0);
     fprintf(stderr, "brood: %s\n", failure.reason);
-    _exit(RUNNER_EXIT_NOT_EXECUTED);
+    bool is_refused =
+        failure.class == BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND && !failure.not_found;
+    _exit(is_refused ? EXIT_NOT_EXECUTABLE : RUNNER_EXIT_NOT_EXECUTED);
 }
 
 /* Handles the next event. `child` is a pidfd. Returns false if the command must not continue. */

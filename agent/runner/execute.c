@@ -239,6 +239,8 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
     spawn_exec(arguments, variables);
     int error = errno;
     g_autofree char *missing = error == ENOENT ? interpreter_find_missing(".", arguments[0]) : NULL;
-    return missing != NULL ? start_failure_of_missing(&spec, missing)
-                           : start_failure_from_warden(&spec, WARDEN_STEP_EXEC, error);
+    failure = missing != NULL ? start_failure_of_missing(&spec, missing)
+                              : start_failure_from_warden(&spec, WARDEN_STEP_EXEC, error);
+    failure.not_found = error == ENOENT || error == ENOTDIR;
+    return failure;
 }

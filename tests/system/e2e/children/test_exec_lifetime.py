@@ -105,8 +105,9 @@ def test_a_failed_command_leaves_no_trace(cluster):
     done = cluster.run("exec", "web", "--", "printf", r"%s\n", *words, stdin="")
     assert done.stdout.splitlines() == words, done.stderr
     assert cluster.run("exec", "web", "--", "sh", "-c", "kill $$", stdin="").returncode == 143
-    done = cluster.run("exec", "web", "--", "absent", stdin="")
+    done = cluster.run("exec", "web", "--", "/absent", stdin="")
     assert done.returncode == 127 and "absent" in done.stderr
+    assert cluster.run("exec", "web", "--", "/etc/passwd", stdin="").returncode == 126
     assert cluster.run("logs", "web").stdout == ""
     assert [(child["name"], child["restarts"]) for child in cluster.children()] == [("web", 0)]
 
