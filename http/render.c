@@ -304,7 +304,8 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     SET_NONZERO(&message, fence, child_fencing_token(child));
     SET_NONZERO(&message, pid, child->pid);
     MESSAGE_SET(&message, state, child->state);
-    MESSAGE_SET(&message, ready, is_ready(child));
+    /* A child leaves discovery when its stop is requested, before its agent knows of that. */
+    MESSAGE_SET(&message, ready, child->ready && child->state == BROOD__CHILD_STATE__RUNNING);
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;

@@ -149,6 +149,9 @@ START_TEST(an_agent_fetches_assignments_and_reports_statuses)
     async = send_async("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=600000", NULL);
     ck_assert_str_eq(text_of(assignment_of("web", index), "want"), "down");
     ck_assert(!async_is_done(async));
+    response = expect(200, "GET", "/v1/names/web", NULL);
+    ck_assert_str_eq(text_of(response->json, "state"), "stopping");
+    ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(response->json, "ready")));
     report("web", epoch, "\"state\":\"stopped\",\"ended\":true");
     response = async_wait(async);
     ck_assert_uint_eq(response->status, 200);
