@@ -549,12 +549,49 @@ static int reload_one(struct api *api, char **name, cJSON *body)
     return send_and_await(api, name, 1, &action, NULL);
 }
 
+static bool has_reload_method(const cJSON *workload)
+{
+    const cJSON *reload = json_member(json_member(workload, "spec"), "reload");
+    return json_string(reload, "signal") != NULL ||
+           cJSON_GetArraySize(json_member(reload, "commands")) > 0;
+}
+
+/* `supervisor` is a response of /v1/resolve. */
+static int reload_supervisor(struct api *api, const cJSON *supervisor, cJSON *body)
+{
+    bool has_reloaded = false;
+    JSON_EACH (entry, json_member(supervisor, "workloads")) {
+        g_autofree char *name = g_strdup(name_of(entry));
+        resource_autoclear struct resource resource = {.name = name};
+        int exit_code = resource_resolve(api, &resource);
+        if (exit_code != EXIT_DONE) return exit_code;
+        const cJSON *workload = resource_workload(&resource);
+        if (json_true(entry, "job") || json_is(workload, "desired", "stopped") ||
+            !has_reload_method(workload)) {
+            if (output_is_for_people()) printf("%s: skipped\n", name);
+            continue;
+        }
+        exit_code = reload_one(api, &name, body);
+        if (exit_code != EXIT_DONE) return exit_code;
+        has_reloaded = true;
+    }
+    if (has_reloaded) return EXIT_DONE;
+    return command_fail(EXIT_CONFLICT, "supervisor '%s' has no workload that can be reloaded",
+                        name_of(supervisor));
+}
+
 static int run_reload(const struct invocation *call)
 {
     g_autoptr(cJSON) body = NULL;
     int exit_code = rollout_body_new(&body);
-    for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++)
-        exit_code = reload_one(call->api, call->arguments + i, body);
+    for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++) {
+        g_autoptr(cJSON) meaning = NULL;
+        exit_code = resource_identify(call->api, call->arguments[i], false, &meaning);
+        if (exit_code != EXIT_DONE) break;
+        if (json_is(meaning, "kind", "supervisor"))
+            exit_code = reload_supervisor(call->api, meaning, body);
+        else exit_code = reload_one(call->api, call->arguments + i, body);
+    }
     return exit_code;
 }
 
@@ -564,7 +601,8 @@ const struct command reload_command = {
     .usage = "NAME... [OPTION...]",
     .description = "Reloads each NAME by the method given in its spec, waits until it is ready\n"
                    "again, and stops at the first failure. The replicas of a service are reloaded\n"
-                   "according to its update policy, as in a rolling restart.",
+                   "according to its update policy, as in a rolling restart." SUPERVISOR_HELP
+                   "jobs, stopped\nworkloads, and those without 'reload'.",
     .arguments = {1, UNLIMITED},
     .options = {pace_options, reload_options},
     .run = run_reload,

@@ -44,9 +44,12 @@ void child_cancel_move(const struct state *state, struct child_record *next)
 
 char *move_wait_reason(const struct state *state, const struct child_record *child)
 {
-    return g_strdup_printf("%s; waiting for '%s' to become ready, to keep '%s' available",
-                           state_node(state, child->node)->draining ? MOVE_REASON_DRAIN
-                                                                    : "a move is pending",
+    const char *cause =
+        state_node(state, child->node)->draining ? MOVE_REASON_DRAIN : "a move is pending";
+    /* Only a reloading child both serves and counts against the budget. */
+    if (g_strcmp0(child->assigned->move_waits_for, child->name) == 0)
+        return g_strdup_printf("%s; waiting for its reload to finish", cause);
+    return g_strdup_printf("%s; waiting for '%s' to become ready, to keep '%s' available", cause,
                            child->assigned->move_waits_for, child->spec->service);
 }
 

@@ -145,3 +145,31 @@ def test_a_child_that_must_not_be_stopped_survives_a_failed_reload(cluster):
     assert not cluster.child("web")["ready"]
     (web.home / "broken").unlink()
     assert cluster.wait_state("web", "running")["pid"] == pid
+
+
+def test_a_supervisor_means_its_workloads_that_can_be_reloaded(cluster):
+    web = Puppets(cluster, count=1, reload={"signal": "SIGHUP", "settle_ms": 0})
+    plain = {"name": "plain", "command": ["/bin/sleep", "1000"]}
+    web.deploy(plain, plain | {"name": "single", "reload": {"signal": "SIGCONT", "settle_ms": 0}})
+    done = cluster.run("reload", "default")
+    assert done.returncode == 0 and "plain: skipped" in done.stdout, done
+    assert [cluster.child(name)["reload"]["state"] for name in ("single", "web-0")] == ["done"] * 2
+    assert cluster.run("stop", "single", "web").returncode == 0
+    done = cluster.run("reload", "supervisor/default")
+    assert done.returncode != 0 and "no workload that can be reloaded" in done.stderr, done
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_drain_says_that_it_waits_for_a_reload(cluster):
+    web = Puppets(cluster, count=1)
+    web.deploy()
+    node = cluster.child("web-0")["node"]
+    cluster.api("POST", "/v1/children/web-0/reload")
+    wait_until("the signal", web.signalled)
+
+    def drain_explains():
+        done = cluster.run("node", "drain", node, "--timeout", "200ms")
+        return "waiting for web-0 to finish its reload" in done.stdout + done.stderr
+
+    wait_until("the drain names the reload", drain_explains)
+    assert "waiting for its reload to finish" in cluster.child("web-0")["reason"]
