@@ -79,7 +79,7 @@ static struct details readiness_of(const Brood__ChildSpec *spec, bool ready_has_
     if (spec_next_check(spec, ready_has_passed) == SPEC_CHECK_READY) return ready_of(spec);
     struct details details = health_of(spec);
     /* As under systemd, the period of a watchdog begins when `ready` has passed. */
-    if (details.means != CHECK_NOTIFY || !ready_has_passed)
+    if (details.means != CHECK_NOTIFY || !ready_has_passed || details.marks_unready)
         details.timeout_ms = MAX(details.timeout_ms, (uint64_t)spec_ready_timeout_ms(spec));
     return details;
 }
@@ -107,7 +107,6 @@ static void begin_readiness(struct check *check, uint64_t started_ms, uint64_t n
             is_probed(check) ? check->probe_limit_ms + LATE_MS : check->timeout_ms;
         check->limit_ms = MAX(check->limit_ms, now_ms + attempt_ms);
     }
-    if (check->marks_unready) check->limit_ms = NEVER;
     check->wait_ms = FIRST_WAIT_MS;
     check->since_ms = now_ms;
     check->explain_ms = now_ms + EXPLAIN_MS;
@@ -219,9 +218,12 @@ static bool has_stale_mark(const struct check *check)
     return check->is_marked && check->phase == CHECK_HEALTH && !check->marks_unready;
 }
 
+/* A process that is only marked stays in the readiness phase, and may still pass. */
 static struct check_decision fail_start(struct check *check)
 {
-    struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
+    struct check_decision decision = {.verdict = CHECK_MARKED};
+    if (check->marks_unready) check->limit_ms = NEVER;
+    else decision = fail(check, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
     const char *last = check->last[0] != '\0' ? check->last : "no response to the check";
     if (check->means == CHECK_NOTIFY)
         last = check->uses_health ? "WATCHDOG=1 was not received on NOTIFY_SOCKET"
@@ -281,6 +283,7 @@ struct check_decision check_due(struct check *check, uint64_t now_ms)
     }
     if (check->limit_ms <= now_ms && check->stopping) return fail_stop(check);
     if (check->limit_ms <= now_ms) {
+        if (check->phase == CHECK_READINESS && check->marks_unready) return fail_start(check);
         bool is_watchdog = check->phase == CHECK_HEALTH ||
                            (check->ready_has_passed && check->means == CHECK_NOTIFY);
         return is_watchdog ? fail_watchdog(check, false) : fail_start(check);

@@ -59,7 +59,7 @@ enum check_verdict {
     CHECK_CONFIRMED, /* the probe of check_request has passed; implies RECOVERED */
     CHECK_FAILED,    /* with `failure` and `reason` */
     CHECK_UNREADY,   /* still not ready, because of `reason`; repeated periodically */
-    CHECK_MARKED,    /* it keeps running, but is no longer ready because of `reason` */
+    CHECK_MARKED,    /* it keeps running, but counts as failing because of `reason` */
     CHECK_RECOVERED, /* it is ready again */
     CHECK_REPORT,    /* `text` is new */
 };

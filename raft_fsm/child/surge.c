@@ -206,6 +206,7 @@ bool surge_is_stuck(const struct state *state, const struct child_record *counte
     if (counterpart == NULL) return false;
     if (is_on_leaving_node(state, counterpart)) return true;
     if (child_serves(counterpart)) return false;
+    if (child_start_is_overdue(counterpart)) return true;
     return counterpart->rare->streak > 0 || counterpart->state == BROOD__CHILD_STATE__BACKOFF ||
            counterpart->state == BROOD__CHILD_STATE__UNKNOWN || counterpart->unkillable ||
            child_is_unplaced(counterpart) || !child_wants_to_run(counterpart);

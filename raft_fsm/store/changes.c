@@ -2,6 +2,7 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
 
@@ -160,6 +161,9 @@ static void deployments_note_child(struct state *state, const struct child_recor
     if (old->assigned->stop_after != NULL && next->assigned->stop_after == NULL)
         deployment->progress_index = state->revision;
     step->failures += child_new_failures(old, next);
+    /* No second attempt follows. If it was overdue before, this step may be what repairs it. */
+    if (child_start_is_overdue(next) && !child_start_is_overdue(old))
+        step->failures = step->change->update->max_failures;
     if (cuts_trial_short(step, old, next) && !(is_worker && (next->removing || next->node == NULL)))
         step->failures = step->change->update->max_failures;
     if (step->state == STEP(WATCHING) &&

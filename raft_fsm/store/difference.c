@@ -39,7 +39,9 @@ enum difference child_difference(const struct child_record *child)
         if (!is_job && child->assigned->move_waits && !child_is_left_to_sleep(child))
             return DIFFERENCE_QUEUED;
         return child_assigned_spec(child)->has_time_limit ? DIFFERENCE_WORKING : DIFFERENCE_NONE;
-    default: return child->failure == FAILURE(HEALTH) ? DIFFERENCE_FAILING : DIFFERENCE_STARTING;
+    default:
+        if (child_start_is_overdue(child)) return DIFFERENCE_FAILING;
+        return child->failure == FAILURE(HEALTH) ? DIFFERENCE_FAILING : DIFFERENCE_STARTING;
     }
 }
 
@@ -157,4 +159,10 @@ void difference_prune(struct state *state)
     EACH_POINTER (const struct child_record, child, children)
         if (!child_is_unconverged(child, state->steady_ms))
             name_set_remove(state->unconverged, child->name);
+}
+
+bool child_start_is_overdue(const struct child_record *child)
+{
+    if (child->node == NULL || child->want_down) return false;
+    return child->reported_state == CHILD(STARTING) && child->failure == FAILURE(START_TIMEOUT);
 }

@@ -61,4 +61,8 @@ void difference_index(struct state *state, const struct child_record *child);
 /* Removes the children that have recovered from the index, at most once in RECENT_MS. */
 void difference_prune(struct state *state);
 
+/* Whether the child has not become ready in time, but keeps running because its health check has
+ * `on_failure: unready`. */
+bool child_start_is_overdue(const struct child_record *child);
+
 #endif

@@ -36,6 +36,7 @@ void child_free(struct child *child)
     message_free(child->status);
     message_free(child->window);
     g_free(child->failing_why);
+    g_free(child->overdue_why);
     g_free(child->unready_why);
     g_free(child->why);
     g_free(child->left);
@@ -141,6 +142,7 @@ static void forget_checks(struct child *child)
     child->status->has_awaits_health = child->status->awaits_health = FALSE;
     child->announced_stop = false;
     g_clear_pointer(&child->reload, message_free);
+    g_clear_pointer(&child->overdue_why, g_free);
     g_clear_pointer(&child->unready_why, g_free);
     child->failing = BROOD__CHILD_STATUS__FAILURE__NONE;
     g_clear_pointer(&child->failing_why, g_free);
@@ -526,6 +528,10 @@ static void show_starting(struct child *child)
         child->why != NULL ? g_strdup_printf("%s (%s)", how, child->why) : g_strdup(how);
     status->last_failure = g_strdup(child->why);
     set_reason(child, reason);
+    if (child->overdue_why != NULL && child->executed && child->passed_ms == 0) {
+        show_failure(child, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
+        set_reason(child, child->overdue_why);
+    }
     if (status->runner == NULL || status->runner->missing_data == NULL) return;
     show_failure(child, BROOD__CHILD_STATUS__FAILURE__DATA_MISSING);
     set_reason(child, status->runner->missing_data);
@@ -571,6 +577,7 @@ bool child_show_unready(struct child *child, const char *why)
 {
     /* After a restart the reason describes the previous exit, which is more useful. */
     if (child->state != CHILD_STARTING || child->why != NULL) return false;
+    if (child->overdue_why != NULL) return false;
     g_autofree char *reason = g_strconcat("started, but not ready yet: ", why, NULL);
     if (g_strcmp0(reason, child->status->reason) == 0) return false;
     set_reason(child, reason);

@@ -44,6 +44,7 @@ struct child {
     uint64_t passed_ms;           /* when it passed its readiness check; 0: not yet */
     Brood__ChildStatus__Failure failing; /* the check that its process has failed; NONE */
     char *failing_why;
+    char *overdue_why; /* why its first health check is overdue; recorded in `status` */
     char *unready_why; /* why its health check has marked it unready; recorded in `status` */
     Brood__ChildStatus__Failure failure; /* of the last end */
     char *why;                           /* description of the last exit; NULL: none */

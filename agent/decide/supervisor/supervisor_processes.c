@@ -177,9 +177,15 @@ bool status_is_marked_unready(const Brood__ChildStatus *status)
 
 static void step_health(struct supervisor *supervisor, struct child *child, const char *why)
 {
-    if (child->state != CHILD_RUNNING) return;
-    g_free(child->unready_why);
-    child->unready_why = why != NULL ? g_strconcat("no longer ready: ", why, NULL) : NULL;
+    if (child->state == CHILD_RUNNING) {
+        g_free(child->unready_why);
+        child->unready_why = why != NULL ? g_strconcat("no longer ready: ", why, NULL) : NULL;
+    } else if (child->state == CHILD_STARTING && child->executed) {
+        g_free(child->overdue_why);
+        child->overdue_why = g_strdup(why);
+    } else {
+        return;
+    }
     child_show(child, supervisor->now_ms, supervisor->wall_ms);
     supervisor_save_and_report(supervisor, child);
 }
@@ -324,6 +330,9 @@ bool supervisor_step_alive(struct supervisor *supervisor, const struct superviso
     /* The record says what the previous agent had found out by its checks. */
     if (status_is_marked_unready(child->status))
         child->unready_why = g_strdup(child->status->reason);
+    if (child->status->state == BROOD__CHILD_STATE__STARTING &&
+        child->status->failure == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT)
+        child->overdue_why = g_strdup(child->status->reason);
     bool ready = child_checks_readiness(child) || child->status->runner != NULL
                      ? child->status->ready
                      : event->started_ms + child_stable_ms(child) <= supervisor->now_ms;

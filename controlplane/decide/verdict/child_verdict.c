@@ -34,7 +34,7 @@ static bool is_in_bounded_phase(const struct child_record *child)
         return (child->want_down || child->rare->handoff_index != 0) && !child->unkillable;
     return child->state == CHILD_STATE(STARTING) && child->pid > 0 && child->incarnation <= 1 &&
            child->rare->streak == 0 && child->rare->exhausted == 0 && !child_awaits_data(child) &&
-           child->failure != BROOD__CHILD_STATUS__FAILURE__HEALTH;
+           child->failure != BROOD__CHILD_STATUS__FAILURE__HEALTH && !child_start_is_overdue(child);
 }
 
 /* Records a finding that the child's state and reason explain. */

@@ -73,6 +73,45 @@ def test_no_kind_of_rollout_passes_before_its_health_check(cluster):
         assert "health check failed" in json.dumps(outcome)
 
 
+def deploy_then_fall_sick(cluster, on_failure, **fields):
+    """Afterwards, new processes miss their short timeout until the returned file is removed."""
+    sick = pathlib.Path(cluster.directory, "sick")
+    health = {"command": ["test", "!", "-e", str(sick)], "interval": "1h", "timeout": "1m"}
+    entry = web(command=["sleep", "1000"], health=health | {"on_failure": on_failure}, **fields)
+    assert release(cluster, entry).returncode == 0
+    assert release(cluster, entry | {"ready": {"timeout": "200ms"}}).returncode == 0
+    sick.touch()
+    return sick
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.parametrize("on_failure", ["stop", "unready"])
+def test_no_step_of_a_rolling_restart_passes_before_its_health_check(cluster, on_failure):
+    sick = deploy_then_fall_sick(cluster, on_failure, count=2)
+    before = pids(cluster)
+    done = cluster.run("restart", "web")
+    assert done.returncode == 6 and "health check failed" in done.stdout + done.stderr, done
+    assert len(pids(cluster) & before) == 1
+    if on_failure == "unready":
+        [late] = [child for child in cluster.children() if not child["ready"]]
+        assert (late["state"], late["failure"]) == ("starting", "start_timeout")
+        cluster.kill("agent-n1")
+        sick.unlink()
+        recovered = cluster.wait_state(late["name"], "running")
+        assert (recovered["pid"], recovered["failure"]) == (late["pid"], None)
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_surge_replica_that_stays_unready_fails_a_restart_and_blocks_a_drain(cluster):
+    deploy_then_fall_sick(cluster, "unready", count=1, start_first=True)
+    child = cluster.child("web-0")
+    restart = cluster.run("restart", "web-0")
+    assert restart.returncode != 0 and "restart was cancelled" in restart.stderr, restart
+    drain = cluster.run("node", "drain", child["node"])
+    assert drain.returncode == 13 and "web-0.next" in drain.stderr, drain
+    assert cluster.child("web-0")["pid"] == child["pid"]
+
+
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_release_of_only_a_health_check_waits_for_that_check(cluster):
     assert release(cluster, web(count=2)).returncode == 0

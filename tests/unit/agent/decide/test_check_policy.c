@@ -294,6 +294,20 @@ START_TEST(a_watchdog_that_marks_unready_reports_only_changes)
 }
 END_TEST
 
+START_TEST(a_first_check_that_marks_unready_can_pass_after_its_timeout)
+{
+    spec.health = &health;
+    health.type = BROOD__HEALTH__TYPE__COMMAND;
+    health.on_failure = BROOD__HEALTH__ON_FAILURE__UNREADY;
+    await(BROOD__READY__TYPE__NONE, 500, 0);
+    expect_verdict(check_due(&check, 0), CHECK_PROBE);
+    expect_verdict(check_probe_done(&check, false, "no quorum", 490), CHECK_WAIT);
+    expect_verdict(check_due(&check, 500), CHECK_MARKED);
+    expect_verdict(check_due(&check, 600), CHECK_PROBE);
+    expect_verdict(check_probe_done(&check, true, "", 601), CHECK_PASSED);
+}
+END_TEST
+
 START_TEST(a_stall_of_the_agent_does_not_fail_a_check)
 {
     watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
@@ -430,6 +444,7 @@ Suite *suite_check_policy(void)
     tcase_add_test(tests, a_threshold_of_one_fails_on_the_first_failed_probe);
     tcase_add_test(tests, health_checks_of_different_children_are_staggered);
     tcase_add_test(tests, the_watchdog_fails_on_a_missed_ping_or_a_trigger);
+    tcase_add_test(tests, a_first_check_that_marks_unready_can_pass_after_its_timeout);
     tcase_add_test(tests, a_watchdog_that_marks_unready_reports_only_changes);
     tcase_add_test(tests, a_stall_of_the_agent_does_not_fail_a_check);
     tcase_add_test(tests, a_restarted_agent_reads_queued_notifications_before_a_timeout);
