@@ -51,6 +51,8 @@ cli_libcli_a_SOURCES = \
 	cli/commands/workers.c cli/commands/workers.h \
 	cli/manifest/manifest_file.c cli/manifest/manifest_file.h \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
+	cli/manifest/manifest_include.c cli/manifest/manifest_include.h \
+	cli/manifest/manifest_search.c cli/manifest/manifest_search.h \
 	cli/manifest/plan_text.c cli/manifest/plan_text.h \
 	cli/notify/delivery.c cli/notify/delivery.h \
 	cli/notify/notification.c cli/notify/notification.h \

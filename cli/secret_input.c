@@ -1,5 +1,6 @@
 #include "cli/secret_input.h"
 #include "cli/command.h"
+#include "cli/manifest/manifest_file.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/small_file.h"
@@ -82,9 +83,8 @@ bool secret_read_keys(const char *path, struct secret_keys **keys)
 
 static char *read_beside(const char *file, const char *path, GError **error)
 {
-    g_autofree char *folder = g_path_get_dirname(file);
-    g_autofree char *beside = g_build_filename(folder, path, NULL);
-    return secret_read_file(g_path_is_absolute(path) ? path : beside, error);
+    g_autofree char *resolved = manifest_file_resolve(file, path);
+    return secret_read_file(resolved, error);
 }
 
 bool spec_read_secrets(cJSON *spec, const char *file, GError **error)

@@ -7,11 +7,25 @@ function valueText(field, value) {
   return typeof value === 'string' && value !== '' ? value : JSON.stringify(value);
 }
 
+const lineTags = {
+  '-': 'del',
+  '+': 'ins',
+  ' ': 'samp',
+  '@': 'em'
+};
+
+function changeLines({field, from, to, lines}) {
+  if (lines) return lines.split('\n').map((line) => element(lineTags[line[0]], {}, line.slice(1)));
+  return [
+    from === null ? null : element('del', {}, valueText(field, from)),
+    to === null ? null : element('ins', {}, valueText(field, to)),
+  ];
+}
+
 // `diff` is a SpecDiff of the API.
 export function diffList(diff) {
-  const item = ({field, from, to}) => element('li', {}, element('span', {}, field.slice(1)),
-      from === null ? null : element('del', {}, valueText(field, from)),
-      to === null ? null : element('ins', {}, valueText(field, to)));
+  const item = (change) =>
+      element('li', {}, element('span', {}, change.field.slice(1)), ...changeLines(change));
   return element('ul', {class: 'diff'}, ...diff.map(item));
 }
 

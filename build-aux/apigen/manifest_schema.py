@@ -68,6 +68,11 @@ def value_schema(field):
     schema = object_schema(field.message.fields)
     if field.message.name == "Schedule":
         return schema | {"type": ["object", "string"]}
+    if field.message.name == "Artifact":
+        schema["properties"]["from_file"] = {
+            "description": "A local file to include as `text`, relative to the manifest.",
+            "type": "string",
+        }
     if field.message.name != "Secret":
         return schema
     sources = [

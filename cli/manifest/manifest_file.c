@@ -1,6 +1,5 @@
 #include "cli/manifest/manifest_file.h"
 #include "cli/command.h"
-#include "lib/base/compare.h"
 #include "lib/base/error.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/yaml.h"
@@ -57,7 +56,7 @@ static int note_file(GPtrArray *files, const char *name, size_t size)
     return file->first_line;
 }
 
-static bool add_file(cJSON *manifests, GPtrArray *files, const char *path, GError **error)
+bool manifests_read(cJSON *manifests, GPtrArray *files, const char *path, GError **error)
 {
     const char *file = strcmp(path, "-") == 0 ? "standard input" : path;
     g_autofree char *text = NULL;
@@ -83,22 +82,16 @@ static bool add_file(cJSON *manifests, GPtrArray *files, const char *path, GErro
     return false;
 }
 
-bool manifests_read(cJSON *manifests, GPtrArray *files, const char *path, GError **error)
+bool manifest_file_has_extension(const char *path)
 {
-    if (strcmp(path, "-") == 0 || !g_file_test(path, G_FILE_TEST_IS_DIR))
-        return add_file(manifests, files, path, error);
-    g_autoptr(GDir) folder = g_dir_open(path, 0, error);
-    if (folder == NULL) return false;
-    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    for (const char *name = g_dir_read_name(folder); name != NULL; name = g_dir_read_name(folder))
-        if (name[0] != '.' && (is_yaml(name) || g_str_has_suffix(name, ".json")))
-            g_ptr_array_add(names, g_build_filename(path, name, NULL));
-    if (names->len == 0)
-        return error_set(error, ERROR_INVALID, "%s contains no .json, .yaml or .yml file", path);
-    g_ptr_array_sort(names, compare_strings);
-    for (guint i = 0; i < names->len; i++)
-        if (!add_file(manifests, files, g_ptr_array_index(names, i), error)) return false;
-    return true;
+    return is_yaml(path) || g_str_has_suffix(path, ".json");
+}
+
+char *manifest_file_resolve(const char *file, const char *path)
+{
+    if (g_path_is_absolute(path)) return g_strdup(path);
+    g_autofree char *directory = g_path_get_dirname(file);
+    return g_build_filename(directory, path, NULL);
 }
 
 const char *manifest_file_at(const GPtrArray *files, int *line)

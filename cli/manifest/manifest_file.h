@@ -1,4 +1,4 @@
-/* manifest_file.h — reads files and directories into manifests for POST /v1/apply. */
+/* manifest_file.h — reads files into manifests for POST /v1/apply. */
 #ifndef BROOD_CLI_MANIFEST_MANIFEST_FILE_H
 #define BROOD_CLI_MANIFEST_MANIFEST_FILE_H
 
@@ -12,10 +12,16 @@ struct manifest_file {
     char name[];
 };
 
-/* Reads a file ("-" is standard input), or a directory's .json, .yaml and .yml files in name order,
- * with manifests_add. Appends a struct manifest_file (for g_free) to `files` for each. An empty
- * file is refused: it must never act as an order to prune. */
+/* Reads a file ("-" is standard input) with manifests_add. Appends a struct manifest_file (for
+ * g_free) to `files`. An empty file is refused: it must never act as an order to prune. */
 bool manifests_read(cJSON *manifests, GPtrArray *files, const char *path, GError **error);
+
+/* Whether `path` ends in .json, .yaml or .yml. */
+bool manifest_file_has_extension(const char *path);
+
+/* Resolves `path`, which is written in the manifest `file`, against that file's directory. For
+ * g_free. */
+char *manifest_file_resolve(const char *file, const char *path);
 
 /* Returns the borrowed name of the file that has `*line`, a result of json_line, and makes the line
  * relative to that file. Returns NULL for line 0. */

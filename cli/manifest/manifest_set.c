@@ -1,12 +1,17 @@
 #include "cli/manifest/manifest_set.h"
 #include "cli/command.h"
 #include "cli/manifest/manifest_file.h"
+#include "cli/manifest/manifest_include.h"
+#include "cli/manifest/manifest_search.h"
+#include "cli/manifest/plan_text.h"
 #include "cli/options/field_options.h"
 #include "cli/output/show.h"
 #include "cli/secret_input.h"
+#include "lib/base/each.h"
 #include "lib/model/manifest/documents.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/manifest/manifest_vars.h"
+#include <stdio.h>
 #include <string.h>
 
 static struct {
@@ -18,7 +23,7 @@ static struct {
 
 const struct cli_option manifest_file_options[] = {
     {"file", 'f', OPTION_TEXTS(&options.files, "FILE|DIR"),
-     "JSON or YAML manifest, directory of manifests, or - for standard input"},
+     "JSON or YAML manifest, directory tree of manifests, or - for standard input"},
     {"var", 0, OPTION_TEXTS(&options.vars, "NAME=VALUE"),
      "Value of a variable that is declared under 'vars' (repeatable)"},
     {"var-file", 0, OPTION_TEXTS(&options.var_files, "FILE"),
@@ -79,6 +84,7 @@ void manifest_set_clear(struct manifest_set *set)
 {
     g_clear_pointer(&set->manifests, cJSON_Delete);
     g_clear_pointer(&set->files, g_ptr_array_unref);
+    g_clear_pointer(&set->ignored, g_ptr_array_unref);
 }
 
 /* ---------------------------------------------------------------- errors */
@@ -241,24 +247,36 @@ static bool check_body(const cJSON *body, void *unused, struct fault *fault)
     return true;
 }
 
+static bool read_files(struct manifest_set *set, GError **error)
+{
+    struct manifest_sources sources = {
+        .paths = options.files, .vars = options.vars, .var_files = options.var_files};
+    g_autoptr(GPtrArray) paths = manifest_search(&sources, set->ignored, error);
+    if (paths == NULL) return false;
+    EACH_POINTER (const char, path, paths)
+        if (!manifests_read(set->manifests, set->files, path, error)) return false;
+    return true;
+}
+
 int manifest_set_read(struct manifest_set *set, bool offline)
 {
     *set = (struct manifest_set){.manifests = cJSON_CreateArray(),
-                                 .files = g_ptr_array_new_with_free_func(g_free)};
+                                 .files = g_ptr_array_new_with_free_func(g_free),
+                                 .ignored = g_ptr_array_new_with_free_func(g_free)};
     g_autoptr(GError) error = NULL;
     if (options.files == NULL)
         return command_fail(EXIT_USAGE, "no manifest given; use -f FILE|DIR");
     set->may_be_partial = !json_true(options.of_manifest, "prune");
-    for (char **file = options.files; *file != NULL; file++) {
-        if (!manifests_read(set->manifests, set->files, *file, &error))
-            return command_fail(EXIT_USAGE, "%s", error->message);
+    for (char **file = options.files; *file != NULL; file++)
         if (g_file_test(*file, G_FILE_TEST_IS_DIR)) set->may_be_partial = false;
-    }
+    if (!read_files(set, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     g_autoptr(GArray) mistakes = mistakes_new();
     int exit_code = fill_in(set, mistakes);
     if (exit_code != EXIT_DONE) return exit_code;
-    JSON_EACH (manifest, set->manifests)
+    JSON_EACH (manifest, set->manifests) {
+        manifest_include_files(manifest, set->files, mistakes);
         reader_convert(manifest, &reader_manifest, mistakes);
+    }
     if (!read_secrets(set, offline || mistakes->len > 0, &error) ||
         (!manifests_join(set->manifests, &error) && mistakes->len == 0))
         return command_fail(EXIT_USAGE, "%s", error->message);
@@ -329,6 +347,19 @@ static int post(const struct manifest_set *set, struct api *api, const char *pat
     return EXIT_DONE;
 }
 
+/* An ignored file may be the reason why a plan removes something. Names each file only once. */
+static void warn_of_ignored(GPtrArray *ignored)
+{
+    EACH_POINTER (const char, path, ignored) {
+        g_autofree char *safe = text_for_terminal(path);
+        fprintf(stderr,
+                "warning: pruning without reading %s, which is hidden or not a .yaml, .yml or "
+                ".json file\n",
+                safe);
+    }
+    g_ptr_array_set_size(ignored, 0);
+}
+
 int manifest_set_post(const struct manifest_set *set, struct api *api, bool dry_run,
                       const char *plan_id, cJSON **report)
 {
@@ -341,5 +372,7 @@ int manifest_set_post(const struct manifest_set *set, struct api *api, bool dry_
         if (exit_code != EXIT_DONE) return exit_code;
     }
     g_autofree char *path = apply_path(dry_run, plan_id);
-    return post(set, api, path, !dry_run, report);
+    int exit_code = post(set, api, path, !dry_run, report);
+    if (exit_code == EXIT_DONE && plan_count(*report, "delete") > 0) warn_of_ignored(set->ignored);
+    return exit_code;
 }

@@ -16,8 +16,9 @@ void manifest_set_add_files(char *const *paths);
 bool manifest_set_is_given(void);
 
 struct manifest_set {
-    cJSON *manifests; /* an array */
-    GPtrArray *files; /* see manifests_read */
+    cJSON *manifests;   /* an array */
+    GPtrArray *files;   /* see manifests_read */
+    GPtrArray *ignored; /* see manifest_search */
     /* It may be only a part of an owner's files: no directory was given, and no --prune. */
     bool may_be_partial;
 };

@@ -67,7 +67,7 @@ static void add_line(GString *text, enum plan_style style, char mark, const char
 {
     g_autofree char *safe = text_for_terminal(line);
     unsigned colour = mark == '+' ? 32 : mark == '-' ? 31 : 33;
-    if (style == PLAN_COLOURED)
+    if (style == PLAN_COLOURED && mark != ' ')
         g_string_append_printf(text, "\033[%um%c %s\033[0m\n", colour, mark, safe);
     else g_string_append_printf(text, "%c %s\n", mark, safe);
 }
@@ -82,9 +82,28 @@ static void add_value(GString *text, enum plan_style style, char mark, const cJS
     add_line(text, style, mark, line);
 }
 
+/* The indentation keeps a line of context from ending Markdown's code block. */
+static void add_changed_lines(GString *text, enum plan_style style, const cJSON *change)
+{
+    const char *field = json_string_or_empty(change, "field");
+    g_autofree char *head = g_strdup_printf("    %s:", field + (*field == '/'));
+    add_line(text, style, '!', head);
+    g_auto(GStrv) lines = g_strsplit(json_string_or_empty(change, "lines"), "\n", -1);
+    for (char **line = lines; *line != NULL; line++) {
+        char mark = **line;
+        if (!g_ascii_isprint(mark)) continue;
+        g_autofree char *indented = g_strconcat("      ", *line + 1, NULL);
+        add_line(text, style, mark, indented);
+    }
+}
+
 static void add_diff(GString *text, enum plan_style style, const cJSON *diff)
 {
     JSON_EACH (change, diff) {
+        if (json_string(change, "lines") != NULL) {
+            add_changed_lines(text, style, change);
+            continue;
+        }
         add_value(text, style, '-', change);
         add_value(text, style, '+', change);
     }

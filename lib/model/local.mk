@@ -60,6 +60,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/pattern.c lib/model/spec/pattern.h \
 	lib/model/spec/signals.c lib/model/spec/signals.h \
 	lib/model/spec/spec.c lib/model/spec/spec.h \
+	lib/model/spec/line_diff.c lib/model/spec/line_diff.h \
 	lib/model/spec/spec_diff.c lib/model/spec/spec_diff.h \
 	lib/model/spec/spec_checks.c lib/model/spec/spec_checks.h \
 	lib/model/spec/spec_form.c \

@@ -205,6 +205,10 @@ static bool read_predecessor(struct reading *reading, size_t position, const cJS
             &path, fault,
             "cannot wait for '%s': it has a schedule, so applying the manifest does not run it",
             item->string);
+    if (!completed && entry->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        return json_path_refuse(
+            &path, fault, "'%s' is a job, which is ready before it has finished: write 'completed'",
+            item->string);
     if (reading->visits[other] == BEING_READ)
         return json_path_refuse(&path, fault, "dependency cycle: '%s' would wait for itself",
                                 item->string);

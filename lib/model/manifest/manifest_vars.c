@@ -221,6 +221,60 @@ static void unquote(cJSON *string)
     string->valuedouble = parsed->valuedouble;
 }
 
+/* Renames a member without moving it. */
+static void set_key(cJSON *member, const char *key)
+{
+    if (!(member->type & cJSON_StringIsConst)) cJSON_free(member->string);
+    member->type &= ~cJSON_StringIsConst;
+    size_t size = strlen(key) + 1;
+    member->string = cJSON_malloc(size);
+    memcpy(member->string, key, size);
+}
+
+static bool key_has_reference(const cJSON *member)
+{
+    return member->string != NULL && strstr(member->string, "${") != NULL;
+}
+
+/* `taken` borrows the final keys of the other members. */
+static bool fill_key(struct filling *filling, cJSON *member, GTree *taken,
+                     const struct json_path *parent)
+{
+    struct json_path at = json_path_key(parent, member->string);
+    g_autoptr(cJSON) key = cJSON_CreateString(member->string);
+    if (!fill_string(filling, key, false, &at)) return false;
+    if (g_tree_lookup(taken, key->valuestring) != NULL)
+        return json_path_refuse(&at, filling->fault,
+                                "duplicate key '%.64s' after variable substitution",
+                                key->valuestring);
+    set_key(member, key->valuestring);
+    g_tree_insert(taken, member->string, member);
+    return true;
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+static void fill_keys(struct filling *filling, cJSON *object, const struct json_path *at)
+{
+    bool has_references = false;
+    JSON_EACH (member, object)
+        has_references |= key_has_reference(member);
+    if (!has_references) return;
+    g_autoptr(GTree) taken = g_tree_new(compare_keys);
+    JSON_EACH (member, object)
+        if (!key_has_reference(member)) g_tree_insert(taken, member->string, member);
+    JSON_EACH (member, object) {
+        if (filling->mistakes->len == MISTAKES_MAX) return;
+        if (!key_has_reference(member)) continue;
+        if (fill_key(filling, member, taken, at)) continue;
+        mistakes_add(filling->mistakes, filling->manifest, filling->fault);
+        json_set_type(member, cJSON_Invalid);
+    }
+}
+
 /* `in_secrets`: the values and the sources of secrets are always text. */
 static void fill_value(struct filling *filling, cJSON *value, bool in_secrets,
                        const ProtobufCMessageDescriptor *scope, const struct json_path *at)
@@ -228,6 +282,7 @@ static void fill_value(struct filling *filling, cJSON *value, bool in_secrets,
     if (filling->mistakes->len == MISTAKES_MAX) return;
     /* An extension of a manifest or entry is filled in where an alias uses it. */
     if (at->parent == NULL || at->key == NULL) reader_drop_extensions(value);
+    if (cJSON_IsObject(value)) fill_keys(filling, value, at);
     scope = scope_of(value, scope);
     if (cJSON_IsString(value) && strstr(value->valuestring, "${") != NULL) {
         if (!fill_string(filling, value, scope != NULL, at)) {
@@ -259,6 +314,11 @@ static void escape_value(cJSON *value, const ProtobufCMessageDescriptor *scope)
     scope = scope_of(value, scope);
     for (cJSON *item = value->child; item != NULL; item = item->next)
         escape_value(item, scope);
+    if (key_has_reference(value)) {
+        g_autoptr(GString) key = g_string_new(value->string);
+        g_string_replace(key, "${", "$${", 0);
+        set_key(value, key->str);
+    }
     if (!cJSON_IsString(value)) return;
     g_autoptr(GString) escaped = g_string_new(NULL);
     const char *rest = value->valuestring;

@@ -19,9 +19,10 @@ bool manifest_vars_load(cJSON *vars, const char *text, size_t size, GError **err
  * value afterwards. */
 bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *fault);
 
-/* Fills in all strings of a manifest or spec. A result is treated like an unquoted scalar, which
- * reader_convert turns into text where the schema has text. Each ${…} that neither `vars` nor the
- * agent fills in is added to `mistakes`. */
+/* Fills in all keys and strings of a manifest or spec. A resulting value is treated like an
+ * unquoted scalar, which reader_convert turns into text where the schema has text. Each ${…} that
+ * neither `vars` nor the agent fills in is added to `mistakes`, as is a key that becomes equal to
+ * another. */
 void manifest_vars_fill(const cJSON *vars, cJSON *manifest, GArray *mistakes);
 
 /* Changes a spec, a manifest or a list of them so that manifest_vars_fill restores the original. */

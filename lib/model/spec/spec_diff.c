@@ -6,6 +6,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/field_rules.h"
+#include "lib/model/spec/line_diff.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <string.h>
@@ -170,26 +171,59 @@ static cJSON *copy_or_null(const cJSON *value)
     return value != NULL ? cJSON_Duplicate(value, true) : cJSON_CreateNull();
 }
 
+static bool contains_newline(const cJSON *value)
+{
+    JSON_EACH (item, value)
+        if (contains_newline(item)) return true;
+    return strchr(cJSON_GetStringValue(value) ?: "", '\n') != NULL;
+}
+
+/* Whether two values are compared member by member. Text with several lines always gets a change of
+ * its own, even if the list or object around it is added, removed or resized. */
+static bool is_compared_in_parts(const cJSON *from, const cJSON *to)
+{
+    if (cJSON_IsObject(from) && cJSON_IsObject(to)) return true;
+    if (cJSON_IsArray(from) && cJSON_IsArray(to)) {
+        if (cJSON_IsObject(cJSON_GetArrayItem(from, 0)) &&
+            cJSON_GetArraySize(from) == cJSON_GetArraySize(to))
+            return true;
+        return contains_newline(from) || contains_newline(to);
+    }
+    if (from != NULL && to != NULL) return false;
+    const cJSON *only = from ?: to;
+    return !cJSON_IsString(only) && contains_newline(only);
+}
+
+static void add_lines(cJSON *change)
+{
+    const char *from = json_string_or_empty(change, "from"),
+               *to = json_string_or_empty(change, "to");
+    if (strchr(from, '\n') == NULL && strchr(to, '\n') == NULL) return;
+    g_autofree char *lines = line_diff(from, to);
+    if (lines != NULL) cJSON_AddStringToObject(change, "lines", lines);
+}
+
 static void compare(cJSON *diff, const struct json_path *path, const cJSON *from, const cJSON *to)
 {
-    bool both = from != NULL && to != NULL;
-    if (both && cJSON_IsObject(from) && cJSON_IsObject(to)) {
-        for (const cJSON *item = from->child; item != NULL; item = item->next) {
+    bool in_parts = is_compared_in_parts(from, to);
+    if (in_parts && cJSON_IsObject(from ?: to)) {
+        JSON_EACH (item, from) {
             struct json_path inner = json_path_key(path, item->string);
             compare(diff, &inner, item, json_member(to, item->string));
         }
-        for (const cJSON *item = to->child; item != NULL; item = item->next) {
+        JSON_EACH (item, to) {
             struct json_path inner = json_path_key(path, item->string);
             if (json_member(from, item->string) == NULL) compare(diff, &inner, NULL, item);
         }
         return;
     }
-    if (both && cJSON_IsArray(from) && cJSON_IsArray(to) && cJSON_IsObject(from->child) &&
-        cJSON_GetArraySize(from) == cJSON_GetArraySize(to)) {
-        size_t position = 0;
-        for (const cJSON *a = from->child, *b = to->child; a != NULL; a = a->next, b = b->next) {
-            struct json_path inner = json_path_index(path, position++);
+    if (in_parts) {
+        const cJSON *a = cJSON_GetArrayItem(from, 0), *b = cJSON_GetArrayItem(to, 0);
+        for (size_t position = 0; a != NULL || b != NULL; position++) {
+            struct json_path inner = json_path_index(path, position);
             compare(diff, &inner, a, b);
+            if (a != NULL) a = a->next;
+            if (b != NULL) b = b->next;
         }
         return;
     }
@@ -200,6 +234,7 @@ static void compare(cJSON *diff, const struct json_path *path, const cJSON *from
     cJSON_AddStringToObject(change, "field", field);
     cJSON_AddItemToObject(change, "from", copy_or_null(from));
     cJSON_AddItemToObject(change, "to", copy_or_null(to));
+    add_lines(change);
     cJSON_AddItemToArray(diff, change);
 }
 

@@ -31,7 +31,8 @@ bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 
 /* [{"field": "/env/MODE", "from": "test", "to": "prod"}, …] for cJSON_Delete. Objects are compared
  * member by member, also in arrays of the same length, and other arrays as a whole; what is absent
- * is null. It compares the specs' JSON, so it holds nothing that a GET would not show. */
+ * is null. Text with several lines has a change of its own, with "lines" from line_diff. It
+ * compares the specs' JSON, so it holds nothing that a GET would not show. */
 cJSON *spec_diff(const Brood__ChildSpec *from, const Brood__ChildSpec *to);
 /* The same for any two JSON objects. */
 cJSON *json_diff(const cJSON *from, const cJSON *to);

@@ -166,6 +166,16 @@ def test_the_header_counts_drained_and_departed_nodes_separately(trial):
     )
 
 
+def test_a_plan_shows_text_line_by_line(trial):
+    trial.browser.open(trial.api.server + "/")
+    trial.wait_text("#live-text", "Live")
+    shown = trial.browser.run(
+        """return import('/plan.js').then(({diffList}) =>
+          diffList([{field: '/text', lines: ' a\\n-b\\n+<c>'}]).firstChild.innerHTML);"""
+    )
+    assert shown == "<span>text</span><samp>a</samp><del>b</del><ins>&lt;c&gt;</ins>"
+
+
 def test_the_page_lists_nodes_and_servers_and_marks_the_leader(trial):
     nodes = sorted(node["name"] for node in trial.api.ask("GET", "/v1/nodes")["items"])
     trial.browser.wait(

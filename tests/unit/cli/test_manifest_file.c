@@ -1,5 +1,6 @@
 /* Manifests from files and folders. */
 #include "cli/manifest/manifest_file.h"
+#include "cli/manifest/manifest_search.h"
 #include "lib/base/files/folder.h"
 #include "lib/model/manifest/documents.h"
 #include "tests/unit/cli/suites.h"
@@ -32,7 +33,12 @@ static void expect_manifests(const char *name, const char *json)
     g_autoptr(GError) error = NULL;
     g_autoptr(GPtrArray) files = g_ptr_array_new_with_free_func(g_free);
     cJSON *manifests = cJSON_CreateArray();
-    bool good = manifests_read(manifests, files, path, &error);
+    g_autoptr(GPtrArray) ignored = g_ptr_array_new_with_free_func(g_free);
+    struct manifest_sources sources = {.paths = (char *[]){path, NULL}};
+    g_autoptr(GPtrArray) paths = manifest_search(&sources, ignored, &error);
+    bool good = paths != NULL;
+    for (guint i = 0; good && i < paths->len; i++)
+        good = manifests_read(manifests, files, paths->pdata[i], &error);
     good = good && manifests_join(manifests, &error);
     char *text = good ? cJSON_PrintUnformatted(manifests) : g_strdup(error->message);
     if (good) ck_assert_str_eq(text, json);

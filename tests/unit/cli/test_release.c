@@ -74,12 +74,15 @@ START_TEST(escaped_text_survives_variable_expansion)
         g_autoptr(cJSON) spec = cJSON_CreateObject(), manifest = cJSON_CreateObject();
         cJSON *word = cJSON_CreateString(text->str);
         cJSON_AddItemToArray(cJSON_AddArrayToObject(spec, "command"), word);
+        cJSON *member = cJSON_AddNullToObject(cJSON_AddObjectToObject(spec, "meta"), text->str);
         cJSON_AddItemReferenceToArray(cJSON_AddArrayToObject(manifest, "children"), spec);
         manifest_vars_escape(manifest);
         g_autoptr(GArray) mistakes = mistakes_new();
         manifest_vars_fill(vars, manifest, mistakes);
         if (mistakes->len > 0 || strcmp(word->valuestring, text->str) != 0)
             ck_abort_msg("%s has become %s", text->str, word->valuestring);
+        if (strcmp(member->string, text->str) != 0)
+            ck_abort_msg("the key %s has become %s", text->str, member->string);
     }
 }
 END_TEST

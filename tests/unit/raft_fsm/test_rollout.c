@@ -414,7 +414,7 @@ static Brood__Command *random_manifest(GRand *random)
                               "'strategy':'one_for_all','update':{'stable_ms':0},",
                               "'max_restarts':0,'on_limit':'stop_all','update':{},",
                               "'strategy':'rest_for_one','max_restarts':0,'on_limit':'stop_all',");
-    const char *after = PICK(random, "", "", "'job':'completed'", "'job':'ready'");
+    const char *after = PICK(random, "", "", "'job':'completed'", "'job':'completed'");
     const char *shape =
         PICK(random, "'web','count':0", "'web','count':1", "'web','count':2", "'web','count':3",
              "'web','count':3", "'web'", "'other'", "'web','count':'per_node'");
