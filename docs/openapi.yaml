@@ -1488,6 +1488,11 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
         - {"$ref": "#/components/parameters/If-None-Match"}
         - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
+        - {"$ref": "#/components/parameters/update_max_parallel"}
+        - {"$ref": "#/components/parameters/update_deadline_ms"}
+        - {"$ref": "#/components/parameters/update_max_failures"}
+        - {"$ref": "#/components/parameters/update_on_failure"}
+        - {"$ref": "#/components/parameters/update_canary"}
         - {"$ref": "#/components/parameters/force"}
         - {"$ref": "#/components/parameters/wait"}
         - {"$ref": "#/components/parameters/timeout_ms"}
@@ -2379,6 +2384,11 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the manifest differs from that of the dry run, or if a service or child of its plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
         - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
+        - {"$ref": "#/components/parameters/update_max_parallel"}
+        - {"$ref": "#/components/parameters/update_deadline_ms"}
+        - {"$ref": "#/components/parameters/update_max_failures"}
+        - {"$ref": "#/components/parameters/update_on_failure"}
+        - {"$ref": "#/components/parameters/update_canary"}
         - {"$ref": "#/components/parameters/force"}
         - name: if_index
           in: query
@@ -4131,6 +4141,31 @@ components:
       in: query
       description: "Ignore the availability budget, and start no surge replica"
       schema: {"type": "boolean"}
+    update_max_parallel:
+      name: max_parallel
+      in: query
+      description: "Overrides update.max_parallel for this release only"
+      schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}
+    update_deadline_ms:
+      name: deadline_ms
+      in: query
+      description: "Overrides update.deadline_ms for this release only"
+      schema: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000}
+    update_max_failures:
+      name: max_failures
+      in: query
+      description: "Overrides update.max_failures for this release only"
+      schema: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000}
+    update_on_failure:
+      name: on_failure
+      in: query
+      description: "Overrides update.on_failure for this release only"
+      schema: {"type": "string", "enum": ["rollback", "pause", "continue"]}
+    update_canary:
+      name: canary
+      in: query
+      description: "Overrides update.canary for this release only"
+      schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}
     stable_ms:
       name: stable_ms
       in: query
@@ -5488,6 +5523,7 @@ components:
         - type: "object"
           properties:
             count: {"x-one-of": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node", "on_demand"]}], "description": "Makes the entry a service with the replicas `NAME-0`, `NAME-1` and so on. With `per_node`, each node that meets `placement.require` runs one replica. With `on_demand`, each key gets a worker when it is first called."}
+            keep_count: {"type": "boolean", "x-default": false, "description": "Leaves the count to `brood scale`: `count` must be a number, and applies only if the service has no numeric count yet."}
             after: {"type": "object", "maxProperties": 32, "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}, "description": "Dependencies on other children or services in the manifest, such as `{db: ready, migrate: completed}`. Each value is `ready` or `completed`. This child is created or changed only after every dependency has reached the given state."}
             start_first: {"type": "boolean", "description": "Overrides `update.start_first`."}
             update: {"$ref": "#/components/schemas/UpdatePolicy"}

@@ -19,6 +19,7 @@
 
 #define WAIT "wait", "timeout_ms"
 #define WAITS(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT}
+#define POLICY "max_parallel", "stable_ms", "deadline_ms", "max_failures", "on_failure", "canary"
 #define WAITS_STABLE(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT, "stable_ms"}
 /* A full node may list each child twice. Packed, that still fits a log entry. */
 #define REGISTRATION_BYTES (2 * (size_t)LIMIT_BODY_BYTES)
@@ -105,7 +106,7 @@ const struct route routes[] = {
           .parameters = {"supervisor", "owner", "specs", PAGES}),
     ROUTE(GET, SERVICE, READ, CHILD, services_get, .interest = service_interest),
     ROUTE(PUT, SERVICE, DEPLOY, CHILD, manifests_apply, .goal = GOAL_DEPLOYED,
-          .parameters = {"adopt", WAIT, "stable_ms", "force"}, .takes_yaml = true),
+          .parameters = {"adopt", WAIT, POLICY, "force"}, .takes_yaml = true),
     ROUTE(PATCH, SERVICE, DEPLOY, CHILD, services_patch, WAITS(DEPLOYED)),
     ROUTE(DELETE, SERVICE, DEPLOY, CHILD, services_delete, .goal = GOAL_REMOVED,
           .parameters = {WAIT, "purge"}),
@@ -155,7 +156,7 @@ const struct route routes[] = {
 
     ROUTE(POST, "/v1/apply", DEPLOY, EACH, manifests_apply, .readers_may_try = true,
           .body_max = LIMIT_MANIFEST_BYTES, .goal = GOAL_DEPLOYED,
-          .parameters = {"if_index", "if_plan", WAIT, "stable_ms", "force"}, .takes_yaml = true),
+          .parameters = {"if_index", "if_plan", WAIT, POLICY, "force"}, .takes_yaml = true),
     ROUTE(GET, "/v1/export", READ, EACH, export_get,
           .parameters = {"supervisor", "name", "revision", "format", MIN_INDEX},
           .cannot_forward = true),

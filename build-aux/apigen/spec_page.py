@@ -19,7 +19,8 @@ OPTION_TABLES = {
     "Manifest": "cli/manifest/manifest_set.c",
 }
 OPTION = re.compile(
-    r'{"([\w-]+)",[^,]+,\s+(?:(?:SPEC\(|OPTION_FIELD\(&options.of_manifest, )\w+, "([\w.]+)")?'
+    r'{"([\w-]+)",[^,]+,\s+'
+    r'(?:(?:SPEC\(|OPTION_FIELD\(&options.of_(?:manifest|release), )\w+, "([\w.]+)")?'
 )
 INDIRECT_OPTIONS = {"var": "vars", "stable": "update.stable"}  # their rows name no field
 

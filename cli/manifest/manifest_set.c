@@ -19,6 +19,7 @@ static struct {
     bool rollback, force;
     int64_t stable_ms;             /* -1: not given */
     cJSON *of_manifest, *of_child; /* fields to set in each; may be NULL */
+    cJSON *of_release;             /* its "update" is sent as query parameters; may be NULL */
 } options = {.stable_ms = -1};
 
 const struct cli_option manifest_file_options[] = {
@@ -49,21 +50,20 @@ const struct cli_option manifest_set_options[] = {
      "Git commit that is being deployed"},
     {"by", 0, OPTION_FIELD(&options.of_manifest, field_text, "by", "NAME"),
      "Author of the deployment (default: your login name)"},
-    {"rolling", 0, OPTION_FIELD(&options.of_manifest, field_number, "update.max_parallel", "N"),
+    {"rolling", 0, OPTION_FIELD(&options.of_release, field_number, "update.max_parallel", "N"),
      "Replace N children at a time (update.max_parallel)"},
     {"force", 0, OPTION_FLAG(&options.force),
      "Replace all children at once, ignoring the availability budget for this release only"},
-    {"canary", 0, OPTION_FIELD(&options.of_manifest, field_number, "update.canary", "N"),
+    {"canary", 0, OPTION_FIELD(&options.of_release, field_number, "update.canary", "N"),
      "Update N replicas of each service, then pause for 'brood rollout promote' (update.canary)"},
     {"stable", 0, OPTION_DURATION(&options.stable_ms),
      "How long a new process must stay ready (update.stable_ms)"},
     {"deadline", 0,
-     OPTION_FIELD(&options.of_manifest, field_duration, "update.deadline_ms", "DURATION"),
+     OPTION_FIELD(&options.of_release, field_duration, "update.deadline_ms", "DURATION"),
      "Fail the rollout if it makes no progress for this long (update.deadline_ms)"},
-    {"max-failures", 0,
-     OPTION_FIELD(&options.of_manifest, field_number, "update.max_failures", "N"),
+    {"max-failures", 0, OPTION_FIELD(&options.of_release, field_number, "update.max_failures", "N"),
      "Fail the rollout when a new child has failed N times (update.max_failures)"},
-    {"on-failure", 0, OPTION_FIELD(&options.of_manifest, field_text, "update.on_failure", "ACTION"),
+    {"on-failure", 0, OPTION_FIELD(&options.of_release, field_text, "update.on_failure", "ACTION"),
      "Action on failure: rollback, pause or continue (update.on_failure)"},
     {"rollback", 0, OPTION_FLAG(&options.rollback), "The same as --on-failure rollback"},
     {0},
@@ -209,22 +209,14 @@ static void overlay(cJSON *to, const cJSON *from)
 
 static int add_options(struct manifest_set *set)
 {
-    g_autoptr(cJSON) settings = cJSON_CreateObject();
-    overlay(settings, options.of_manifest);
-    if (options.rollback) {
-        if (json_member_at(settings, "update.on_failure") != NULL)
-            return command_fail(EXIT_USAGE, "--rollback and --on-failure cannot be used together");
-        json_put_at(settings, "update.on_failure", cJSON_CreateString("rollback"));
-    }
+    if (options.rollback && json_member_at(options.of_release, "update.on_failure") != NULL)
+        return command_fail(EXIT_USAGE, "--rollback and --on-failure cannot be used together");
     JSON_EACH (manifest, set->manifests) {
-        overlay(manifest, settings);
+        overlay(manifest, options.of_manifest);
         if (json_member(manifest, "by") == NULL)
             cJSON_AddStringToObject(manifest, "by", g_get_user_name());
-        JSON_EACH (child, json_member(manifest, "children")) {
+        JSON_EACH (child, json_member(manifest, "children"))
             overlay(child, options.of_child);
-            cJSON *update = json_member(child, "update");
-            if (cJSON_IsObject(update)) overlay(update, json_member(settings, "update"));
-        }
     }
     return EXIT_DONE;
 }
@@ -295,6 +287,13 @@ static char *apply_path(bool dry_run, const char *plan_id)
     GString *path = g_string_new(NULL);
     g_string_printf(path, "/v1/apply?dry_run=%s", dry_run ? "true" : "false");
     if (options.force) g_string_append(path, "&force");
+    if (options.rollback) g_string_append(path, "&on_failure=rollback");
+    JSON_EACH (field, json_member(options.of_release, "update")) {
+        g_string_append_printf(path, "&%s=", field->string);
+        if (cJSON_IsString(field))
+            g_string_append_uri_escaped(path, field->valuestring, NULL, FALSE);
+        else g_string_append_printf(path, "%.15g", field->valuedouble);
+    }
     if (options.stable_ms >= 0)
         g_string_append_printf(path, "&stable_ms=%" G_GINT64_FORMAT, options.stable_ms);
     if (plan_id != NULL)

@@ -9,7 +9,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
-#include "lib/model/manifest/manifest.h"
+#include "lib/model/manifest/manifest_rollout.h"
 #include "raft_fsm/store/deployments.h"
 
 #include <string.h>
@@ -107,6 +107,33 @@ static bool read_parameters(struct request *request, Brood__ApplyManifest *apply
     return true;
 }
 
+/* Reads the query parameters that override the update policy. `*update` is for message_free, and
+ * stays NULL if there are none. Returns false after responding with a problem. */
+static bool read_policy(struct request *request, Brood__UpdatePolicy **update)
+{
+    static const char *const numbers[] = {"max_parallel", "deadline_ms", "max_failures", "canary"};
+    g_autoptr(cJSON) fields = cJSON_CreateObject();
+    for (size_t i = 0; i < G_N_ELEMENTS(numbers); i++) {
+        uint64_t value = 0;
+        if (request_parameter(request, numbers[i]) == NULL) continue;
+        if (!request_number(request, numbers[i], 0, UINT32_MAX, &value)) return false;
+        cJSON_AddNumberToObject(fields, numbers[i], (double)value);
+    }
+    const char *action = request_parameter(request, "on_failure");
+    if (action != NULL) cJSON_AddStringToObject(fields, "on_failure", action);
+    if (fields->child == NULL) return true;
+
+    struct fault fault;
+    *update =
+        (Brood__UpdatePolicy *)json_decode(&brood__update_policy__descriptor, fields, "", &fault);
+    if (*update == NULL) return response_fault(request, &fault);
+    Brood__Release release = BROOD__RELEASE__INIT;
+    release.update = *update;
+    if (release_check(&release, &fault)) return true;
+    return response_problem(request, fault.code, fault.field + strlen("/update"), "%s",
+                            fault.detail);
+}
+
 /* Loading a zone reads and parses a file, so each one is checked once. */
 static bool check_time_zones(const struct manifest *manifest, struct fault *fault)
 {
@@ -176,7 +203,10 @@ void manifests_apply(struct request *request)
 {
     Brood__ApplyManifest apply = BROOD__APPLY_MANIFEST__INIT;
     struct manifest manifest;
+    message_autofree Brood__UpdatePolicy *update = NULL;
 
+    if (!read_policy(request, &update)) return;
+    apply.update = update;
     if (request->method == HTTP_PUT && !request_condition(request, &apply.condition)) return;
     if (!read_parameters(request, &apply) || !read_manifest(request, &manifest)) return;
     if (gate_is_preview(request))

@@ -5,6 +5,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/manifest_rollout.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/child_admission.h"
@@ -35,7 +36,7 @@ struct checking {
 static int32_t count_of(const struct checking *checking, const char *name)
 {
     const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, name);
-    return rule != NULL ? rule->count : 0;
+    return rule != NULL ? entry_count(checking->state, rule) : 0;
 }
 
 static bool may_adopt(const struct checking *checking, const char *entry)
@@ -55,14 +56,21 @@ static bool may_take(const struct checking *checking, const char *name,
                        &checking->result->fault);
 }
 
-/* A canary takes the place of one instance, which is impossible if all instances get new names. */
-static bool check_canary(const struct checking *checking, const struct workload *old,
+/* Checks the entry's policy together with the options of the release. `old` may be NULL. */
+static bool check_policy(const struct checking *checking, const struct workload *old,
                          const Brood__ChildSpec *spec)
 {
     const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, spec->name);
-    if (rule == NULL || rule->update == NULL || rule->update->canary == 0) return true;
+    message_autofree Brood__UpdatePolicy *update =
+        update_policy_merge(rule != NULL ? rule->update : NULL, checking->command->update);
+    Brood__Release release = BROOD__RELEASE__INIT;
+    release.update = update;
+    if (checking->command->update != NULL && !release_check(&release, &checking->result->fault))
+        return false;
+    if (old == NULL || update == NULL || update->canary == 0) return true;
+    /* A canary takes the place of one instance, which is impossible if all get new names. */
     if ((spec->service != NULL) == (old->service != NULL) &&
-        (rule->count == COUNT_PER_NODE) == (old->count == COUNT_PER_NODE))
+        (count_of(checking, spec->name) == COUNT_PER_NODE) == (old->count == COUNT_PER_NODE))
         return true;
     g_autoptr(GPtrArray) children = workload_children(checking->state, spec->name);
     EACH_POINTER (const struct child_record, child, children) {
@@ -89,10 +97,12 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
         !may_take(checking, spec->name, spec) ||
         (!checking->result->is_preview && !check_blobs_exist(state, spec, "/children", fault)))
         return false;
-    if (!exists) return check_name_free(state, spec->name, "/children", fault);
+    if (!exists)
+        return check_name_free(state, spec->name, "/children", fault) &&
+               check_policy(checking, NULL, spec);
     return workload_check_keeps_data(state, spec->name, spec->service != NULL,
                                      count_of(checking, spec->name), "/children", fault) &&
-           check_canary(checking, &old, spec);
+           check_policy(checking, &old, spec);
 }
 
 static void add_joining(struct checking *checking, char *supervisor, size_t count)
@@ -157,7 +167,6 @@ static void describe_policy(const struct checking *checking, struct workload old
 static void describe_update(const struct checking *checking, const struct service_record *old,
                             const struct spec *spec, Brood__PlanStep *step)
 {
-    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, old->name);
     if (!spec_equal(old->spec, spec)) {
         message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
         message_autofree Brood__ChildSpec *after = spec_unpack(spec);
@@ -168,7 +177,7 @@ static void describe_update(const struct checking *checking, const struct servic
         step->restarts = !old->stopped && spec_needs_restart(before, after);
         if (!step->restarts && spec_needs_reload(before, after)) MESSAGE_SET(step, reloads, true);
     }
-    if (old->count != rule->count) add_change(step, "count");
+    if (old->count != count_of(checking, old->name)) add_change(step, "count");
     describe_policy(checking, service_workload(old), step);
 }
 
@@ -568,7 +577,7 @@ static char **ordered_children(const struct state *state, const Brood__ApplyMani
         const Brood__EntryRule *rule = g_hash_table_lookup(rules, spec->name);
         int32_t count = !is_ordered             ? 0
                         : spec->service == NULL ? 1
-                        : rule != NULL          ? rule->count
+                        : rule != NULL          ? entry_count(state, rule)
                                                 : 0;
         for (int32_t j = 0; j < count; j++) {
             char *name = spec->service != NULL ? replica_name(spec->name, (uint32_t)j)
@@ -773,7 +782,8 @@ bool check_release_size(const struct state *state, const Brood__ApplyManifest *c
             LIMIT_RELEASE_MIB);
     size_t nodes = state_node_count(state), children = command->n_children;
     EACH_REPEATED (const Brood__EntryRule, rule, command, rules) {
-        size_t replicas = rule->count == COUNT_PER_NODE ? nodes : (size_t)MAX(rule->count, 0);
+        int32_t count = entry_count(state, rule);
+        size_t replicas = count == COUNT_PER_NODE ? nodes : (size_t)MAX(count, 0);
         if (replicas > 1) children += replicas - 1;
     }
     if (children <= LIMIT_RELEASE_CHILDREN) return true;

@@ -357,7 +357,8 @@ static bool may_write(struct trial *trial, const char *name, const struct spec *
 /* A service takes over the children that have the names of its replicas. */
 static bool may_adopt(struct trial *trial, const Brood__EntryRule *rule)
 {
-    for (int32_t i = 0; i < MIN(rule->count, LIMIT_MANIFEST_CHILDREN); i++) {
+    int32_t count = entry_count(trial->state, rule);
+    for (int32_t i = 0; i < MIN(count, LIMIT_MANIFEST_CHILDREN); i++) {
         g_autofree char *name = replica_name(rule->name, (uint32_t)i);
         const struct child_record *child = state_child(trial->state, name);
         if (child != NULL && g_strcmp0(child->spec->service, rule->name) == 0) continue;
@@ -372,7 +373,8 @@ static bool may_adopt(struct trial *trial, const Brood__EntryRule *rule)
 static bool may_follow_rule(struct trial *trial, const Brood__EntryRule *rule)
 {
     if (!may_adopt(trial, rule)) return false;
-    return (rule->has_count ? may_claim_replicas(trial, rule->name, rule->count, rule->start_first)
+    return (rule->has_count ? may_claim_replicas(trial, rule->name, entry_count(trial->state, rule),
+                                                 rule->start_first)
                             : may_claim_child(trial, rule->name, rule->start_first)) ||
            blame(trial, "/name");
 }
@@ -380,6 +382,8 @@ static bool may_follow_rule(struct trial *trial, const Brood__EntryRule *rule)
 /* The failure of any entry with that policy, which is the default, rolls back the whole release. */
 static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
 {
+    if (manifest->update != NULL && manifest->update->has_on_failure)
+        return manifest->update->on_failure == ON_FAILURE(ROLLBACK);
     for (size_t i = 0; i < manifest->n_rules; i++) {
         const Brood__UpdatePolicy *update = manifest->rules[i]->update;
         if (update == NULL || update->on_failure == ON_FAILURE(ROLLBACK)) return true;

@@ -3,7 +3,7 @@
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "lib/model/manifest/manifest.h"
+#include "lib/model/manifest/manifest_rollout.h"
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
@@ -18,6 +18,13 @@ bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct s
 {
     return g_strcmp0(spec->owner, part->owner) == 0 &&
            (part->owner != NULL || g_strcmp0(spec->supervisor, part->supervisor) == 0);
+}
+
+int32_t entry_count(const struct state *state, const Brood__EntryRule *rule)
+{
+    if (!rule->keep_count || !rule->has_count || rule->count < 0) return rule->count;
+    const struct service_record *service = state_service(state, rule->name);
+    return service != NULL && service->count >= 0 ? service->count : rule->count;
 }
 
 bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older)
@@ -437,11 +444,12 @@ static void add_changes(const struct state *state, struct deployment *draft,
         const Brood__PlanStep *planned = plan->steps->pdata[i];
         Brood__EntryRule *rule = g_hash_table_lookup(rules, planned->name);
         bool is_unchanged = strcmp(planned->action, "none") == 0;
+        message_autofree Brood__UpdatePolicy *update =
+            update_policy_merge(rule != NULL ? rule->update : NULL, command->update);
+        int32_t count = rule != NULL && rule->has_count ? entry_count(state, rule) : 1;
         struct change *change = deployment_add_change(
-            draft, &(struct change){.name = planned->name,
-                                    .rule = rule,
-                                    .update = rule != NULL ? rule->update : NULL,
-                                    .count = rule != NULL && rule->has_count ? rule->count : 1});
+            draft, &(struct change){
+                       .name = planned->name, .rule = rule, .update = update, .count = count});
         if (i < command->n_children) {
             change->target = target_of(state, command->children[i], is_unchanged);
             change->adopts = change->count != COUNT_PER_NODE;

@@ -30,7 +30,8 @@ static void review_during_deployment(struct state *state, const struct service_r
     const struct node_record *node = state_node(state, node_name);
     struct change *change = change_edit(state, state_change(state, service->name));
     const Brood__Deployment *head = change->deployment->head;
-    bool is_held = head->state == DEPLOYMENT(PAUSED) || needs_canaries(change);
+    bool is_held = head->state == DEPLOYMENT(PAUSED) || needs_canaries(change) ||
+                   trial_postpones(state, change);
     bool has_previous = change->before != NULL && change->before->service != NULL &&
                         !deployment_is_rollback(change->deployment);
     bool keeps = node_keeps_replica(state, service->name, node);

@@ -35,6 +35,13 @@ static void return_to_policy(struct change *change, const Brood__UpdatePolicy *u
     MESSAGE_SET(change->rule, start_first, start_first);
 }
 
+/* The policy of a change without the options of its deployment, which have ended with it. */
+static const Brood__UpdatePolicy *declared_policy(const struct change *change)
+{
+    if (change->rule != NULL) return change->rule->update;
+    return change->target == NULL ? change->update_before : NULL;
+}
+
 static bool has_owner(const struct spec *spec, const char *owner)
 {
     return spec != NULL && g_strcmp0(spec->owner, owner) == 0;
@@ -52,7 +59,7 @@ static struct change *change_of(struct returning *returning, const char *name,
     rule.name = (char *)name;
     struct change change = {.name = (char *)name,
                             .rule = model->rule != NULL ? model->rule : &rule,
-                            .update = model->update,
+                            .update = declared_policy(model),
                             .count = model->count};
     if (state_workload(returning->state, name, &workload)) {
         change.target = change.before = workload.newest.spec;
@@ -573,10 +580,9 @@ struct deployment *rollback_of_workload(const struct state *state,
     head->owner = g_strdup(workload.newest.spec->owner);
     head->message = g_strdup_printf("rollback of '%s' to revision %" G_GUINT64_FORMAT,
                                     request->name, chosen->number);
-    struct change *change = change_of(
-        &returning, request->name,
-        &(struct change){
-            .rule = &rule, .update = rule.update, .target = workload.newest.spec, .count = count});
+    struct change *change =
+        change_of(&returning, request->name,
+                  &(struct change){.rule = &rule, .target = workload.newest.spec, .count = count});
     change->was_stopped = workload.stopped;
     return_to(state, change, workload.newest.spec, chosen->spec, chosen->number);
     return returning_end(&returning, fault);

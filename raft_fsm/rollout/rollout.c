@@ -158,8 +158,11 @@ static bool reload_has_failed(const struct step *step, const struct child_record
  */
 static bool must_complete(const struct change *change)
 {
-    return change_is_job(change) && change->rule != NULL &&
-           (change->rule->update != NULL || change->rule->n_after > 0);
+    if (!change_is_job(change)) return false;
+    const Brood__UpdatePolicy *update = change->update; /* includes the options of the release */
+    if (update->has_deadline_ms) return true;
+    if (update->has_on_failure && update->on_failure != ON_FAILURE(CONTINUE)) return true;
+    return change->rule != NULL && (change->rule->update != NULL || change->rule->n_after > 0);
 }
 
 static void judge_starting(struct state *state, struct step *step, const struct child_record *child)

@@ -14,6 +14,8 @@
 /* ---- deploy.c: how a deployment begins */
 /* Whether the spec has the manifest's owner or, if neither has one, its supervisor. */
 bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct spec *spec);
+/* The count that a manifest's entry gives to its service, taking `keep_count` into account. */
+int32_t entry_count(const struct state *state, const Brood__EntryRule *rule);
 /* A manifest that prunes lists everything that should exist. Returns whether it supersedes this
  * active deployment, which may be about to create more, even if the two have no name in common. */
 bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older);
@@ -153,6 +155,12 @@ void rollout_restart_siblings(struct state *state, const struct deployment *depl
 bool needs_canaries(const struct change *change);
 /* Whether the change cannot be completed without a promotion, even if no step is left. */
 bool trial_needs_promotion(const struct change *change);
+/* The set of changes that may proceed before the promotion of an active deployment: those that have
+ * canaries, and what these need in order to start. It is empty if no promotion is needed. The
+ * caller unrefs it. Cost: O(trials + their dependencies). */
+GHashTable *trial_leading_changes(const struct state *state, const struct deployment *deployment);
+/* Whether the whole change waits for the promotion of other changes' canaries. Same cost. */
+bool trial_postpones(const struct state *state, const struct change *change);
 /* The replica with the highest rank is the next canary. Those that an unfinished release has left
  * with an unproven revision go first, so that the canaries of successive releases do not add up. */
 enum canary_rank { RANK_CANNOT_RUN, RANK_CAN_RUN, RANK_UNPROVEN, RANK_UNPROVEN_DOWN };

@@ -86,6 +86,7 @@ struct pacer {
     struct budget budget;
     GHashTable *tallies;   /* struct change → struct tally */
     GHashTable *stranded;  /* the steps that have begun, and whose child cannot run anywhere */
+    GHashTable *leading;   /* see trial_leading_changes */
     size_t used_slots;     /* steps that count for max_parallel */
     size_t refusing_nodes; /* examined by searches that found no room */
     bool has_open_puts;    /* other than stranded ones */
@@ -256,8 +257,14 @@ static struct decision check_predecessor(const struct pacer *pacer,
     return check_ready(pacer, after->name);
 }
 
+static bool is_postponed(const struct pacer *pacer, const struct change *change)
+{
+    return pacer->needs_promotion && !g_hash_table_contains(pacer->leading, change);
+}
+
 static struct decision check_order(const struct pacer *pacer, const struct change *change)
 {
+    if (is_postponed(pacer, change)) return all_wait(WAITS_FOR_PROMOTION, PUT_QUEUES);
     if (change->rule == NULL || deployment_is_rollback(pacer->deployment))
         return decided(MAY_BEGIN);
     struct tally *tally = tally_of(pacer, change);
@@ -271,7 +278,7 @@ static struct decision check_order(const struct pacer *pacer, const struct chang
     return *order;
 }
 
-/* Whether `after` keeps the step waiting. */
+/* Whether the step waits for other changes: for its `after`, or for their promotion. */
 static bool is_held(const struct pacer *pacer, const struct step *step)
 {
     return step->state == STEP(WAITING) && check_order(pacer, step->change).reason != MAY_BEGIN;
@@ -463,6 +470,7 @@ static struct decision evaluate_surplus(struct pacer *pacer, const struct step *
 {
     const struct tally *tally = tally_of(pacer, step->change);
     if (child == NULL) return decided(MAY_BEGIN);
+    if (is_postponed(pacer, step->change)) return all_wait(WAITS_FOR_PROMOTION, STEPS_UP_SURPLUS);
     if (!child_serves(child) && child->state != BROOD__CHILD_STATE__UNKNOWN)
         return decided(MAY_BEGIN);
     if (tally->has_failed) return decided(PREREQUISITE_FAILED);
@@ -671,6 +679,8 @@ struct pacer *pacer_open(const struct state *state, const struct deployment *dep
     pacer->deployment = deployment;
     pacer->tallies = g_hash_table_new_full(NULL, NULL, NULL, tally_free);
     pacer->stranded = g_hash_table_new(NULL, NULL);
+    pacer->leading = trial_leading_changes(state, deployment);
+    pacer->needs_promotion = g_hash_table_size(pacer->leading) > 0;
     budget_open(&pacer->budget, state, judge_absence, pacer);
     pacer->used_slots = deployment_used_slots(deployment);
     find_stranded(pacer);
@@ -679,8 +689,6 @@ struct pacer *pacer_open(const struct state *state, const struct deployment *dep
     pacer->has_open_puts = finds_step(pacer, steps_of_deployment(deployment, STEPS_OPEN_PUT));
     pacer->moving = finds_step(pacer, steps_of_deployment(deployment, STEPS_IN_PROGRESS));
     pacer->failed = deployment->by_state[STEP(FAILED)] > 0;
-    EACH_POINTER (const struct change, change, deployment_trials(deployment))
-        if (trial_needs_promotion(change)) pacer->needs_promotion = true;
     begin_phase(pacer, 0);
     return pacer;
 }
@@ -729,6 +737,7 @@ struct pacer_conclusion pacer_close(struct pacer *pacer)
     struct pacer_conclusion conclusion = pacer->conclusion;
     conclusion.outcome = outcome_of(pacer);
     budget_close(&pacer->budget);
+    g_hash_table_unref(pacer->leading);
     g_hash_table_unref(pacer->stranded);
     g_hash_table_unref(pacer->tallies);
     g_free(pacer);

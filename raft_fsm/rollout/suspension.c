@@ -52,6 +52,7 @@ static bool must_suspend(const struct search *search, const struct child_record 
     if (step->action != STEP_ACTION(UPDATE) || !interrupts_workload(step->change)) return false;
     if (child->rare->n_joined > 0 || child->spec->group_count > step->change->target->group_count)
         return false;
+    if (trial_postpones(search->state, step->change)) return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child->spec);
     message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
     return spec_needs_restart(now, target);

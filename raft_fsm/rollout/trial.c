@@ -26,6 +26,38 @@ bool trial_needs_promotion(const struct change *change)
     return needs_canaries(change) && change->trial.withholds;
 }
 
+GHashTable *trial_leading_changes(const struct state *state, const struct deployment *deployment)
+{
+    GHashTable *leading = g_hash_table_new(NULL, NULL);
+    g_autoptr(GPtrArray) queue = g_ptr_array_new();
+    EACH_POINTER (struct change, change, deployment_trials(deployment))
+        if (trial_needs_promotion(change)) g_ptr_array_add(queue, change);
+    for (guint i = 0; i < queue->len; i++) {
+        struct change *change = queue->pdata[i];
+        bool is_new = g_hash_table_add(leading, change);
+        if (!is_new || change->target == NULL) continue;
+        /* A child cannot be placed until the one in its `same_node_as` exists. */
+        const char *follows = change->target->follows;
+        const struct step *host = follows != NULL ? state_step(state, follows) : NULL;
+        if (host != NULL && host->action == STEP_ACTION(CREATE) &&
+            host->change->deployment == deployment)
+            g_ptr_array_add(queue, host->change);
+        if (change->rule == NULL) continue;
+        EACH_REPEATED (const Brood__EntryRule__After, after, change->rule, after) {
+            const struct change *needed = state_change(state, after->name);
+            if (needed != NULL && needed->deployment == deployment)
+                g_ptr_array_add(queue, (void *)needed);
+        }
+    }
+    return leading;
+}
+
+bool trial_postpones(const struct state *state, const struct change *change)
+{
+    g_autoptr(GHashTable) leading = trial_leading_changes(state, change->deployment);
+    return g_hash_table_size(leading) > 0 && !g_hash_table_contains(leading, change);
+}
+
 static size_t canary_count(const struct change *change)
 {
     return change->trial.canaries != NULL ? (size_t)g_tree_nnodes(change->trial.canaries) : 0;
@@ -208,7 +240,8 @@ static bool is_held_back(const struct state *state, const struct change *change,
     const Brood__Deployment *head = change->deployment->head;
     bool tries_sleeper = change->trial.uses_sleeper && !change->trial.has_passed;
     return head->kind == DEPLOYMENT_KIND(APPLY) && !head->rolling_back &&
-           (head->state == DEPLOYMENT(PAUSED) || tries_sleeper || trial_needs_promotion(change));
+           (head->state == DEPLOYMENT(PAUSED) || tries_sleeper || trial_needs_promotion(change) ||
+            trial_postpones(state, change));
 }
 
 struct spec *trial_accepted_spec(const struct state *state, const struct workload *workload,

@@ -15,7 +15,7 @@
 /* The fields of one kind of object. Both lists end with NULL. */
 struct reader_shape {
     const ProtobufCMessageDescriptor *messages[3];
-    const char *others[6]; /* the fields that manifest_from_json reads itself */
+    const char *others[7]; /* the fields that manifest_from_json reads itself */
 };
 extern const struct reader_shape reader_manifests, reader_manifest, reader_entry;
 

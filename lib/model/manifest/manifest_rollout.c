@@ -127,6 +127,21 @@ static bool read_start_first(struct reading *reading, size_t position, const str
     return true;
 }
 
+static bool read_keep_count(struct reading *reading, size_t position, const struct json_path *path)
+{
+    const struct manifest_entry *entry = &reading->entries[position];
+    const cJSON *item = json_member(entry->object, "keep_count");
+    if (item == NULL || cJSON_IsNull(item) || cJSON_IsFalse(item)) return true;
+    if (!cJSON_IsTrue(item))
+        return json_path_refuse_key(path, "keep_count", reading->fault,
+                                    "must be true or false, not %s", json_kind(item));
+    if (!entry->is_service || entry->count < 0)
+        return json_path_refuse_key(path, "keep_count", reading->fault,
+                                    "'keep_count' requires a numeric 'count'");
+    MESSAGE_SET(rule_of(reading, position), keep_count, true);
+    return true;
+}
+
 Brood__InitialState__Kind entry_initial_state(const Brood__EntryRule *rule, const char *name)
 {
     for (size_t i = 0; rule != NULL && i < rule->n_initial; i++)
@@ -275,6 +290,7 @@ static bool read_entry(struct reading *reading, size_t position)
         MESSAGE_SET(rule_of(reading, position), count, reading->entries[position].count);
     if (reading->entries[position].adopt) MESSAGE_SET(rule_of(reading, position), adopt, true);
     return read_update(reading, position) && read_start_first(reading, position, &entry) &&
+           read_keep_count(reading, position, &entry) &&
            read_initial_state(reading, position, &entry);
 }
 

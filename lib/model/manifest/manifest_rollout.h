@@ -1,4 +1,4 @@
-/* manifest_rollout.h — parses the rollout settings of a manifest. Private to manifest.c. */
+/* manifest_rollout.h — parses, checks and merges the rollout settings of a manifest. Pure. */
 #ifndef BROOD_MODEL_MANIFEST_MANIFEST_ROLLOUT_H
 #define BROOD_MODEL_MANIFEST_MANIFEST_ROLLOUT_H
 
@@ -15,6 +15,7 @@ struct manifest_entry {
 /* The longest name that one of its children is known to have. For g_free. */
 char *entry_longest_name(const struct manifest_entry *entry);
 
+/* Checks the bounds of its fields, and that those of its update policy fit together. */
 bool release_check(const Brood__Release *release, struct fault *fault);
 /* Returns `base` with the fields that are set in `over`, for message_free. Either may be NULL; if
  * both are, so is the result. */

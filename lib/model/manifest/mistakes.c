@@ -86,7 +86,7 @@ static const struct {
     {"/ports/", {"/port/"}},
     {"/restart/", {"/time_limit_ms/", "/initial_state/", "/start_first/"}},
     {"/schedule/", {"/time_limit_ms/", "/initial_state/", "/start_first/"}},
-    {"/count/", {"/on_demand/", "/service/", "/initial_state/"}},
+    {"/count/", {"/on_demand/", "/service/", "/initial_state/", "/keep_count/"}},
     {"/channel/", {"/may_call/"}},
     {"/max_restarts/", {"/max_seconds/"}},
     {"/owner/", {"/prune/", "/owner/"}},

@@ -155,6 +155,80 @@ START_TEST(a_one_off_job_inherits_from_a_revision_only_after_its_promotion)
 }
 END_TEST
 
+static Brood__Command *web_and(int number, const char *web_fields, const char *entries)
+{
+    return apply_manifest("{'supervisor':'shop','prune':true,'children':["
+                          "{'name':'web','count':3,'command':['%d'],%s},%s]}",
+                          number, web_fields, entries);
+}
+
+START_TEST(what_is_not_a_canary_waits_for_the_promotion)
+{
+    static const struct {
+        const char *before, *after, *held;
+    } cases[] = {
+        {"{'name':'x','command':['1']}", "{'name':'x','command':['2']}", "x=1"},
+        {"{'name':'x','command':['1']}", "{'name':'y','command':['2']}", "x=1"},
+        {"{'name':'x','command':['1'],'count':1}",
+         "{'name':'x','command':['2'],'count':1,'update':{'canary':1}}", "x-0=1"},
+        {"{'name':'x','command':['1'],'count':2}", "{'name':'x','command':['1'],'count':1}",
+         "x-0=1 x-1=1"},
+    };
+    deploy(web_and(1, "'update':{}", cases[_i].before));
+    DO(web_and(2, "'update':{'canary':1}", cases[_i].after));
+    settle();
+    g_autofree char *expected = g_strconcat("web-0=2 web-1=1 web-2=1 ", cases[_i].held, NULL);
+    expect_children(expected);
+    deploy(deployment_request(current, REQUEST(PROMOTE)));
+}
+END_TEST
+
+START_TEST(what_a_canary_needs_goes_first_and_suspends_nothing_that_waits)
+{
+    deploy(web_and(1, "'update':{}",
+                   "{'name':'a','command':['1']},"
+                   "{'name':'x','command':['1'],'after':{'a':'ready'}}"));
+    DO(web_and(2, "'update':{'canary':1},'after':{'b':'ready'}",
+               "{'name':'a','command':['2']},"
+               "{'name':'b','command':['2'],'after':{'a':'ready'}},"
+               "{'name':'x','command':['2'],'after':{'a':'ready'}}"));
+    ck_assert(!state_child(state, "x")->want_down);
+    settle();
+    expect_children("a=2 b=2 web-0=2 web-1=1 web-2=1 x=1");
+    deploy(deployment_request(current, REQUEST(PROMOTE)));
+}
+END_TEST
+
+START_TEST(the_child_whose_node_a_canary_must_share_is_created_before_the_promotion)
+{
+    DO(web_and(2, "'update':{'canary':1},'placement':{'same_node_as':'x'}",
+               "{'name':'x','command':['2']}"));
+    ck_assert_ptr_nonnull(state_child(state, "x"));
+}
+END_TEST
+
+START_TEST(a_node_that_joins_gets_the_old_revision_of_a_service_that_waits)
+{
+    deploy(web_and(1, "'update':{}", "{'name':'x','command':['1'],'count':'per_node'}"));
+    DO(web_and(2, "'update':{'canary':1}", "{'name':'x','command':['2'],'count':'per_node'}"));
+    DO(register_node("n2", "n2", "boot"));
+    expect_children("web-0=2 web-1=1 web-2=1 x-n1=1 x-n2=1");
+}
+END_TEST
+
+START_TEST(the_options_of_a_release_do_not_govern_a_later_restart_or_rollback)
+{
+    Brood__Command *command = release(2, "");
+    command->apply_manifest->update = message_new(&brood__update_policy__descriptor);
+    MESSAGE_SET(command->apply_manifest->update, max_parallel, 0);
+    DO(command);
+    EXPECT("running: 2/starting 2/starting 2/starting");
+    settle();
+    DO(_i == 0 ? WEB("'restart'") : deployment_request(current, REQUEST(ROLLBACK)));
+    ck_assert_msg(g_str_has_suffix(picture(), "/starting 2/waiting 2/waiting"), "%s", picture());
+}
+END_TEST
+
 Suite *suite_trials(void)
 {
     Suite *suite = suite_create("trials");
@@ -172,6 +246,12 @@ Suite *suite_trials(void)
     tcase_add_loop_test(tests, the_next_release_replaces_the_canary_of_an_unfinished_one, 0, 3);
     tcase_add_loop_test(tests, a_one_off_job_inherits_from_a_revision_only_after_its_promotion, 0,
                         2);
+    tcase_add_loop_test(tests, what_is_not_a_canary_waits_for_the_promotion, 0, 4);
+    tcase_add_test(tests, what_a_canary_needs_goes_first_and_suspends_nothing_that_waits);
+    tcase_add_test(tests, a_node_that_joins_gets_the_old_revision_of_a_service_that_waits);
+    tcase_add_loop_test(tests, the_options_of_a_release_do_not_govern_a_later_restart_or_rollback,
+                        0, 2);
+    tcase_add_test(tests, the_child_whose_node_a_canary_must_share_is_created_before_the_promotion);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -277,7 +277,8 @@ def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
     check(cluster, DONE, "status")
 
     # The policy still has a canary, but only an apply pauses for it.
-    check(cluster, DONE, "deployments", "abort", canary(5))
+    apply(cluster, AWAITS_PROMOTION, web(5), canary=1)
+    check(cluster, DONE, "deployments", "abort", latest(cluster)["id"])
     said = says(cluster, ROLLOUT_FAILED, "mixed revisions", "scale", "web", "2")
     expect("succeeded" not in said, said)
     finish = re.search(r"to finish the update: brood (.*)", cluster.run("status").stdout)[1]
@@ -358,3 +359,37 @@ def test_applying_one_file_of_an_owner_does_not_prune_the_others(cluster):
     says(cluster, FAILED, "- db: delete", "diff", "-f", front, "--prune")
     os.unlink(db)
     says(cluster, DONE, "1 deleted", "apply", "-f", str(folder))
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_the_options_of_an_apply_are_checked_and_are_not_stored(cluster):
+    apply(cluster, DONE, web(1))
+    for options, field in (
+        (("--max-failures", "0"), "max_failures"),
+        (("--on-failure", "shrug"), "on_failure"),
+        (("--on-failure", "continue"), "canary"),
+    ):
+        assert field in apply(cluster, FAILED, web(2), options=options, canary=1)
+    assert releases(cluster) == [1, 1, 1]
+
+    entries = web(2), {"name": "new", "count": 1, "command": SLEEP}
+    options = "--canary 1 --rolling 0 --deadline 9m --max-failures 7 --on-failure pause".split()
+    apply(cluster, AWAITS_PROMOTION, *entries, options=options)
+    assert "new-0" not in pids(cluster)
+    says(cluster, DONE, "awaits promotion", "status")
+    check(cluster, DONE, "promote", "web")
+    exported = says(cluster, DONE, "stable", "export")
+    assert not re.search("canary|max_parallel|deadline|max_failures|on_failure", exported)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_keep_count_leaves_the_count_to_scale(cluster):
+    assert "numeric 'count'" in apply(cluster, FAILED, web(1, "per_node", keep_count=True))
+    apply(cluster, DONE, web(1, 1, keep_count=True))
+    assert releases(cluster) == [1]
+    check(cluster, DONE, "scale", "web", "2")
+    assert "unchanged" in apply(cluster, DONE, web(1, 1, keep_count=True))
+    apply(cluster, DONE, web(2, 1, keep_count=True))
+    assert releases(cluster) == [2, 2]
+    apply(cluster, DONE, web(2, 1))
+    assert releases(cluster) == [2]

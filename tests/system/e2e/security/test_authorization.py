@@ -442,7 +442,9 @@ def check_deployments(cluster, shop):
         refused(
             cluster, who, "POST", "/v1/apply", doomed, "as the user 'root'", "/update/on_failure"
         )
-    cluster.api("POST", "/v1/apply", dict(doomed, update={"on_failure": "pause"}), headers=shop)
+    pausing = dict(doomed, update={"on_failure": "pause"})
+    refused(cluster, shop, "POST", "/v1/apply?on_failure=rollback", pausing, "as the user 'root'")
+    cluster.api("POST", "/v1/apply", pausing, headers=shop)
 
 
 def check_idle_manifests(cluster, shop):
