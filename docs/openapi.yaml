@@ -2858,7 +2858,7 @@ paths:
       operationId: getMergedLogs
       tags: ["children"]
       summary: "Read the merged output of any name"
-      description: "Like the merged output of a service, but also for the children of a supervisor, node or rollout."
+      description: "Like the merged output of a service, but also for the children of a supervisor, node or rollout. For a rollout, only the processes that its forward steps started are included, even if their children have been removed."
       x-try-query: "about=api"
       parameters:
         - {"name": "about", "in": "query", "required": true, "description": "NAME or KIND/NAME", "schema": {"type": "string", "example": "api"}}
@@ -4975,7 +4975,7 @@ components:
           type: "array"
           items:
             type: "object"
-            required: ["name", "action", "state", "reason", "revision", "unplaced", "service", "surge", "canary"]
+            required: ["name", "action", "state", "reason", "revision", "unplaced", "service", "surge", "canary", "undo"]
             properties:
               name: {"type": "string"}
               action: {"type": "string", "enum": ["none", "create", "update", "delete", "restart", "reload"]}
@@ -4986,7 +4986,8 @@ components:
               service: {"type": "string", "nullable": true, "description": "For a replica."}
               surge: {"type": "string", "nullable": true, "description": "The name of the surge replica, while `state` and `reason` refer to it."}
               canary: {"type": "boolean", "description": "The child was given the new spec ahead of the promotion."}
-          description: "The children that the deployment changes or watches."
+              undo: {"type": "boolean", "description": "The step was added when the deployment was rolled back, and undoes a change."}
+          description: "A step for each child that the deployment changes or watches. If it is rolled back before it has ended, these steps keep the state that they had reached, and steps with `undo` are appended."
         supersedes: {"type": "string", "nullable": true}
         kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove", "reload"], "description": "What caused the deployment."}
         release: {"type": "boolean", "description": "The deployment changes, adds or removes the spec of something other than a job, or its supervisor's settings."}
@@ -6023,7 +6024,7 @@ components:
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook", null], "nullable": true, "description": "The failure class, as that of a child."}
         started_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the run's first process started. The time is from the node's clock."}
         ended_at: {"type": "string", "format": "date-time", "nullable": true}
-        withdrawn: {"type": "boolean", "description": "Its release was rolled back or aborted, so it gets no further attempt."}
+        withdrawn: {"type": "boolean", "description": "Its release was rolled back or aborted, or missed its deadline, so it gets no further attempt."}
         start_by_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The run is missed unless it gets a node by this time. null if it has no due time, or is being retried."}
     RunList:
       type: "object"
@@ -6060,7 +6061,7 @@ components:
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook", null], "nullable": true, "description": "The failure class, as that of a child."}
         started_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the run's first process started. The time is from the node's clock."}
         ended_at: {"type": "string", "format": "date-time", "nullable": true}
-        withdrawn: {"type": "boolean", "description": "Its release was rolled back or aborted, so it gets no further attempt."}
+        withdrawn: {"type": "boolean", "description": "Its release was rolled back or aborted, or missed its deadline, so it gets no further attempt."}
         start_by_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The run is missed unless it gets a node by this time. null if it has no due time, or is being retried."}
     Sandbox:
       type: "object"

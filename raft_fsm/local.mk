@@ -124,6 +124,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/state_servers.c \
 	raft_fsm/store/state_store.c \
 	raft_fsm/store/step_index.c raft_fsm/store/step_index.h \
+	raft_fsm/store/step_records.c raft_fsm/store/step_records.h \
 	raft_fsm/store/stop_settings.c raft_fsm/store/stop_settings.h \
 	raft_fsm/store/stored_spec.c \
 	raft_fsm/store/tokens.c raft_fsm/store/tokens.h \

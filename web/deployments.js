@@ -11,6 +11,7 @@ import {byNames} from './searches.js';
 const listed_max = 20;
 const detailed_max = 5; // each costs a request a second while it is under way
 const in_progress_max = 6; // children that are named
+const recorded_max = 20; // children that are named for each result
 const refresh_ms = 1000;
 
 const pathOf = (id) => `v1/deployments/${encodeURIComponent(id)}`;
@@ -148,16 +149,19 @@ export class DeploymentsView {
     redraw(part('title'), stateOf(one), () => titleOf(one, state));
     const allowed = this.maySteer(one.id);
     const applicable = Object.keys(actions).filter((name) => allowed && actions[name].fits(one));
-    if (!one.detailed && one.failing.length > 0) applicable.unshift('details');
+    if (!one.detailed && (one.failing.length > 0 || hasTurnedBack(one))) applicable.unshift('details');
     redraw(part('buttons'), applicable, () => applicable.map((name) => this.#button(name, one.id)));
     part('progress').hidden = !isActive(one);
     Object.assign(card.querySelector('progress'), {max: one.total || 1, value: one.done});
     setText(part('count'), `${formatNumber(one.done)} of ${formatNumber(one.total)}`);
     const inProgress =
         one.children
+            .filter((child) => child.undo === one.rolling_back)
             .filter((child) => isActive(one) && ['starting', 'watching'].includes(child.state))
             .slice(0, in_progress_max);
     redraw(part('steps'), inProgress, () => inProgress.map(stepItem));
+    const record = hasTurnedBack(one) ? recordLines(one.children) : [];
+    redraw(part('record'), record, () => record.map((line) => element('li', {}, line)));
     const failing = one.detailed ? one.failing : [];
     // The reason repeats that of a failing child; after a failed rollback it says more.
     const shownBelow =
@@ -173,7 +177,7 @@ export class DeploymentsView {
       this.refresh(0);
     };
     return element('button', {type: 'button', class: 'button small', 'data-action': name, onclick},
-        actions[name]?.label ?? 'Show output');
+        actions[name]?.label ?? 'Show details');
   }
 
   async steer(name, id) {
@@ -193,7 +197,7 @@ function newCard({id}) {
       part('div', 'head', part('p', 'title'), part('div', 'buttons')),
       part('div', 'progress', element('progress', {'aria-label': `Progress of ${id}`}),
           part('span', 'count')),
-      part('p', 'reason'), part('ul', 'steps'), part('ul', 'failing'));
+      part('p', 'reason'), part('ul', 'steps'), part('ul', 'record'), part('ul', 'failing'));
 }
 
 const stateOf = (one) => (one.status_text === 'running' ? 'rolling out' : one.status_text);
@@ -216,6 +220,34 @@ function titleOf(one, state) {
 
 const stepItem = (child) =>
     element('li', {}, childLink(child.name), ` ${child.reason || child.state}`);
+
+const hasTurnedBack = (one) =>
+    one.rolling_back || one.state === 'rolled_back' || one.children.some((step) => step.undo);
+
+const forward_labels = {
+  done: 'Done',
+  failed: 'Failed',
+  starting: 'Begun',
+  watching: 'Begun',
+  skipped: 'Skipped'
+};
+const undo_labels = {done: 'Undone', failed: 'Undo failed'};
+
+// One line for each result, such as "Done: migrate, web-0".
+function recordLines(steps) {
+  const byLabel = new Map();
+  for (const step of steps) {
+    const label = (step.undo ? undo_labels : forward_labels)[step.state];
+    if (!label) continue;
+    if (!byLabel.has(label)) byLabel.set(label, []);
+    byLabel.get(label).push(step.name);
+  }
+  return [...byLabel].map(([label, names]) => {
+    const omitted = names.length - recorded_max;
+    const rest = omitted > 0 ? ` and ${formatNumber(omitted)} more` : '';
+    return `${label}: ${names.slice(0, recorded_max).join(', ')}${rest}`;
+  });
+}
 
 function failingItem(child) {
   const detail = ` failed${child.node ? ` on ${child.node}` : ''}: ${child.reason}`;

@@ -85,9 +85,16 @@ static const struct column deployment_columns[] = {
     {0},
 };
 
+static void cell_step_action(struct table *table, const cJSON *step)
+{
+    g_autofree char *action = g_strconcat(json_true(step, "undo") ? "undo: " : "",
+                                          json_string_or_empty(step, "action"), NULL);
+    table_add(table, action);
+}
+
 static const struct column step_columns[] = {
     {"NAME", "name", cell_text},
-    {"ACTION", "action", cell_text},
+    {"ACTION", NULL, cell_step_action},
     {"STATE", "state", cell_text},
     {"REASON", "reason", cell_text},
     {0},

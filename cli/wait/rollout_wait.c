@@ -100,6 +100,20 @@ static bool is_under_way(const cJSON *child)
     return json_is(child, "state", "starting") || json_is(child, "state", "watching");
 }
 
+/* After a reversal, the forward steps are only a record. */
+static bool is_past(const cJSON *step, bool is_reversed)
+{
+    return is_reversed && !json_true(step, "undo");
+}
+
+static int count_undo_steps(const cJSON *deployment)
+{
+    int count = 0;
+    JSON_EACH (step, json_member(deployment, "children"))
+        if (json_true(step, "undo")) count += 1;
+    return count;
+}
+
 /* The child that a step's state and reason describe. */
 static const char *step_subject(const cJSON *step)
 {
@@ -149,9 +163,9 @@ static void print_line(const cJSON *deployment, const char *line)
     printf("[%s] %s\n", progress, line);
 }
 
-static const char *step_word(const cJSON *deployment, const cJSON *child)
+static const char *step_word(const cJSON *child)
 {
-    bool returns = rolls_itself_back(deployment);
+    bool returns = json_true(child, "undo");
     bool goes = json_is(child, "action", "delete");
     bool restarts = json_is(child, "action", "restart") && json_string(child, "surge") == NULL;
     if (json_is(child, "state", "watching")) return "ready";
@@ -165,7 +179,9 @@ static const char *step_word(const cJSON *deployment, const cJSON *child)
 
 static bool is_summarized(const cJSON *deployment)
 {
-    return cJSON_GetArraySize(json_member(deployment, "children")) > WAIT_LISTED_MAX;
+    int undo = count_undo_steps(deployment);
+    int forward = cJSON_GetArraySize(json_member(deployment, "children")) - undo;
+    return MAX(forward, undo) > WAIT_LISTED_MAX;
 }
 
 /* The reason of a summarized rollout may change with each child, so that causes no new line. */
@@ -188,6 +204,7 @@ static void show_progress(struct progress *progress, const char *id, const cJSON
 {
     g_autofree char *current = NULL;
     bool lists = !is_summarized(deployment);
+    bool is_reversed = rolls_itself_back(deployment) || count_undo_steps(deployment) > 0;
     bool bar = has_bar(), samples = monotonic_ms() >= progress->sampled_ms + POLL_MS;
     if (bar) fputs("\r\033[K", stdout);
     if (progress->sampled_ms == 0 && json_string(deployment, "supersedes") != NULL)
@@ -196,10 +213,11 @@ static void show_progress(struct progress *progress, const char *id, const cJSON
     if (samples) progress->sampled_ms = monotonic_ms();
     if (goes_on) show_head(progress, id, deployment);
     JSON_EACH (child, json_member(deployment, "children")) {
+        if (is_past(child, is_reversed)) continue;
         const char *name = step_subject(child);
         if (json_is(child, "state", "waiting") || json_is(child, "state", "skipped")) continue;
         bool has_reason = is_under_way(child) && *json_string_or_empty(child, "reason") != '\0';
-        g_autofree char *state = describe(name, step_word(deployment, child), NULL);
+        g_autofree char *state = describe(name, step_word(child), NULL);
         g_autofree char *reason = describe(name, "", child);
         if (bar && is_under_way(child)) {
             if (current == NULL) current = g_strdup(has_reason ? reason : state);
@@ -234,6 +252,7 @@ static void show_unfinished(struct api *api, const cJSON *deployment)
 {
     unsigned shown = 0;
     JSON_EACH (child, json_member(deployment, "children")) {
+        if (is_past(child, rolls_itself_back(deployment))) continue;
         if (!is_under_way(child) || shown++ >= NAMED_MAX) continue;
         g_autofree char *line = describe(step_subject(child), "", child);
         fprintf(stderr, "%s\n", line);

@@ -13,7 +13,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/rollout/trial.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/step_records.h"
 
 #define WORKLOADS_NAMED 10
 #define TAIL_LINES 20
@@ -38,37 +38,12 @@ static Brood__Deployment *summary_of(const struct state *state, const struct dep
     return message;
 }
 
-/* Sets `reason`, `unplaced` and `surge`. */
-static void explain_step(const struct state *state, const struct step *step,
-                         Brood__DeploymentStep *shown)
-{
-    const Brood__FailingChild *failure = step->state == STEP(FAILED) ? step_failure(step) : NULL;
-    g_autofree char *name = step_subject(step);
-    bool is_live = step->state == STEP(STARTING) && deployment_is_active(step->change->deployment);
-    const struct child_record *child = is_live ? state_child(state, name) : NULL;
-    shown->reason =
-        child != NULL ? child_condition(child) : g_strdup(failure != NULL ? failure->reason : "");
-    MESSAGE_SET(shown, unplaced, child != NULL && child_is_unplaced(child));
-    if (step->surge == SURGE_STARTING) shown->surge = g_steal_pointer(&name);
-}
-
 static Brood__Deployment *message_of(const struct state *state, const struct deployment *deployment)
 {
     Brood__Deployment *message = summary_of(state, deployment);
-    message->n_children = deployment->step_count;
-    message->children = g_new(Brood__DeploymentStep *, deployment->step_count);
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct step *step = &deployment->steps[i];
-        Brood__DeploymentStep *shown = message->children[i] =
-            message_new(&brood__deployment_step__descriptor);
-        shown->name = g_strdup(step->name);
-        shown->service = g_strdup(step_service(step));
-        explain_step(state, step, shown);
-        MESSAGE_SET(shown, canary, trial_is_canary(step->change, step->name));
-        MESSAGE_SET(shown, action, step->action);
-        MESSAGE_SET(shown, state, step->state);
-        if (step->generation != 0) MESSAGE_SET(shown, revision, step->generation);
-    }
+    GPtrArray *steps = deployment_describe_steps(state, deployment);
+    message->n_children = steps->len;
+    message->children = (Brood__DeploymentStep **)g_ptr_array_free(steps, FALSE);
     return message;
 }
 

@@ -1,5 +1,7 @@
 #include "http/api/log_places.h"
+#include "raft_fsm/store/access.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/step_records.h"
 
 #include <string.h>
 
@@ -74,4 +76,86 @@ enum log_next log_place_next(const struct state *state, const char *name, uint64
     if (child->incarnation == 0 || node_of_child(child) == NULL) return LOG_NEXT_NONE;
     *next = (struct log_place){child->epoch, node_of_child(child)};
     return LOG_NEXT_EPOCH;
+}
+
+/* ------------------------------------------------------------------ rollouts */
+
+uint64_t log_last_epoch_of(const struct deployment *deployment)
+{
+    return deployment->forward_end_index != 0 ? deployment->forward_end_index : UINT64_MAX;
+}
+
+static bool is_during(const struct deployment *deployment, uint64_t epoch)
+{
+    return epoch >= deployment->head->create_index && epoch <= log_last_epoch_of(deployment);
+}
+
+static void keep_latest(GHashTable *places, const char *name, struct log_place place)
+{
+    const struct log_place *known = g_hash_table_lookup(places, name);
+    if (place.node != NULL && (known == NULL || known->epoch < place.epoch))
+        g_hash_table_insert(places, (char *)name, g_memdup2(&place, sizeof place));
+}
+
+/* The set of children and surge replicas that the forward steps may have started. */
+static GHashTable *started_names(const struct state *state, const struct deployment *deployment)
+{
+    GHashTable *names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    g_autoptr(GPtrArray) steps = deployment_describe_steps(state, deployment);
+    EACH_POINTER (const Brood__DeploymentStep, step, steps) {
+        if (step->undo || step->action == STEP_ACTION(DELETE)) continue;
+        g_hash_table_add(names, g_strconcat(step->name, SURGE_SUFFIX, NULL));
+        if (step->state != STEP(WAITING) && step->state != STEP(SKIPPED))
+            g_hash_table_add(names, g_strdup(step->name));
+    }
+    return names;
+}
+
+static void add_place_of_child(GHashTable *places, const struct deployment *deployment,
+                               const struct child_record *child)
+{
+    uint64_t last = log_last_epoch_of(deployment);
+    if (child->create_index >= last) return;
+    if (is_during(deployment, child->epoch) && (child->incarnation > 0 || child->node == NULL))
+        keep_latest(places, child->name, (struct log_place){child->epoch, node_of_child(child)});
+    if (child->epoch <= last) return;
+    for (size_t i = 0; i < child->rare->n_runs; i++) {
+        const Brood__Run *run = child->rare->runs[i];
+        if (is_during(deployment, run->epoch))
+            keep_latest(places, child->name, (struct log_place){run->epoch, run->node});
+    }
+    /* The events no longer reach back, but most children stay on their node. */
+    if (!g_hash_table_contains(places, child->name))
+        keep_latest(places, child->name, (struct log_place){last, node_of_child(child)});
+}
+
+GHashTable *log_places_of_rollout(const struct state *state, const struct deployment *deployment,
+                                  const Brood__Token *token)
+{
+    const Brood__Deployment *head = deployment->head;
+    GHashTable *places = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
+    g_autoptr(GHashTable) names = started_names(state, deployment);
+    for (size_t i = 0; i < head->n_failing; i++) {
+        const Brood__FailingChild *failing = head->failing[i];
+        if (failing->epoch > 0 && failing->epoch <= log_last_epoch_of(deployment))
+            keep_latest(places, failing->name, (struct log_place){failing->epoch, failing->node});
+    }
+    const struct events *ring = state_events(state);
+    for (uint64_t at = events_after(ring, head->create_index); at < events_end_position(ring);
+         at++) {
+        const struct event *event = events_at(ring, at);
+        if (event->index > log_last_epoch_of(deployment)) break;
+        if (event->topic == BROOD__EVENT__TOPIC__CHILD && event->incarnation > 0 &&
+            is_during(deployment, event->epoch) && g_hash_table_contains(names, event->name) &&
+            access_event(state, token, event))
+            keep_latest(places, event->name,
+                        (struct log_place){event->epoch, node_of_event(event)});
+    }
+    GHashTableIter each;
+    g_hash_table_iter_init(&each, names);
+    for (void *name; g_hash_table_iter_next(&each, &name, NULL);) {
+        const struct child_record *child = state_child(state, name);
+        if (child != NULL) add_place_of_child(places, deployment, child);
+    }
+    return places;
 }

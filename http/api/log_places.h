@@ -3,7 +3,7 @@
 #ifndef BROOD_HTTP_API_LOG_PLACES_H
 #define BROOD_HTTP_API_LOG_PLACES_H
 
-#include "raft_fsm/store/state.h"
+#include "raft_fsm/store/deployments.h"
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -32,5 +32,14 @@ struct log_place {
  * epochs are not skipped, as long as the events reach back to them. */
 enum log_next log_place_next(const struct state *state, const char *name, uint64_t created,
                              uint64_t epoch, struct log_place *next);
+
+/* The highest epoch that can belong to the deployment, not counting its undo steps. UINT64_MAX
+ * while it may start more. */
+uint64_t log_last_epoch_of(const struct deployment *deployment);
+/* Maps the name of each child that the deployment has started, including removed ones, to the
+ * struct log_place of its last such epoch. `token` must be allowed to read the deployment. The
+ * caller unrefs the table. Cost: O(steps + events during the deployment). */
+GHashTable *log_places_of_rollout(const struct state *state, const struct deployment *deployment,
+                                  const Brood__Token *token);
 
 #endif

@@ -253,16 +253,36 @@ bool log_source_seek(struct log_source *source, const struct state *state, struc
     return true;
 }
 
+void log_source_seek_place(struct log_source *source, const struct state *state,
+                           const struct log_place *place, struct log_position from)
+{
+    const struct log_query *query = source->query;
+    uint64_t since = MAX(source->created, query->first_epoch);
+    source->epoch = place->epoch;
+    source->may_be_empty = true;
+    if (!node_has_agent(state_node(state, place->node))) return;
+    source->begun = source->over = false;
+    g_autofree char *range =
+        source->created == 0 || place->epoch <= since
+            ? g_strdup_printf("epoch=%" G_GUINT64_FORMAT, place->epoch)
+            : g_strdup_printf("since=%" G_GUINT64_FORMAT "&until=%" G_GUINT64_FORMAT, since,
+                              place->epoch);
+    read_node(source, state, place->node, from.epoch > 0 ? TAIL_ALL : query->tail, from.ms, range);
+}
+
 /* Nodes that are no longer known are skipped. */
 static enum log_next find_next_epoch(const struct log_source *source, const struct state *state,
                                      struct log_place *next)
 {
     enum log_next outcome;
     if (!follows_epochs(source)) return LOG_NEXT_NONE;
+    uint64_t last = source->query->last_epoch;
+    if (last != 0 && source->created == 0) return LOG_NEXT_REMOVED;
     next->epoch = source->epoch;
     do {
         outcome = log_place_next(state, source->name, source->created, next->epoch, next);
     } while (outcome == LOG_NEXT_EPOCH && !node_has_agent(state_node(state, next->node)));
+    if (outcome == LOG_NEXT_EPOCH && last != 0 && next->epoch > last) return LOG_NEXT_REMOVED;
     return outcome;
 }
 
@@ -317,7 +337,8 @@ struct log_source *log_source_new(const struct log_query *query, const char *nam
     struct log_source *source = g_new0(struct log_source, 1);
     source->query = query;
     source->name = g_strdup(name);
-    source->created = source->epoch = created;
+    source->created = created;
+    source->epoch = MAX(created, query->first_epoch);
     source->buffer = g_string_new(NULL);
     source->begun = true;
     source->over = !query->follow;

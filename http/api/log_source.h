@@ -6,6 +6,7 @@
 #ifndef BROOD_HTTP_API_LOG_SOURCE_H
 #define BROOD_HTTP_API_LOG_SOURCE_H
 
+#include "http/api/log_places.h"
 #include "http/request.h"
 #include "lib/client/client.h"
 
@@ -23,6 +24,7 @@ struct log_query {
     const char *node;   /* only this one, without `follow`; may be NULL */
     uint64_t since_ms;  /* only lines that ended then or later, on the clock of their node */
     bool previous;      /* only log_previous_process, without `follow` */
+    uint64_t first_epoch, last_epoch; /* only those of a rollout; both 0: no such limit */
     bool follow, timestamps, positions, incarnations;
     bool whole_lines; /* an unfinished last line gets a newline */
     /* Called from the loop when a source has begun, or has more output. */
@@ -70,6 +72,10 @@ void log_source_free(struct log_source *source);
  * read lock. */
 bool log_source_seek(struct log_source *source, const struct state *state,
                      struct log_position from);
+/* The same for the output of a rollout, whose last epoch so far is at `place`. Of a removed child,
+ * only that epoch is read. */
+void log_source_seek_place(struct log_source *source, const struct state *state,
+                           const struct log_place *place, struct log_position from);
 /* Continues with the next epoch, reconnects, or gives up a silent agent. Call it with the read lock
  * after `on_end`, after a change of the child, and at the returned time, which is on the thread's
  * clock (UINT64_MAX: never). */

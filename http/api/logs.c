@@ -190,6 +190,57 @@ static bool may_read(const struct log_stream *log, const struct child_record *ch
            access_child(log->query.request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL);
 }
 
+/* Limits the query to the selected rollout, if there is one, and adds the children that it has
+ * started so far. */
+static void add_rollout_inputs(struct log_stream *log, const struct state *state)
+{
+    struct log_query *query = &log->query;
+    const struct selection *about = query->request->about;
+    if (about->kind != SELECTS(ROLLOUT) || query->previous || query->epoch > 0) return;
+    const struct deployment *rollout = state_deployment(state, deployment_number(about->name));
+    if (rollout == NULL) return;
+    if (rollout->head->kind == DEPLOYMENT_KIND(RELOAD)) { /* it starts no process */
+        query->since_ms = MAX(query->since_ms, rollout->head->created_at);
+        return;
+    }
+    query->first_epoch = rollout->head->create_index;
+    query->last_epoch = log_last_epoch_of(rollout);
+    g_autoptr(GHashTable) places =
+        log_places_of_rollout(state, rollout, query->request->caller.rules);
+    log->broken = g_hash_table_size(places) > LIMIT_MERGED_LOGS;
+    if (log->broken) return;
+    GHashTableIter each;
+    g_hash_table_iter_init(&each, places);
+    for (void *name, *value; g_hash_table_iter_next(&each, &name, &value);) {
+        const struct log_place *place = value;
+        const struct child_record *child = state_child(state, name);
+        bool exists = child != NULL && child->create_index <= place->epoch;
+        if (exists && !may_read(log, child)) continue;
+        struct log_source *source = add_input(log, name, exists ? child->create_index : 0);
+        log_source_seek_place(source, state, place, resume_position(log, name));
+    }
+    g_clear_pointer(&log->from, g_hash_table_unref);
+}
+
+/* The children that may need an input. For a rollout, these are the ones that it may still start,
+ * and the query learns of its end here. The caller unrefs the array. */
+static GPtrArray *find_candidates(struct log_query *query, const struct state *state)
+{
+    if (query->first_epoch == 0) return selection_children(query->request->about, state);
+    GPtrArray *children = g_ptr_array_new();
+    const struct deployment *rollout = state_deployment(state, query->first_epoch);
+    if (rollout == NULL || !query->follow || query->last_epoch != UINT64_MAX) return children;
+    query->last_epoch = log_last_epoch_of(rollout);
+    EACH_IN (const struct step, step, rollout->steps, rollout->step_count) {
+        g_autofree char *surge_name = step_surge_name(step);
+        const struct child_record *child = state_child(state, step->name);
+        const struct child_record *surge = state_child(state, surge_name);
+        if (child != NULL) g_ptr_array_add(children, (void *)child);
+        if (surge != NULL) g_ptr_array_add(children, (void *)surge);
+    }
+    return children;
+}
+
 /* Drops the inputs that are exhausted or out of scope, and adds the selection's new children. Too
  * many of them break the stream. */
 static void update_inputs(struct log_stream *log, const struct state *state)
@@ -205,7 +256,7 @@ static void update_inputs(struct log_stream *log, const struct state *state)
                           : source->over && next_line(log, input_at(log, i)) == 0)
             g_array_remove_index(log->inputs, i);
     }
-    g_autoptr(GPtrArray) children = selection_children(log->query.request->about, state);
+    g_autoptr(GPtrArray) children = find_candidates(&log->query, state);
     struct request *request = log->query.request;
     /* Inputs that replace others need no additional room. */
     uint64_t inputs_max = request->ticket.held[SHARE_AGENT_CONNECTIONS];
@@ -477,6 +528,7 @@ void logs_get_merged(struct request *request)
     if (name != NULL && state_workload(state, name, &(struct workload){0}))
         request->about = selection_new(state, name);
     bool known = request->about != NULL && request->caller.denial == NULL;
+    if (known) add_rollout_inputs(log, state);
     if (known) update_inputs(log, state);
     if (request->about != NULL) name = request->about->name;
     request_read_unlock(request);

@@ -195,24 +195,46 @@ bool runs_expire(struct state *state, const struct child_record *child)
 #define REASON_WITHDRAWN "it was cancelled, because its release was rolled back or aborted"
 
 /* The job is left failed rather than stopped, so that the next apply runs it. */
-static void cancel_withdrawn(const struct state *state, struct child_record *next)
+static void cancel_withdrawn(const struct state *state, struct child_record *next,
+                             const char *reason)
 {
     Brood__Run *run = child_open_run(next, 0);
     if (run == NULL || !run->withdrawn || next->node != NULL || !child_wants_to_run(next)) return;
     while ((run = child_open_run(next, 0)) != NULL && run->withdrawn)
-        end_run(state, next, run, RUN(STOPPED), REASON_WITHDRAWN);
+        end_run(state, next, run, RUN(STOPPED), reason);
     if (run != NULL) return; /* it was requested later */
     child_set_idle(next, ON_STARTED);
-    child_give_up(state, next, REASON_WITHDRAWN);
+    child_give_up(state, next, reason);
     next->rare->turn = TURN(NONE);
 }
 
-void run_withdraw(struct state *state, const struct child_record *job)
+static struct child_record *with_runs_withdrawn(const struct child_record *job)
 {
     struct child_record *next = child_copy(job);
     Brood__Run *run;
     for (unsigned i = 0; (run = child_open_run(next, i)) != NULL; i++)
         MESSAGE_SET(run, withdrawn, true);
+    return next;
+}
+
+void run_withdraw(struct state *state, const struct child_record *job)
+{
+    child_store(state, with_runs_withdrawn(job), "state");
+}
+
+#define REASON_OVERDUE "it did not complete within the deadline of its rollout"
+
+void run_stop_overdue(struct state *state, const struct child_record *job)
+{
+    if (job->removing || !child_wants_to_run(job) || child_current_run(job) == NULL) return;
+    struct child_record *next = with_runs_withdrawn(job);
+    if (job->node == NULL) {
+        cancel_withdrawn(state, next, REASON_OVERDUE);
+    } else if (job->prefetch == NULL && !job->want_down) {
+        string_set(&next->rare->given_up, REASON_OVERDUE);
+        shared_string_set(&next->reason, REASON_OVERDUE);
+        child_want_down(state, next, -1);
+    }
     child_store(state, next, "state");
 }
 
@@ -396,7 +418,7 @@ void runs_follow_child(const struct state *state, struct child_record *next)
 {
     bool has_runs = child_assigned_spec(next)->restart != BROOD__RESTART_POLICY__PERMANENT;
     Brood__Run *run;
-    if (has_runs) cancel_withdrawn(state, next);
+    if (has_runs) cancel_withdrawn(state, next, REASON_WITHDRAWN);
     if (!has_runs) {
         while ((run = child_open_run(next, 0)) != NULL)
             end_run(state, next, run, RUN(STOPPED), "the restart policy was changed to permanent");

@@ -33,6 +33,9 @@ bool runs_expire(struct state *state, const struct child_record *child);
 /* The release that began the job's current run was rolled back or aborted. An attempt that has a
  * node may finish, but no other begins. Stores the child. */
 void run_withdraw(struct state *state, const struct child_record *job);
+/* The job has missed its rollout's deadline. Like run_withdraw, but also stops the attempt in
+ * progress, unless that belongs to an earlier spec. The job is left failed. */
+void run_stop_overdue(struct state *state, const struct child_record *job);
 /* If the child is being stopped in order to start again, queues the run that it will start as. A
  * client learns that run from the response to its request. */
 void run_begin_after_stop(struct state *state, struct child_record *next);

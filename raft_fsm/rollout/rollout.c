@@ -265,6 +265,7 @@ static void retry(struct state *state, const struct step *step)
     }
     bool is_down = child->state == BROOD__CHILD_STATE__FAILED ||
                    child->state == BROOD__CHILD_STATE__BACKOFF || has_quit(state, step, child);
+    if (change_is_job(step->change) && child->rare->given_up != NULL) is_down = true;
     bool is_stale = child_reload_error(child) != NULL;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->spec->scheduled) return;
     if (is_down) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
@@ -762,6 +763,13 @@ void deployment_advance(struct state *state, struct deployment *deployment)
 
 /* --------------------------------------------------------------------- time */
 
+static void stop_overdue_job(struct state *state, const struct step *step)
+{
+    const struct child_record *job = state_child(state, step->name);
+    if (job != NULL && change_is_job(step->change) && spec_equal(job->spec, step->change->target))
+        run_stop_overdue(state, job);
+}
+
 /* Fails the steps that are not ready; if none has begun, those that wait. A step that is being
  * watched is about to make progress, and a wait for sleep has its own deadline. */
 static void miss_deadline(struct state *state, struct deployment *deployment)
@@ -781,6 +789,7 @@ static void miss_deadline(struct state *state, struct deployment *deployment)
             g_strdup_printf("the deadline of %" G_GINT64_FORMAT " ms has passed; %s",
                             step->change->update->deadline_ms, why);
         step_fail(state, step, child, reason);
+        if (late == STEP(STARTING)) stop_overdue_job(state, step);
     }
     deployment->progress_index = state->revision;
 }

@@ -7,6 +7,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/step_records.h"
 #include <string.h>
 
 struct derivation {
@@ -471,6 +472,7 @@ static void reverse_change(struct replacement *replacement, struct change *chang
 
 void deployment_reverse(struct state *state, struct deployment *deployment)
 {
+    deployment_record_forward_steps(state, deployment);
     struct replacement replacement;
     replacement_begin(&replacement, state, deployment);
     EACH_IN (struct change, change, deployment->changes, deployment->change_count) {

@@ -64,6 +64,10 @@ static void fill_change(Brood__SnapshotDeployment__Change *message, const struct
     message->was_stopped = change->was_stopped;
     message->restores = change->restores;
     message->has_no_fallback = change->has_no_fallback;
+    if (change->forward_steps != NULL) {
+        MESSAGE_SET(message, is_reversed, true);
+        MESSAGE_BORROW_ARRAY(message, forward_steps, change->forward_steps);
+    }
     if (change->before != NULL) MESSAGE_SET(message, before, bytes_of(change->before));
     if (change->target == NULL) return;
     if (child != NULL && spec_equal(child->spec, change->target))
@@ -104,6 +108,7 @@ void deployment_append(GByteArray *bytes, const struct deployment *deployment,
     message.ended_steady_ms = deployment->ended_steady_ms;
     message.blocked_by = deployment->blocked_by;
     message.is_deferred = deployment->is_deferred;
+    MESSAGE_SET(&message, forward_end_index, deployment->forward_end_index);
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT;
     record.deployment = &message;
@@ -150,6 +155,18 @@ static bool restore_step(struct change *change, const Brood__SnapshotDeployment_
             message->state == STEP(SKIPPED));
 }
 
+static bool restore_forward_steps(struct change *change,
+                                  const Brood__SnapshotDeployment__Change *message)
+{
+    if (!message->is_reversed) return message->n_forward_steps == 0;
+    change->forward_steps = g_ptr_array_new_with_free_func(message_free);
+    for (size_t i = 0; i < message->n_forward_steps; i++) {
+        if (message->forward_steps[i]->name == NULL) return false;
+        g_ptr_array_add(change->forward_steps, message_copy(&message->forward_steps[i]->base));
+    }
+    return true;
+}
+
 static bool restore_change(const struct state *state, struct deployment *deployment,
                            const Brood__SnapshotDeployment__Change *message)
 {
@@ -185,6 +202,7 @@ static bool restore_change(const struct state *state, struct deployment *deploym
         trial_add_canary(&change->trial, message->canaries[i]);
     for (size_t i = 0; i < message->n_steps; i++)
         if (!restore_step(change, message->steps[i])) return false;
+    if (!restore_forward_steps(change, message)) return false;
     return (change->before != NULL) == (message->has_before != 0) &&
            (change->target != NULL) == (message->has_target || message->target_is_current) &&
            count_is_valid(change->count) && count_is_valid(change->count_before);
@@ -209,6 +227,7 @@ const char *deployment_restore(struct state *state, const Brood__SnapshotDeploym
     deployment->ended_steady_ms = message->ended_steady_ms;
     deployment->blocked_by = message->blocked_by;
     deployment->is_deferred = message->is_deferred;
+    deployment->forward_end_index = message->forward_end_index;
     for (size_t i = 0; i < message->n_changes; i++) {
         if (restore_change(state, deployment, message->changes[i])) continue;
         deployment_unref(deployment);

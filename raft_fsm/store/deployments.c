@@ -86,6 +86,7 @@ struct change *deployment_add_change(struct deployment *deployment, const struct
     change_set_update(copy, change->update);
     if (change->target != NULL) spec_ref(change->target);
     if (change->before != NULL) spec_ref(change->before);
+    if (change->forward_steps != NULL) g_ptr_array_ref(change->forward_steps);
     if (change->rule != NULL) copy->rule = message_copy(&change->rule->base);
     if (change->update_before != NULL)
         copy->update_before = message_copy(&change->update_before->base);
@@ -96,6 +97,7 @@ static void deployment_drop_change(struct deployment *deployment)
 {
     struct change *change = &deployment->changes[--deployment->change_count];
     g_clear_pointer(&change->trial.canaries, g_tree_unref);
+    g_clear_pointer(&change->forward_steps, g_ptr_array_unref);
     spec_unref(change->target);
     spec_unref(change->before);
     message_free(change->rule);
@@ -147,6 +149,7 @@ static struct deployment *deployment_copy(const struct deployment *old,
     copy->digest = old->digest;
     copy->progress_index = old->progress_index;
     copy->ended_steady_ms = old->ended_steady_ms;
+    copy->forward_end_index = old->forward_end_index;
     copy->blocked_by = old->blocked_by;
     copy->is_deferred = old->is_deferred;
     return copy;
@@ -420,6 +423,9 @@ static size_t ended_bytes(const struct deployment *deployment)
         if (change->target != NULL) bytes += OVERHEAD_BYTES + change->target->size;
         if (change->before != NULL && !change->unchanged)
             bytes += OVERHEAD_BYTES + change->before->size;
+        if (change->forward_steps == NULL) continue;
+        EACH_POINTER (const Brood__DeploymentStep, step, change->forward_steps)
+            bytes += OVERHEAD_BYTES + strlen(step->reason);
     }
     return bytes + (deployment->step_count + deployment->supervisors_before->len) * OVERHEAD_BYTES;
 }
@@ -626,6 +632,7 @@ void deployment_enter(struct state *state, struct deployment *deployment,
         g_clear_pointer(&deployment->index, step_index_free);
         MESSAGE_SET(head, ended_at, state->stamp_ms);
         deployment->ended_steady_ms = state->steady_ms;
+        if (deployment->forward_end_index == 0) deployment->forward_end_index = state->revision;
         head->rolling_back = false;
     }
     add_to_indexes(state, deployment);

@@ -78,6 +78,9 @@ struct change {
     uint64_t returns_to;                /* not 0: `target` is a return to this generation */
     uint64_t restores; /* not 0: new children get the states that this deployment removed */
     size_t first_step, step_count; /* its part of the deployment's steps */
+    /* Brood__DeploymentStep *: the steps that it had when its deployment was reversed; NULL until
+     * then. The array never changes, so copies of the deployment share it. */
+    GPtrArray *forward_steps;
     struct exposure trial;
     bool start_first_before;
     /* The release lists it, but changes at most its policy. It has no steps, and does not hold the
@@ -107,6 +110,8 @@ struct deployment {
     char *token;     /* the id of the token that began or last resumed it; or NULL */
     uint64_t progress_index;  /* the revision from which its deadline counts */
     uint64_t ended_steady_ms; /* head->ended_at in steady time */
+    /* The revision at which it was reversed, or else first ended; 0 until then. */
+    uint64_t forward_end_index;
     /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
      * a hash of the facts behind that text. */
     uint64_t blocked_by;

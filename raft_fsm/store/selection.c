@@ -165,6 +165,9 @@ bool selection_has_event(const struct selection *selection, const struct state *
     case BROOD__EVENT__TOPIC__SUPERVISOR:
         return selection_is(selection, SELECTS(SUPERVISOR), event->name);
     case BROOD__EVENT__TOPIC__DEPLOYMENT:
+        /* There is one for each step, and the events of the children say more. */
+        if (selection->kind != SELECTS(ROLLOUT) && strcmp(event->type, "progress") == 0)
+            return false;
         rollout = state_deployment(state, deployment_number(event->name));
         return rollout != NULL && selection_has_deployment(selection, rollout);
     case BROOD__EVENT__TOPIC__CHILD:

@@ -668,6 +668,7 @@ def test_a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
         "the former spec is back",
         lambda: "echo 1" in trial.api.child("dash-web-0")["spec"]["command"][2],
     )
+    trial.wait_text(f"{card} .deployment-record", "Begun: dash-web-0")
 
 
 def test_a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):

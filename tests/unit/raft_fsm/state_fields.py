@@ -67,6 +67,7 @@ STRINGS = "for (char **item = $; item != NULL && *item != NULL; item++) VISIT(te
 RULES = {
     "blobs.records": tree("message"),
     "blobs.uses": HASH_INDEX,
+    "change.forward_steps": "NUMBER($ != NULL); if ($ != NULL) " + pointers("message"),
     "child_record.is_worker": "VISIT(text, child_key(it));",
     "child_record.ports": array("child_port", "port_count"),
     "dependents.edges": TREE_INDEX,

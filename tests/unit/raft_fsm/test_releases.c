@@ -1,6 +1,7 @@
 /* Releases: several manifests and policies in one deployment, and their rollback. */
 #include "lib/base/message.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/step_records.h"
 #include "raft_fsm/store/workload.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
@@ -147,12 +148,11 @@ static Brood__Command *release_with_job(void)
 START_TEST(a_withdrawn_release_begins_no_attempt_of_its_job)
 {
     enum { UNPLACED, RUNNING, AWAITS_RETRY } phase = _i % 3;
-    enum { ABORTED, REVERSED, UNDONE_LATER, RESTORED } end = _i / 3;
+    enum { ABORTED, REVERSED, RESTORED } end = _i / 3;
     uint64_t first = current;
     DO(release_with_job());
     if (phase != UNPLACED) bring_up("job");
     if (phase == AWAITS_RETRY) DO(report(state, "job", BROOD__CHILD_STATE__FAILED, true));
-    if (end == UNDONE_LATER) DO(deployment_timeout(current, 0, state_revision(state)));
     ck_assert_ptr_nonnull(child_current_run(state_child(state, "job")));
     DO(end == RESTORED
            ? deployment_request(first, REQUEST(RESTORE))
@@ -163,6 +163,76 @@ START_TEST(a_withdrawn_release_begins_no_attempt_of_its_job)
     ck_assert_int_eq(state_child(state, "job")->state, BROOD__CHILD_STATE__FAILED);
     DO(release_with_job());
     ck_assert_int_eq(state_child(state, "job")->state, BROOD__CHILD_STATE__PENDING);
+}
+END_TEST
+
+START_TEST(the_rollback_of_an_ended_release_withdraws_its_running_job)
+{
+    deploy(apply_manifest("{'supervisor':'shop','children':["
+                          "{'name':'job','restart':'temporary','retries':3,'command':['j']},"
+                          "{'name':'web','count':3,'command':['2']}]}"));
+    ck_assert(!deployment_is_active(state_deployment(state, current)));
+    DO(deployment_request(current, REQUEST(ROLLBACK)));
+    ck_assert(!state_child(state, "job")->want_down);
+    DO(report(state, "job", BROOD__CHILD_STATE__FAILED, true));
+    ck_assert_ptr_null(child_current_run(state_child(state, "job")));
+}
+END_TEST
+
+START_TEST(a_job_that_misses_the_deadline_is_stopped_and_not_retried)
+{
+    enum { UNPLACED, RUNNING, AWAITS_RETRY } phase = _i;
+    DO(release_with_job());
+    if (phase != UNPLACED) bring_up("job");
+    if (phase == AWAITS_RETRY) DO(report(state, "job", BROOD__CHILD_STATE__FAILED, true));
+    DO(deployment_timeout(current, 0, state_revision(state)));
+    if (phase == RUNNING) {
+        ck_assert(state_child(state, "job")->want_down);
+        DO(report(state, "job", BROOD__CHILD_STATE__STOPPED, true));
+    }
+    ck_assert_ptr_null(child_current_run(state_child(state, "job")));
+    ck_assert_int_eq(state_child(state, "job")->state, BROOD__CHILD_STATE__FAILED);
+    DO(release_with_job());
+    ck_assert_int_eq(state_child(state, "job")->state, BROOD__CHILD_STATE__PENDING);
+}
+END_TEST
+
+static Brood__Command *pausing_job(int program)
+{
+    return apply_manifest("{'update':{'on_failure':'pause'},'children':["
+                          "{'name':'job','restart':'temporary','command':['%d']}]}",
+                          program);
+}
+
+START_TEST(an_overdue_job_can_be_tried_again_while_it_is_still_stopping)
+{
+    DO(pausing_job(1));
+    bring_up("job");
+    DO(deployment_timeout(current, 0, state_revision(state)));
+    DO(_i == 0 ? deployment_request(current, REQUEST(RESUME)) : pausing_job(2));
+    DO(report(state, "job", BROOD__CHILD_STATE__STOPPED, true));
+    ck_assert_int_eq(state_child(state, "job")->state, BROOD__CHILD_STATE__PENDING);
+    bring_up("job");
+    complete("job");
+    EXPECT(_i == 0 ? "succeeded: 1/done" : "succeeded: 2/done");
+}
+END_TEST
+
+START_TEST(a_reversal_keeps_the_forward_steps_and_appends_its_own)
+{
+    DO(release(2, ""));
+    pass("web-0");
+    bring_up("web-1");
+    crash("web-1");
+    settle();
+    const unsigned expected[] = {STEP(DONE), STEP(FAILED), STEP(SKIPPED), STEP(DONE), STEP(DONE)};
+    g_autoptr(GPtrArray) steps = deployment_describe_steps(state, state_deployment(state, current));
+    ck_assert_uint_eq(steps->len, G_N_ELEMENTS(expected));
+    for (guint i = 0; i < G_N_ELEMENTS(expected); i++) {
+        const Brood__DeploymentStep *step = steps->pdata[i];
+        ck_assert_uint_eq(step->state, expected[i]);
+        ck_assert(step->undo == (i >= 3));
+    }
 }
 END_TEST
 
@@ -244,7 +314,11 @@ Suite *suite_releases(void)
     tcase_add_test(tests, each_entry_follows_its_own_policy);
     tcase_add_test(tests, a_release_does_not_lock_an_entry_whose_spec_it_keeps);
     tcase_add_test(tests, a_failed_first_release_and_a_failed_fix_of_it_stay_in_place);
-    tcase_add_loop_test(tests, a_withdrawn_release_begins_no_attempt_of_its_job, 0, 12);
+    tcase_add_loop_test(tests, a_withdrawn_release_begins_no_attempt_of_its_job, 0, 9);
+    tcase_add_test(tests, the_rollback_of_an_ended_release_withdraws_its_running_job);
+    tcase_add_loop_test(tests, a_job_that_misses_the_deadline_is_stopped_and_not_retried, 0, 3);
+    tcase_add_loop_test(tests, an_overdue_job_can_be_tried_again_while_it_is_still_stopping, 0, 2);
+    tcase_add_test(tests, a_reversal_keeps_the_forward_steps_and_appends_its_own);
     tcase_add_test(tests, there_is_no_return_to_a_release_that_was_reversed);
     tcase_add_loop_test(
         tests, a_return_across_a_removal_restores_the_count_unless_it_was_scaled_since, 0, 8);

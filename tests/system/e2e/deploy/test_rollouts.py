@@ -301,3 +301,47 @@ def test_a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
     wait_starts(cluster, 2, count)
     expect_equal({len(cluster.starts(f"web-{i}")) for i in range(count)}, {2}, "starts of each")
     expect_equal(fewest_ready(cluster, last["id"]), count - 1, "fewest ready")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_the_steps_output_and_events_of_a_rollout_say_what_it_did(cluster):
+    def entry(name, build, then, **fields):
+        script = f"echo {name}:{build}; {then}"
+        return {"name": name, "command": ["/bin/sh", "-c", script], **fields}
+
+    def release(build, *entries):
+        migrate = entry("migrate", build, "true", restart="temporary")
+        entries = [dict(each, after={"migrate": "completed"}) for each in entries]
+        deployment = begin(cluster, manifest(cluster, migrate, *entries, stable_ms=0))
+        return outcome(cluster, deployment, "succeeded" if build == 1 else "rolled_back")
+
+    def broken(name, build, **fields):
+        return entry(name, build, "exit 3", ready={"type": "notify"}, **fields)
+
+    def wait_output(deployment, *expected):
+        def lines():
+            text = cluster.run("logs", deployment["id"]).stdout
+            return {line.split()[-1] for line in text.splitlines()}
+
+        wait_until(f"the output is {expected}", lambda: lines() == set(expected))
+
+    good = entry("web", 1, "exec sleep 600", count=1)
+    first = release(1, good)
+    wait_output(first, "migrate:1", "web:1")
+    surged = release(2, broken("web", 2, count=1, start_first=True))
+    added = release(3, good, broken("new", 3))
+    replaced = release(4, broken("web", 4, count=1))
+
+    steps = [(step["name"], step["undo"], step["state"]) for step in replaced["children"]]
+    assert steps == [
+        ("migrate", False, "done"),
+        ("web-0", False, "failed"),
+        ("web-0", True, "done"),
+    ]
+    assert "undo: delete" in cluster.run("rollout", "show", added["id"]).stdout
+    wait_output(first, "migrate:1", "web:1")
+    wait_output(surged, "migrate:2", "web:2")
+    wait_output(added, "migrate:3", "new:3")
+    wait_output(replaced, "migrate:4", "web:4")
+    types = {event["type"] for event in cluster.events(query="about=web")}
+    assert "rolled_back" in types and "progress" not in types
