@@ -170,6 +170,9 @@ class Bench:
     def cluster(self, **options):
         options = {"lease_ms": 3000, "election_ms": None, **options}  # the defaults of `brood dev`
         made = DevCluster(self.options, self.directory(), free_port(), **options)
+        usage = subprocess.check_output([self.options.brood, "dev", "--help"], text=True)
+        if "--no-proxy" not in usage:  # the build of --beside may be older than the proxy
+            made.no_proxy_flags = ()
         made.start()
         return made
 

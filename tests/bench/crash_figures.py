@@ -97,7 +97,7 @@ def measure(bench, title, count, rounds, *options):
         ]
         names = [f"child-{number}" for number in range(count)]
         cluster.apply([{"name": name, "command": command, **AT_ONCE} for name in names])
-        cluster.wait_all_running(count)
+        wait_until("all run", lambda: all(cluster.child(name)["ready"] for name in names))
         started, visible = kill_in_turn(cluster, names, rounds, Watch(cluster))
         report_times(f"{title}_to_started", started)
         report_times(f"{title}_to_visible", visible)

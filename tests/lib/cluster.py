@@ -449,6 +449,8 @@ class DevCluster(Cluster):
     The first copies come from the build in $BROOD_FORMER, if that is set. --slow raises
     short leases and election timeouts. With `proxy`, `brood proxy` runs at `proxy_address`."""
 
+    no_proxy_flags = ("--no-proxy",)
+
     def __init__(
         self,
         tools,
@@ -491,7 +493,7 @@ class DevCluster(Cluster):
                     str(self.lease_ms),
                     *self.timers,
                     *([] if self.restart else ["--no-restart"]),
-                    *([] if self.proxy_address else ["--no-proxy"]),
+                    *([] if self.proxy_address else self.no_proxy_flags),
                 ],
             )
         ]
