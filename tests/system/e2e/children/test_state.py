@@ -199,7 +199,10 @@ def test_a_crash_of_the_agent_restarts_only_a_process_with_an_uncommitted_state(
         crash_agent(cluster)
     # A server that was paused may not yet have noticed that its link to the agent is broken.
     assert call(cluster, "second", server=server, add=1) == 2
+    # If the first attempt was committed after all, its stored reply needs no new process.
+    wait_until("it is replaced", lambda: cluster.child("counter")["pid"] not in (None, pid))
     assert not process_alive(pid)
+    assert call(cluster) == 2
 
     # The next agent gets the reply, but does not know its key.
     pid = wait_until("it is reported", lambda: cluster.child("counter")["pid"])
