@@ -10,7 +10,7 @@ AM_SILENT_RULES([yes])
 AC_PATH_TOOL([PKG_CONFIG], [pkg-config])
 
 # libraft is linked statically, and is the same release everywhere: controlplane/consensus/raft_guard works around the bugs of this
-# release through its public structs (docs/decisions/0002-libraft-guarded.md, 0008-libraft-linked-statically.md).
+# release through its public structs (docs/design/consensus.md).
 AC_ARG_WITH([libraft],
     [AS_HELP_STRING([--with-libraft=DIR],
         [prefix of libraft 0.15.0 (default: where build-aux/libraft puts it, or else where pkg-config finds it)])])
@@ -84,11 +84,24 @@ AC_SUBST([LIBRAFT_DIR])
 AC_SUBST([RAFT_CFLAGS])
 # Of lz4 it needs the library alone, which every Debian has, and none of its development files.
 AC_SUBST([RAFT_LIBS], ["$raft_archive -l:liblz4.so.1 $UV_LIBS"])
-# See controlplane/consensus/aio_release.h. Our archive comes before libraft's, so the wrapper has to be asked for.
+# See controlplane/consensus/aio_destroy.h. Our archive comes before libraft's, so the wrapper has to be asked for.
 AC_SUBST([WRAP_AIO], ["-Wl,--wrap=io_destroy,--undefined=__wrap_io_destroy"])
+
+AC_ARG_ENABLE([sanitizers],
+    [AS_HELP_STRING([--enable-sanitizers=LIST], [build with the compiler's sanitizers: address,undefined or thread])],
+    [], [enable_sanitizers=no])
+AS_IF([test "x$enable_sanitizers" != xno], [
+    AS_IF([test "x$enable_sanitizers" = xyes], [enable_sanitizers=address,undefined])
+    SANITIZER_FLAGS="-fsanitize=$enable_sanitizers -fno-sanitize-recover=all -fno-omit-frame-pointer"
+    # The tests start brood thousands of times, and so it takes 40 % fewer page faults. clang has these libraries static anyway.
+    AS_CASE([$CC], [*gcc*], [AC_SUBST([SANITIZER_LDFLAGS], ["-static-libasan -static-libubsan -no-pie"])])
+])
+AC_SUBST([SANITIZER_FLAGS])
+
+# libraft may itself have been built with sanitizers.
 AC_MSG_CHECKING([whether raft.h is the one that the guard knows])
 saved_CPPFLAGS=$CPPFLAGS saved_LIBS=$LIBS
-CPPFLAGS="$CPPFLAGS $RAFT_CFLAGS" LIBS="$RAFT_LIBS $LIBS"
+CPPFLAGS="$CPPFLAGS $RAFT_CFLAGS" LIBS="$RAFT_LIBS $LIBS $SANITIZER_FLAGS"
 AC_LINK_IFELSE([AC_LANG_PROGRAM([[
 #include <raft.h>
 #include <stddef.h>
@@ -137,17 +150,6 @@ AS_CASE([$with_systemdsystemunitdir],
     [AC_MSG_ERROR([--with-systemdsystemunitdir needs an absolute path])])
 AC_SUBST([systemdsystemunitdir], [$with_systemdsystemunitdir])
 
-AC_ARG_ENABLE([sanitizers],
-    [AS_HELP_STRING([--enable-sanitizers=LIST], [build with the compiler's sanitizers: address,undefined or thread])],
-    [], [enable_sanitizers=no])
-AS_IF([test "x$enable_sanitizers" != xno], [
-    AS_IF([test "x$enable_sanitizers" = xyes], [enable_sanitizers=address,undefined])
-    SANITIZER_FLAGS="-fsanitize=$enable_sanitizers -fno-sanitize-recover=all -fno-omit-frame-pointer"
-    # The tests start brood thousands of times, and so it takes 40 % fewer page faults. clang has these libraries static anyway.
-    AS_CASE([$CC], [*gcc*], [AC_SUBST([SANITIZER_LDFLAGS], ["-static-libasan -static-libubsan -no-pie"])])
-])
-AC_SUBST([SANITIZER_FLAGS])
-
 AM_CONDITIONAL([SANITIZERS], [test "x$enable_sanitizers" != xno])
 
 # brood-warden is linked statically where that is possible: half the memory, and nothing to load when a node is short of it.
@@ -162,7 +164,7 @@ AS_IF([test "x$enable_sanitizers" = xno], [
 ])
 AC_SUBST([STATIC_LDFLAGS])
 
-# Smaller programs (docs/decisions/0023-memory.md). Linker and loader must agree on packed relocations, so a program is run.
+# Smaller programs (docs/design/structure.md#memory). Linker and loader must agree on packed relocations, so a program is run.
 COMPACT_LDFLAGS=
 AS_IF([test "x$enable_sanitizers" = xno], [
     for flag in -Wl,--gc-sections -Wl,-z,pack-relative-relocs; do

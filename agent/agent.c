@@ -1,7 +1,7 @@
 #include "agent/agent_internal.h"
 #include "agent/decide/local_status.h"
 #include "agent/start/notify_path.h"
-#include "agent/start/runner_order.h"
+#include "agent/start/runner_request.h"
 #include "agent/stop_signal.h"
 #include "agent/warden/kernel/node_memory.h"
 #include "lib/base/clock.h"
@@ -29,7 +29,8 @@
 #define LOCK_PAUSE_MS 10
 /* Between attempts to store the cluster's id, and between warnings about another cluster. */
 #define CLUSTER_AGAIN_MS 10000
-/* A service manager may signal all our processes at once: wait for the warden's order to leave. */
+/* A service manager may signal all our processes at once: wait for the warden's request to leave.
+ */
 #define RESTART_MS 500
 /* Before a restart the agent waits for a moment without calls. If none comes, it holds new calls
  * back, but for less than their default timeout. The warden's limit is longer (reload.c). */
@@ -39,7 +40,7 @@
 
 /* ---------------------------------------------------------------- the registration */
 
-static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view)
+static Brood__LiveChild *live_child_new(const struct manager_child_view *view)
 {
     Brood__LiveChild *child = message_new(&brood__live_child__descriptor);
     child->name = g_strdup(view->name);
@@ -57,7 +58,7 @@ static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view
         MESSAGE_SET(child, memory_bytes, view->spec->limits->memory_bytes);
     child->has_bound = child->bound = spec_is_bound(view->spec);
     child->has_stopping = child->stopping = view->assignment->want == BROOD__ASSIGNMENT__WANT__DOWN;
-    if (view->status->failures > 0) MESSAGE_SET(child, ends, view->status->failures);
+    if (view->status->failures > 0) MESSAGE_SET(child, failed_exits, view->status->failures);
     return child;
 }
 
@@ -66,7 +67,7 @@ static void describe_children(const struct agent *agent, Brood__AgentRegistratio
     GPtrArray *children = g_ptr_array_new(), *idle = g_ptr_array_new();
     uint64_t newest_index = session_newest_index(agent->session);
     Brood__AgentPast *past = registration->past = message_new(&brood__agent_past__descriptor);
-    EACH_LOCAL_CHILD (view, agent->supervisor) {
+    EACH_LOCAL_CHILD (view, agent->manager) {
         if (view->live) g_ptr_array_add(children, live_child_new(view));
         if (view->idle) g_ptr_array_add(idle, live_child_new(view));
         newest_index = MAX(newest_index, view->epoch);
@@ -158,8 +159,11 @@ static Brood__AgentRegistration *agent_describe(void *data)
 static void write_cluster(uv_work_t *work)
 {
     struct agent *agent = work->data;
-    identity_save_cluster(agent->options->data_dir, agent->cluster_save.id,
-                          &agent->cluster_save.error);
+    const char *directory = agent->options->data_dir;
+    GError **error = &agent->cluster_save.error;
+    if (!identity_save_cluster(directory, agent->cluster_save.id, error)) return;
+    if (agent->cluster_save.era_id != 0)
+        identity_save_era(directory, agent->cluster_save.id, agent->cluster_save.era_id, error);
 }
 
 static void on_cluster_written(uv_work_t *work, int status)
@@ -167,20 +171,31 @@ static void on_cluster_written(uv_work_t *work, int status)
     struct agent *agent = work->data;
     g_autoptr(GError) error = g_steal_pointer(&agent->cluster_save.error);
     (void)status;
+    agent->cluster_save.is_stored = error == NULL;
+    agent->cluster_save.next_ms = 0;
     if (error == NULL) return;
     g_warning("cannot store the cluster id, will retry: %s", error->message);
     agent->cluster_save.next_ms = clock_boot_ms() + CLUSTER_AGAIN_MS;
 }
 
+static bool is_cluster_stored(const struct agent *agent)
+{
+    const struct identity *at_start = store_identity(agent->store);
+    uint64_t era_id = session_era_id(agent->session);
+    if (agent->cluster_save.is_stored) return agent->cluster_save.era_id == era_id;
+    return at_start->cluster_id != NULL && at_start->era_id == era_id;
+}
+
 /* Runs as a separate job, because an fsync may exceed the store's write timeout. */
 static void save_cluster(struct agent *agent)
 {
-    if (store_identity(agent->store)->cluster_id != NULL ||
-        session_cluster_id(agent->session) == NULL || clock_boot_ms() < agent->cluster_save.next_ms)
+    if (is_cluster_stored(agent) || session_cluster_id(agent->session) == NULL ||
+        clock_boot_ms() < agent->cluster_save.next_ms)
         return;
     agent->cluster_save.next_ms = UINT64_MAX;
     g_strlcpy(agent->cluster_save.id, session_cluster_id(agent->session),
               sizeof agent->cluster_save.id);
+    agent->cluster_save.era_id = session_era_id(agent->session);
     agent->cluster_save.work.data = agent;
     uv_queue_work(&agent->loop, &agent->cluster_save.work, write_cluster, on_cluster_written);
 }
@@ -207,6 +222,12 @@ static void on_certificate_due(void *data)
         renewer_set_certificate_error(session_renewer(agent->session), "it runs without --tls-dir");
 }
 
+static void on_request_failed(const char *server, enum request_failure failure, void *data)
+{
+    struct agent *agent = data;
+    if (agent->certificate != NULL) certificate_renewal_repair(agent->certificate, server, failure);
+}
+
 static void on_wrong_cluster(void *data)
 {
     struct agent *agent = data;
@@ -221,7 +242,7 @@ static void on_wrong_cluster(void *data)
 static void on_lease(const struct lease *lease, void *data)
 {
     save_cluster(data);
-    agent_feed(data, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = *lease});
+    agent_feed(data, &(struct manager_event){.kind = EVENT_LEASE, .lease = *lease});
 }
 
 static bool warden_has_read(void *data)
@@ -232,7 +253,7 @@ static bool warden_has_read(void *data)
 
 static void on_ended_known(const Brood__ChildStatus *status, void *data)
 {
-    struct supervisor_event event = {
+    struct manager_event event = {
         .kind = EVENT_ACKNOWLEDGED, .name = status->name, .epoch = status->epoch};
     agent_feed(data, &event);
 }
@@ -242,20 +263,20 @@ static void on_ended_known(const Brood__ChildStatus *status, void *data)
 static void on_deadline(void *data)
 {
     struct agent *agent = data;
-    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_TIMER});
+    agent_feed(agent, &(struct manager_event){.kind = EVENT_TIMER});
     if (agent->leaving) agent_leave_check(agent); /* the timer may have ended the last child */
 }
 
 static bool knows_child(const char *name, void *data)
 {
     struct agent *agent = data;
-    return supervisor_status(agent->supervisor, name) != NULL;
+    return manager_status(agent->manager, name) != NULL;
 }
 
 static bool runs_child(const char *name, uint64_t epoch, void *data)
 {
     struct agent *agent = data;
-    const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
+    const Brood__ChildStatus *status = manager_status(agent->manager, name);
     return status != NULL && status->epoch == epoch && status->state == BROOD__CHILD_STATE__RUNNING;
 }
 
@@ -266,15 +287,15 @@ static bool has_calls(const char *name, void *data)
     return channel_has_calls(agent->channels, name);
 }
 
-static void note_use(const char *name, void *agent)
+static void record_use(const char *name, void *agent)
 {
-    agent_note_use(agent, name);
+    agent_record_use(agent, name);
 }
 
 static bool has_ended(const char *name, uint64_t epoch, void *data)
 {
     const struct agent *agent = data;
-    const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
+    const Brood__ChildStatus *status = manager_status(agent->manager, name);
     return status == NULL || status->epoch > epoch || status->ended;
 }
 
@@ -293,7 +314,7 @@ static void on_measured(uv_work_t *work, int status)
     Brood__Machine__Condition condition =
         machine_condition(&agent->measurement.result, MACHINE(NONE));
     if (condition == MACHINE(LOW_SPACE) || condition == MACHINE(LOW_INODES))
-        artifact_needs_evict(agent->artifacts);
+        artifact_refs_evict(agent->artifacts);
     deadline_set(&agent->measurement.next, clock_boot_ms() + RESOURCES_INTERVAL_MS);
 }
 
@@ -381,11 +402,12 @@ static void on_servers(const char *servers, void *data)
 char *agent_all_servers(const struct agent_options *options)
 {
     g_autofree char *kept = store_read_servers(options->data_dir, options->servers);
-    g_autofree char *all = kept != NULL ? g_strconcat(options->servers, ",", kept, NULL) : NULL;
+    g_autofree char *given = g_strjoin(",", options->servers, options->moved_server, NULL);
+    g_autofree char *all = kept != NULL ? g_strconcat(given, ",", kept, NULL) : NULL;
     struct endpoints *endpoints = endpoints_new(all);
     bool good = endpoints != NULL;
     endpoints_free(endpoints);
-    return good ? g_steal_pointer(&all) : g_strdup(options->servers);
+    return good ? g_strdup(all) : g_strdup(given);
 }
 
 static bool open_session(struct agent *agent, GError **error)
@@ -406,6 +428,7 @@ static bool open_session(struct agent *agent, GError **error)
         .warden_has_read = warden_has_read,
         .wrong_cluster = on_wrong_cluster,
         .certificate_due = on_certificate_due,
+        .failed = on_request_failed,
     };
     agent->session = session_open(&agent->loop, servers, agent->options->tls, agent->options->name,
                                   WARDEN_LEASE_FD, agent->reports, agent->states, &hooks, error);
@@ -415,13 +438,13 @@ static bool open_session(struct agent *agent, GError **error)
     return agent->session != NULL;
 }
 
-static struct supervisor_watched watched_child(const char *name, void *data)
+static struct manager_watched watched_child(const char *name, void *data)
 {
     struct agent *agent = data;
-    return supervisor_watched(agent->supervisor, name);
+    return manager_watched(agent->manager, name);
 }
 
-static void feed_event(const struct supervisor_event *event, void *data)
+static void feed_event(const struct manager_event *event, void *data)
 {
     agent_feed(data, event);
 }
@@ -443,12 +466,12 @@ static void open_channels(struct agent *agent)
     struct states_hooks hooks = {
         .data = agent, .report = report_states, .date_ms = cluster_date_ms, .feed = feed_event};
     agent->channels = channels_open(&agent->loop);
-    agent->states = states_open(&agent->loop, agent->channels, agent->supervisor, &hooks);
+    agent->states = states_open(&agent->loop, agent->channels, agent->manager, &hooks);
     agent->exposure =
-        exposure_open(&agent->loop, agent->options->name, agent->supervisor, note_use, agent);
-    agent->handoffs = handoffs_open(&agent->loop, agent->channels, agent->states, agent->exposure,
-                                    agent->supervisor, feed_event, agent_declines_sleep,
-                                    agent_postpone_sleep, agent);
+        exposure_open(&agent->loop, agent->options->name, agent->manager, record_use, agent);
+    agent->handoffs =
+        handoffs_open(&agent->loop, agent->channels, agent->states, agent->exposure, agent->manager,
+                      feed_event, agent_declines_sleep, agent_postpone_sleep, agent);
 }
 
 static void open_checks(struct agent *agent)
@@ -476,8 +499,8 @@ static void open_usage(struct agent *agent)
 {
     const struct process_watch_hooks hooks = {
         .data = agent, .child_changed = report_child, .findings = report_findings};
-    agent->usage = usage_open(&agent->loop, agent->options->name, agent->supervisor);
-    agent->process_watch = process_watch_open(&agent->loop, agent->supervisor, &hooks);
+    agent->usage = usage_open(&agent->loop, agent->options->name, agent->manager);
+    agent->process_watch = process_watch_open(&agent->loop, agent->manager, &hooks);
 }
 
 static char **blob_urls(void *data)
@@ -489,9 +512,9 @@ static char **blob_urls(void *data)
 
 static void open_artifacts(struct agent *agent)
 {
-    struct artifact_needs_hooks hooks = {
+    struct artifact_refs_hooks hooks = {
         .data = agent, .blob_urls = blob_urls, .prefetched = report_child};
-    agent->artifacts = artifact_needs_open(&agent->loop, agent->options, agent->supervisor, &hooks);
+    agent->artifacts = artifact_refs_open(&agent->loop, agent->options, agent->manager, &hooks);
 }
 
 /* Returns "" until the warden has listed its processes, because the records may be outdated. */
@@ -502,9 +525,9 @@ static char *describe_status(void *data)
     struct lease_view view = renewer_view(session_renewer(agent->session));
     message_autofree Brood__LeaseNote *note = lease_note_unpack(&view.message);
     const struct local_status_input input = {.node = agent->options->name,
-                                             .supervisor = agent->supervisor,
+                                             .manager = agent->manager,
                                              .lease = &view.lease,
-                                             .terms = note != NULL ? note->terms : NULL,
+                                             .parameters = note != NULL ? note->parameters : NULL,
                                              .vouches = &view.vouches,
                                              .in_outage = view.in_outage,
                                              .watchdog = agent->watchdog};
@@ -555,12 +578,13 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     const char *http = options->http != NULL ? options->http : HTTP_DEFAULT;
     agent->options = options;
     open_timers(agent);
-    supervisor_effects_open(&agent->effects);
-    agent->supervisor = supervisor_new();
-    supervisor_set_calls_query(agent->supervisor, has_calls, agent);
+    manager_effects_open(&agent->effects);
+    agent->manager = manager_new();
+    manager_set_calls_query(agent->manager, has_calls, agent);
     agent->reports = reports_new();
+    agent->starts = starts_new(agent, agent_finish_turn);
     agent->data_watch =
-        data_watch_open(&agent->loop, options->data_dir, agent->supervisor, report_child, agent);
+        data_watch_open(&agent->loop, options->data_dir, agent->manager, report_child, agent);
     http_hooks.files = agent->files = child_files_open(agent);
     open_usage(agent);
     notify_path_remove_stale();
@@ -568,10 +592,10 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     launch_set_default_user(agent->launch, options->default_user);
     launch_set_runtime_dir(agent->launch, options->runtime_dir);
     if (options->tls != NULL) launch_set_secured(agent->launch);
-    if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
+    if (options->warden_argv != NULL) runner_request_locate(options->warden_argv[0]);
     agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);
     agent->owner_changes = job_pool_open(&agent->loop, 1);
-    agent->execs = exec_sessions_open(&agent->loop, agent->supervisor, agent->launch);
+    agent->execs = exec_sessions_open(&agent->loop, agent->manager, agent->launch);
     open_channels(agent);
     open_artifacts(agent);
     if (!check_warden(error)) return false;
@@ -584,8 +608,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     }
     if (!write_pid(agent, error)) return false;
     if (!agent_recall(agent, error)) return false;
-    if ((agent->logs = logs_open(&agent->loop, logs_dir, options->logs, error)) == NULL)
-        return false;
+    agent->logs = logs_open(&agent->loop, logs_dir, options->logs, error);
+    if (agent->logs == NULL) return false;
     open_cleanups(agent);
     http_hooks.channels = agent->channels;
     http_hooks.states = agent->states;
@@ -595,9 +619,10 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     http_hooks.usage = agent->usage;
     agent->http =
         agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);
-    if (agent->http == NULL || !open_session(agent, error)) return false;
+    if (agent->http == NULL) return false;
+    if (!open_session(agent, error)) return false;
     agent->api_files = api_files_open(&agent->loop, options->runtime_dir, options->tls,
-                                      agent->session, agent->supervisor);
+                                      agent->session, agent->manager);
     agent->outbound =
         outbound_open(&agent->loop, options, agent->session, agent->channels, agent->states, error);
     if (agent->outbound == NULL) return false;
@@ -617,7 +642,7 @@ void agent_close(struct agent *agent)
     child_files_close(agent->files);
     job_pool_close(agent->accounts);
     job_pool_close(agent->owner_changes);
-    artifact_needs_close(agent->artifacts);
+    artifact_refs_close(agent->artifacts);
     status_socket_close(agent->status);
     outbound_close(agent->outbound);
     session_close(agent->session);
@@ -638,17 +663,15 @@ void agent_close(struct agent *agent)
     deadline_close(&agent->save_again);
     deadline_close(&agent->measurement.next);
     stop_signal_close();
-    uv_run(&agent->loop, UV_RUN_DEFAULT); /* followers of logs end before the logs do */
+    uv_run(&agent->loop, UV_RUN_DEFAULT); /* live readers of logs end before the logs do */
     logs_close(agent->logs);
     uv_run(&agent->loop, UV_RUN_DEFAULT);
     uv_loop_close(&agent->loop);
     launch_free(agent->launch);
     reports_free(agent->reports);
-    supervisor_free(agent->supervisor);
-    supervisor_effects_close(&agent->effects);
-    if (agent->awaited != NULL) g_hash_table_unref(agent->awaited);
-    if (agent->not_started != NULL) g_hash_table_unref(agent->not_started);
-    if (agent->failed_starts != NULL) g_ptr_array_free(agent->failed_starts, TRUE);
+    manager_free(agent->manager);
+    manager_effects_close(&agent->effects);
+    starts_free(agent->starts);
     if (agent->unsaved != NULL) g_hash_table_unref(agent->unsaved);
     if (agent->worker_uses != NULL) g_hash_table_unref(agent->worker_uses);
     store_close(agent->store);
@@ -656,7 +679,7 @@ void agent_close(struct agent *agent)
 }
 
 /* Becomes the new warden, which starts a new agent. Resources are released by exec, because
- * agent_close would wait for worker threads, which may be blocked. */
+ * agent_close would wait for pool threads, which may be blocked. */
 static _Noreturn void become_warden(struct agent *agent)
 {
     const struct agent_options *options = agent->options;
@@ -698,7 +721,8 @@ static void keep_lease(struct agent *agent)
     /* A node without a warden may be confirmed dead. So the saved lease expires after one normal
      * lease period, even if a maintenance window had granted a longer one. */
     uint64_t now_ms = clock_boot_ms(), expires_ms = MIN(lease.end_ms, now_ms + lease.lease_ms);
-    if (expires_ms > now_ms && !store_save_lease(agent->store, &lease, expires_ms, &error))
+    if (expires_ms <= now_ms) return;
+    if (!store_save_lease(agent->store, &lease, expires_ms, &error))
         g_warning("%s", error->message);
 }
 

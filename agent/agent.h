@@ -1,4 +1,4 @@
-/* agent.h — the worker of a node: runs what the control plane assigns, under a warden. */
+/* agent.h — the agent of a node: runs what the control plane assigns, under a warden. */
 #ifndef BROOD_AGENT_AGENT_H
 #define BROOD_AGENT_AGENT_H
 
@@ -15,6 +15,7 @@ struct agent_options {
     const char *runtime_dir;   /* for the children's API tokens */
     const char *tls_dir;       /* holds the files of `tls`; NULL: the agent does not renew them */
     const char *http;          /* host:port to listen on; NULL: 127.0.0.1:0 */
+    const char *moved_server;  /* host:port of this machine's server, if `servers` is outdated */
     const char *advertise;     /* host of the children's ports; NULL: the host of `http` */
     const char *const *labels; /* "key=value", NULL-terminated; may be NULL */
     struct port_range ports;   /* for dynamic ports */

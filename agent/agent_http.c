@@ -164,14 +164,14 @@ static enum MHD_Result begin_logs(struct agent_http *http, struct MHD_Connection
         return respond_problem(connection, FAULT_INVALID, "", "invalid child name");
     if (!log_request_parse(connection, &query, &fault, &field))
         return respond_problem(connection, FAULT_INVALID, field, fault);
-    if (!quota_has_room(http->readers, client_name(connection)))
+    if (!quota_has_capacity(http->readers, client_name(connection)))
         return respond_overloaded(connection);
     struct log_request_hooks hooks = {http, wake, is_over};
     struct log_request *request =
         log_request_open(http->loop, connection, http->logs, name, &query, &hooks);
     bool is_known = http->hooks.knows(name, http->hooks.data);
     *slot = pending_open(http, connection, (struct pending){.log = request, .is_known = is_known});
-    return MHD_YES; /* a worker thread is reading */
+    return MHD_YES; /* a pool thread is reading */
 }
 
 static enum MHD_Result begin_link(struct agent_http *http, struct MHD_Connection *connection,
@@ -212,7 +212,7 @@ static enum MHD_Result begin_exec(struct agent_http *http, struct MHD_Connection
 {
     if (!knows_instance(http, connection))
         return respond_problem(connection, FAULT_FORBIDDEN, "", "the agent is not registered");
-    if (!quota_has_room(http->readers, client_name(connection)))
+    if (!quota_has_capacity(http->readers, client_name(connection)))
         return respond_overloaded(connection);
     struct fault fault;
     struct exec_session *session =
@@ -240,7 +240,7 @@ static enum MHD_Result begin_files(struct agent_http *http, struct MHD_Connectio
         return respond_problem(connection, FAULT_FORBIDDEN, "", "the agent is not registered");
     if (strcmp(method, name != NULL ? MHD_HTTP_METHOD_DELETE : MHD_HTTP_METHOD_GET) != 0)
         return respond_problem(connection, FAULT_NOT_ALLOWED, "", "method not allowed");
-    if (!quota_has_room(http->readers, client_name(connection)))
+    if (!quota_has_capacity(http->readers, client_name(connection)))
         return respond_overloaded(connection);
     struct pending *pending = *slot =
         pending_open(http, connection, (struct pending){.http = http});
@@ -282,7 +282,7 @@ static enum MHD_Result respond_report(struct agent_http *http, struct MHD_Connec
                                       bool is_usage)
 {
     const char *client = is_usage ? client_name(connection) : connections_address(connection);
-    if (!quota_has_room(http->report_time, client)) return respond_overloaded(connection);
+    if (!quota_has_capacity(http->report_time, client)) return respond_overloaded(connection);
     uint64_t began_us = thread_cpu_us();
     enum MHD_Result result;
     if (is_usage) result = respond_usage(http, connection);
@@ -295,13 +295,15 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
                          const char *path, struct fault *fault)
 {
     const char *const names[] = {http->address, NULL};
-    if (header(connection, "Origin") != NULL ||
-        origin_site_is_foreign(header(connection, "Sec-Fetch-Site")) ||
-        !origin_host_is_known(header(connection, "Host"), NULL, names)) {
-        return fault_set(
-            fault, FAULT_FORBIDDEN, "",
-            "permission denied: the Host or Origin header indicates a request from a web page");
-    }
+    const char *foreign = NULL;
+    if (header(connection, "Origin") != NULL) foreign = "Origin";
+    else if (origin_site_is_foreign(header(connection, "Sec-Fetch-Site")))
+        foreign = "Sec-Fetch-Site";
+    else if (!origin_host_is_known(header(connection, "Host"), NULL, names)) foreign = "Host";
+    if (foreign != NULL)
+        return fault_set(fault, FAULT_FORBIDDEN, "",
+                         "permission denied: the %s header indicates a request from a web page",
+                         foreign);
     struct tls_connection *tls = connections_find(connection)->tls;
     if (tls == NULL || strcmp(path, "/livez") == 0 || strcmp(path, ROUTE_LINK_PATH) == 0)
         return true;
@@ -314,8 +316,8 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
     if (strcmp(path, PATH_METRICS) != 0)
         return fault_set(fault, code, "",
                          "requests to an agent require the certificate of a brood server");
-    return (sender.role == TLS_CLIENT && strcmp(sender.name, TLS_METRICS_CLIENT) == 0) ||
-           fault_set(fault, code, "", "agent metrics require the client certificate named '%s'",
+    if (sender.role == TLS_CLIENT && strcmp(sender.name, TLS_METRICS_CLIENT) == 0) return true;
+    return fault_set(fault, code, "", "agent metrics require the client certificate named '%s'",
                      TLS_METRICS_CLIENT);
 }
 
@@ -365,7 +367,7 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     if (pending->log != NULL) log_request_close(pending->log);
     else if (pending->link != NULL) server_link_free(pending->link);
     else if (pending->proxy != NULL) proxy_link_free(pending->proxy);
-    if (pending->reader != NULL) quota_release(http->readers, pending->reader, weight_of(pending));
+    if (pending->reader != NULL) quota_return(http->readers, pending->reader, weight_of(pending));
     if (pending->exec != NULL) exec_session_free(pending->exec);
     g_free(pending->reader);
     g_free(pending);
@@ -406,9 +408,11 @@ static bool listen_with_fallback(const char *address, int *fd, unsigned *port, G
     g_autoptr(GError) first_error = NULL;
     if (listener_open(address, fd, 1, port, &first_error)) return true;
     g_autofree char *any_port = errno == EADDRINUSE ? with_port(address, 0) : NULL;
-    if (any_port != NULL && listener_open(any_port, fd, 1, port, NULL)) {
-        g_warning("%s; listening on another port", first_error->message);
-        return true;
+    if (any_port != NULL) {
+        if (listener_open(any_port, fd, 1, port, NULL)) {
+            g_warning("%s; listening on another port", first_error->message);
+            return true;
+        }
     }
     g_propagate_error(error, g_steal_pointer(&first_error));
     return false;

@@ -15,7 +15,7 @@
  * over.
  *
  * A client that exceeds its share of logs, files, usage or metrics gets 429. A link from a server
- * is never refused. See docs/decisions/0092-agent-shares.md. */
+ * is never refused. See docs/design/api.md#fair-shares. */
 #ifndef BROOD_AGENT_AGENT_HTTP_H
 #define BROOD_AGENT_AGENT_HTTP_H
 

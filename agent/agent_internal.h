@@ -1,16 +1,19 @@
-/* agent_internal.h — the state shared by effects.c, leave.c, warden_events.c and agent.c. Each file
- * calls only the files that precede it in this list. Loop thread only. */
+/* agent_internal.h — the state that the files of the agent's shell share. Loop thread only.
+ *
+ * Each of these files calls only the ones before it: child_records.c, starts.c, child_reports.c,
+ * idle.c, effects.c, leave.c, warden_events.c and agent.c. child_files.c is outside this order: a
+ * start waits while it removes the child's files, and it then resumes that start. */
 #ifndef BROOD_AGENT_AGENT_INTERNAL_H
 #define BROOD_AGENT_AGENT_INTERNAL_H
 
 #include "agent/agent.h"
 #include "agent/agent_http.h"
-#include "agent/artifacts/needs.h"
+#include "agent/artifacts/artifact_refs.h"
 #include "agent/checks/checks.h"
 #include "agent/child_files.h"
 #include "agent/data_watch.h"
+#include "agent/decide/manager/manager.h"
 #include "agent/decide/reports.h"
-#include "agent/decide/supervisor/supervisor.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/handoff.h"
 #include "agent/messages/outbound.h"
@@ -20,6 +23,7 @@
 #include "agent/start/api_files.h"
 #include "agent/start/cleanups.h"
 #include "agent/start/launch.h"
+#include "agent/starts.h"
 #include "agent/status_socket.h"
 #include "agent/store/store.h"
 #include "agent/usage/process_watch.h"
@@ -36,27 +40,20 @@ struct agent {
     uv_loop_t loop;
     const struct agent_options *options;
     struct store *store;
-    struct supervisor *supervisor;
-    struct supervisor_effects effects;
-    GPtrArray *failed_starts; /* struct failed_start: to be fed once the effects are carried out */
-    GHashTable *not_started;  /* names of failed_starts, borrowed from there */
-    GHashTable *unsaved;      /* names whose records are unwritten (full disk, burst of starts) */
-    bool records_stale;       /* some of them hide an exit or a removal */
+    struct manager *manager;
+    struct manager_effects effects;
+    struct starts *starts;
+    GHashTable *unsaved; /* names whose records are unwritten (full disk, burst of starts) */
+    bool records_stale;  /* some of them hide an exit or a removal */
     struct reports *reports;
     struct launch *launch;
     struct api_files *api_files;
     struct cleanups *cleanups;
     struct job_pool *accounts, *owner_changes;
-    GHashTable *awaited;      /* name → struct awaited_start: has not been sent to the warden */
-    uv_work_t default_lookup; /* of the default user */
-    struct start_failure default_failure; /* why that lookup failed */
-    GQueue queued_starts;                 /* those of `awaited` that wait for their batch */
-    uint64_t next_batch_ms; /* earliest next batch, so that a slow disk cannot hog the loop */
-    bool in_burst;          /* more than a batch of assignments or starts is being handled */
-    bool looks_up_default;  /* default_lookup is in progress */
+    bool in_burst; /* more than a batch of assignments or starts is being handled */
     struct child_checks *checks;
     struct exec_sessions *execs;
-    struct artifact_needs *artifacts;
+    struct artifact_refs *artifacts;
     struct logs *logs;
     struct child_files *files;
     struct data_watch *data_watch;
@@ -71,7 +68,7 @@ struct agent {
     struct outbound *outbound;
     struct session *session;
     struct warden_link *link;
-    struct deadline timer;       /* of the supervisor */
+    struct deadline timer;       /* of the manager */
     struct deadline leave_limit; /* for the children to stop */
     struct deadline exit_soon;
     GHashTable *worker_uses; /* name → struct worker_use (idle.c) */
@@ -83,9 +80,11 @@ struct agent {
     struct {
         uv_work_t work;
         char id[LIMIT_NAME_SIZE + 1];
+        uint64_t era_id;
+        bool is_stored;   /* those two are on disk */
         GError *error;    /* of that job */
-        uint64_t next_ms; /* the earliest next try; UINT64_MAX while it runs, and once it is done */
-    } cluster_save;       /* stores the id of the node's cluster */
+        uint64_t next_ms; /* the earliest next try; UINT64_MAX while it runs */
+    } cluster_save;       /* stores the node's cluster and era */
     struct {
         struct deadline next;
         uv_work_t work;
@@ -106,19 +105,31 @@ struct agent {
     bool warden_lost, finished;
 };
 
-/* effects.c: passes an event to the supervisor and carries out the resulting effects. */
-void agent_feed(struct agent *agent, const struct supervisor_event *event);
-void agent_on_registered(const Brood__AgentRegistered *response, void *agent);
-void agent_on_assignments(const Brood__Assignments *response, bool whole, void *agent);
-/* Resumes the start that is waiting for the clean-up of `name`. False if there is none. */
-bool agent_resume_start(struct agent *agent, const char *name);
+/* child_records.c */
+/* Saves the child's record, if it has one. A failure is not retried. */
+bool agent_save_record(struct agent *agent, const char *name, GError **error);
+/* Saves the records of `names` in their order, followed by some that are overdue. Returns how many
+ * of `names` were saved. */
+size_t agent_save_batch(struct agent *agent, const char *const *names, size_t count);
+/* Saves the record, or schedules a retry. Returns whether the record on disk is now current, or at
+ * least shows that the child has ended. */
+bool agent_save_or_retry(struct agent *agent, const char *name);
+/* Leaves the record to the next batch or retry. */
+void agent_save_later(struct agent *agent, const char *name);
+/* Removes the record, or schedules a retry. */
+void agent_forget_record(struct agent *agent, const char *name);
+
+/* child_reports.c */
+/* These queue the status of one child, or of all, for the servers. */
 void agent_report(struct agent *agent, const char *name);
+void agent_report_all(struct agent *agent);
 /* Reports the status of a running worker with `idle` set. */
 void agent_report_idle(struct agent *agent, const Brood__ChildStatus *status);
-/* Tries to write the records that could not be written. */
+/* Reports that a disowned epoch is dead, or else that it cannot be killed. After a recovery from an
+ * older copy, the leader waits for its death before it starts the child elsewhere. */
+void agent_report_unwanted(struct agent *agent, const char *name, uint64_t epoch, bool dead);
+/* The callback of save_again: retries the unsaved records, and sends the reports they held back. */
 void agent_save_again(void *agent);
-/* Loads the children's records. Call it before the warden's first message. */
-bool agent_recall(struct agent *agent, GError **error);
 
 /* idle.c */
 /* Starts the search for idle workers, which repeats for as long as the node has any workers. */
@@ -127,13 +138,25 @@ void agent_watch_idle(struct agent *agent);
 void agent_sweep_idle(void *agent);
 /* Records that a worker is being used, which keeps it awake for its idle_ms unless the agent has
  * already agreed to stop it. Ignores any other name. */
-void agent_note_use(struct agent *agent, const char *name);
+void agent_record_use(struct agent *agent, const char *name);
 /* agent_http_hooks.keep_awake. */
 bool agent_keep_awake(const char *name, uint64_t epoch, void *agent);
 /* Suspends the idle reports of a worker whose process has left a hand-off unanswered. */
 void agent_postpone_sleep(const char *name, void *agent);
 /* Whether the worker is in use, or has been used since it was reported as idle. */
 bool agent_declines_sleep(const char *name, void *agent);
+
+/* effects.c */
+/* Passes an event to the manager, carries out the resulting effects, and finishes the turn. */
+void agent_feed(struct agent *agent, const struct manager_event *event);
+/* Sends a batch of starts if one is due, passes failed starts to the manager, and sets its timer.
+ */
+void agent_finish_turn(struct agent *agent);
+/* The session_hooks that pass the servers' responses to the manager. */
+void agent_on_registered(const Brood__AgentRegistered *response, void *agent);
+void agent_on_assignments(const Brood__Assignments *response, bool whole, void *agent);
+/* Loads the children's records. Call it before the warden's first message. */
+bool agent_recall(struct agent *agent, GError **error);
 
 /* leave.c */
 /* Requests the leave. It begins at once if the warden has listed its processes. */
@@ -154,7 +177,7 @@ void agent_on_leave_limit(void *agent);
 /* warden_events.c */
 extern const struct warden_link_hooks agent_warden_hooks; /* the caller sets `data` */
 /* cleanups_hooks.ended. */
-void agent_on_cleaned(const struct supervisor_event *event, void *agent);
+void agent_on_cleaned(const struct manager_event *event, void *agent);
 /* Kills the processes of a dead warden. False if some survive. */
 bool agent_empty_leftovers(struct agent *agent);
 

@@ -104,14 +104,14 @@ static void scan(void *data)
         g_autoptr(GDir) names = g_dir_open(parent, 0, &error);
         if (names == NULL && error->code != G_FILE_ERROR_NOENT)
             fault_set(&job->fault, FAULT_INTERNAL, "", "%s", error->message);
-        for (const char *name; names != NULL && (name = g_dir_read_name(names)) != NULL;
-             job->scanned++) {
+        EACH_FILE_NAME (name, names) {
             g_autofree char *path = g_build_filename(parent, name, NULL);
             if (job->done == NULL && g_str_has_prefix(name, DELETED)) folder_remove(path, NULL);
             bool is_listed = job->done != NULL || (is_logs ? has_expired(job, path)
                                                            : !directory_has_files(AT_FDCWD, path));
             if (is_listed && files_name_is_valid(name))
                 add_item(job, name, is_logs ? "logs" : "data", path, until_ms);
+            job->scanned++;
         }
     }
     scan_key_directories(job, until_ms);
@@ -136,8 +136,10 @@ static void remove_directories(void *argument)
         else if (cause != 0 && access(logs, F_OK) != 0)
             fault_set(&job->fault, FAULT_NOT_FOUND, "",
                       "no data directory or output of '%s' was found", job->name);
-        if (error == NULL) unlink(mark);
-        if (error == NULL && folder_remove(deleted, &error)) folder_remove(logs, &error);
+        if (error == NULL) {
+            unlink(mark);
+            if (folder_remove(deleted, &error)) folder_remove(logs, &error);
+        }
     }
     tenancy_forget(data);
     if (error != NULL) fault_set(&job->fault, FAULT_INTERNAL, "", "%s", error->message);
@@ -145,7 +147,7 @@ static void remove_directories(void *argument)
 
 static bool may_be_on_node(const struct agent *agent, const char *name)
 {
-    return !agent->ready || supervisor_has_child(agent->supervisor, name) ||
+    return !agent->ready || manager_has_child(agent->manager, name) ||
            cleanups_is_pending(agent->cleanups, name);
 }
 
@@ -183,7 +185,7 @@ static void on_finished(void *data, bool abandoned)
         else if (job->fault.code != FAULT_NONE) g_warning("%s", job->fault.detail);
         if (job->name != NULL) {
             g_hash_table_remove(job->files->busy, job->name);
-            agent_resume_start(job->files->agent, job->name);
+            starts_resume(job->files->agent->starts, job->name);
         } else if (job->done == NULL) {
             job->files->is_scanning = false;
             job->files->pause_ms = job->scanned * SWEEP_PAUSE_MS;

@@ -1,5 +1,5 @@
 /* child_files.h — lists and removes the directories that children leave on the node: data/NAME and
- * logs/NAME (docs/decisions/0070-files-on-nodes.md). Loop thread only; other threads do the I/O. */
+ * logs/NAME (docs/design/placement.md#retention). Loop thread only; other threads do the I/O. */
 #ifndef BROOD_AGENT_CHILD_FILES_H
 #define BROOD_AGENT_CHILD_FILES_H
 
@@ -13,7 +13,7 @@ struct child_files *child_files_open(struct agent *agent);
 void child_files_close(struct child_files *files);
 /* A child has left the node: brings the next sweep forward. */
 void child_files_sweep_soon(struct child_files *files);
-/* Whether a start of `name` must wait for a removal. That calls agent_resume_start at its end. */
+/* Whether a start of `name` must wait for a removal. That calls starts_resume at its end. */
 bool child_files_are_busy(const struct child_files *files, const char *name);
 
 /* Both are borrowed. On success, the fault's code is FAULT_NONE. A deletion has an empty list. */

@@ -1,4 +1,5 @@
 #include "agent/data_watch.h"
+#include "lib/base/each.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/handles.h"
 #include <fcntl.h>
@@ -8,7 +9,7 @@
 
 struct data_watch {
     char *directory; /* the parent of all data directories */
-    const struct supervisor *supervisor;
+    const struct manager *manager;
     void (*found)(const char *name, void *data);
     void *data;
     GHashTable *with_files; /* names */
@@ -48,10 +49,12 @@ static void on_swept(uv_work_t *work, int status)
     struct data_watch *watch = work->data;
     g_autoptr(GPtrArray) names = g_steal_pointer(&watch->batch);
     (void)status;
-    for (guint i = 0; !watch->closing && i < names->len; i++)
-        if (supervisor_status(watch->supervisor, names->pdata[i]) != NULL &&
-            g_hash_table_add(watch->with_files, g_strdup(names->pdata[i])))
-            watch->found(names->pdata[i], watch->data);
+    EACH_POINTER (const char, name, names) {
+        if (watch->closing) break;
+        if (manager_status(watch->manager, name) == NULL) continue;
+        bool is_new = g_hash_table_add(watch->with_files, g_strdup(name));
+        if (is_new) watch->found(name, watch->data);
+    }
     if (watch->closing) data_watch_close(watch);
 }
 
@@ -60,7 +63,7 @@ static void on_timer(uv_timer_t *timer)
     struct data_watch *watch = timer->data;
     if (watch->batch != NULL) return; /* the disk is slow */
     watch->batch = g_ptr_array_new_with_free_func(g_free);
-    EACH_LOCAL_CHILD (view, watch->supervisor) {
+    EACH_LOCAL_CHILD (view, watch->manager) {
         if (watch->batch->len < SWEEP_CHILDREN && view->status != NULL && view->status->has_pid &&
             g_strcmp0(view->name, watch->after) > 0 &&
             !g_hash_table_contains(watch->with_files, view->name))
@@ -74,12 +77,12 @@ static void on_timer(uv_timer_t *timer)
 }
 
 struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
-                                   const struct supervisor *supervisor,
+                                   const struct manager *manager,
                                    void (*found)(const char *name, void *data), void *data)
 {
     struct data_watch *watch = g_new0(struct data_watch, 1);
     watch->directory = g_build_filename(data_dir, "data", NULL);
-    watch->supervisor = supervisor;
+    watch->manager = manager;
     watch->found = found;
     watch->data = data;
     watch->with_files = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -98,8 +101,8 @@ void data_watch_close(struct data_watch *watch)
 
 bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *status)
 {
-    return status->ended ? read_directory(watch, status->name)
-                         : g_hash_table_contains(watch->with_files, status->name);
+    if (status->ended) return read_directory(watch, status->name);
+    return g_hash_table_contains(watch->with_files, status->name);
 }
 
 void data_watch_forget(struct data_watch *watch, const char *name)

@@ -1,18 +1,18 @@
 /* data_watch.h — detects which children keep files in their BROOD_DATA_DIR. The servers need to
  * know this in advance, to report which data is left behind when the node is lost. Every two
- * seconds a worker thread examines a batch of running children. All calls, and `found`, run in the
+ * seconds a pool thread examines a batch of running children. All calls, and `found`, run in the
  * loop thread. */
 #ifndef BROOD_AGENT_DATA_WATCH_H
 #define BROOD_AGENT_DATA_WATCH_H
 
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 #include <uv.h>
 
 struct data_watch;
-/* `data_dir` is the agent's. Borrows the supervisor until the close. `found` is called when a child
+/* `data_dir` is the agent's. Borrows the manager until the close. `found` is called when a child
  * is first seen to have files. */
 struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
-                                   const struct supervisor *supervisor,
+                                   const struct manager *manager,
                                    void (*found)(const char *name, void *data), void *data);
 /* The loop must run afterwards. Accepts NULL. */
 void data_watch_close(struct data_watch *watch);

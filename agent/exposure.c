@@ -15,7 +15,7 @@
 struct exposed_ports {
     uv_loop_t *loop;
     const char *node;
-    const struct supervisor *supervisor;
+    const struct manager *manager;
     void (*used)(const char *name, void *data);
     void *data;
     GPtrArray *links;    /* struct proxy_link, borrowed */
@@ -33,12 +33,14 @@ struct proxy_link {
     GTree *proofs;      /* not a hash table, because the peer chooses the keys */
     GHashTable *offers; /* name → struct offer */
     uint64_t heard_ms;
+    bool is_outdated; /* it has an offer whose secret has been replaced */
 };
 
 /* What one proxy knows about one child. */
 struct offer {
-    uint64_t fence;      /* of the process that is offered; 0: none is */
-    unsigned unreleased; /* withdrawals */
+    uint64_t fence;                    /* of the process that is offered; 0: none is */
+    unsigned unconfirmed;              /* withdrawals */
+    char secret[ROUTE_PROOF_SIZE + 1]; /* that the proxy has proved to know */
     bool is_busy;
     bool was_busy; /* at any time, so the proxy may have a confirmed connection */
 };
@@ -48,9 +50,9 @@ struct offer {
 /* Returns the exposed port if the child takes requests, and otherwise 0. */
 static uint32_t open_port(const struct exposed_ports *exposure, const char *name)
 {
-    if (!supervisor_admits_calls(exposure->supervisor, name)) return 0;
-    const Brood__Assignment *assignment = supervisor_assignment(exposure->supervisor, name);
-    const Brood__ChildStatus *status = supervisor_status(exposure->supervisor, name);
+    if (!manager_admits_calls(exposure->manager, name)) return 0;
+    const Brood__Assignment *assignment = manager_assignment(exposure->manager, name);
+    const Brood__ChildStatus *status = manager_status(exposure->manager, name);
     if (assignment->route_secret == NULL || assignment->workload == NULL) return 0;
     if (status_is_marked_unready(status)) return 0;
     EACH_REPEATED (const Brood__PortEntry, port, status, ports)
@@ -61,7 +63,7 @@ static uint32_t open_port(const struct exposed_ports *exposure, const char *name
 static void send_offer(struct proxy_link *link, const char *name, uint64_t fence, uint32_t port)
 {
     const struct exposed_ports *exposure = link->exposure;
-    const Brood__Assignment *assignment = supervisor_assignment(exposure->supervisor, name);
+    const Brood__Assignment *assignment = manager_assignment(exposure->manager, name);
     const char *secret = assignment->route_secret;
     g_autofree char *required = route_proof_new(secret, ROUTE_MESSAGE(SUBSCRIBE), exposure->node);
     if (g_tree_lookup_node(link->proofs, required) == NULL) return;
@@ -83,20 +85,29 @@ static void send_offer(struct proxy_link *link, const char *name, uint64_t fence
         g_hash_table_insert(link->offers, g_strdup(name), offer);
     }
     offer->fence = fence;
+    g_strlcpy(offer->secret, secret, sizeof offer->secret);
+}
+
+static bool has_other_secret(const Brood__Assignment *assignment, const struct offer *offer)
+{
+    if (assignment == NULL || assignment->route_secret == NULL) return false;
+    return strcmp(assignment->route_secret, offer->secret) != 0;
 }
 
 static void review_child(struct exposed_ports *exposure, const char *name)
 {
     uint32_t port = open_port(exposure, name);
-    const Brood__ChildStatus *status = supervisor_status(exposure->supervisor, name);
+    const Brood__ChildStatus *status = manager_status(exposure->manager, name);
+    const Brood__Assignment *assignment = manager_assignment(exposure->manager, name);
     uint64_t fence = port != 0 ? status->epoch * 65536 + status->incarnation : 0;
     EACH_POINTER (struct proxy_link, link, exposure->links) {
         struct offer *offer = g_hash_table_lookup(link->offers, name);
+        if (offer != NULL && has_other_secret(assignment, offer)) link->is_outdated = true;
         if (offer != NULL && offer->fence == fence) continue;
         if (offer != NULL && offer->fence != 0) {
             route_message_send_name(link->link, ROUTE_MESSAGE(WITHDRAW), name);
             offer->fence = 0;
-            offer->unreleased += 1;
+            offer->unconfirmed += 1;
         }
         if (fence != 0) send_offer(link, name, fence, port);
     }
@@ -107,7 +118,7 @@ static void review_changes(void *data)
     struct exposed_ports *exposure = data;
     if (clock_boot_ms() >= exposure->search_ms) {
         exposure->search_ms = UINT64_MAX;
-        EACH_LOCAL_CHILD (view, exposure->supervisor)
+        EACH_LOCAL_CHILD (view, exposure->manager)
             if (view->spec != NULL && view->spec->expose != NULL)
                 review_child(exposure, view->name);
     }
@@ -132,7 +143,7 @@ bool exposure_has_requests(struct exposed_ports *exposure, const char *name)
         /* A proxy reports BUSY before it asks for a confirmation. A stalled proxy therefore delays
          * only the stops of processes that it has used. */
         if (offer == NULL || !offer->was_busy) continue;
-        if (offer->fence != 0 || offer->unreleased > 0) return true;
+        if (offer->fence != 0 || offer->unconfirmed > 0) return true;
     }
     return false;
 }
@@ -170,14 +181,14 @@ static void update_offer(struct proxy_link *link, const Brood__RouteMessage *mes
 {
     struct offer *offer = g_hash_table_lookup(link->offers, message->name);
     if (offer == NULL) return;
-    if (message->kind != ROUTE_MESSAGE(RELEASED)) {
+    if (message->kind != ROUTE_MESSAGE(WITHDRAWN)) {
         offer->is_busy = message->kind == ROUTE_MESSAGE(BUSY);
         if (offer->is_busy) offer->was_busy = true;
         link->exposure->used(message->name, link->exposure->data);
-    } else if (offer->unreleased > 0) {
-        offer->unreleased -= 1;
+    } else if (offer->unconfirmed > 0) {
+        offer->unconfirmed -= 1;
     }
-    if (offer->fence == 0 && offer->unreleased == 0 && !offer->is_busy)
+    if (offer->fence == 0 && offer->unconfirmed == 0 && !offer->is_busy)
         g_hash_table_remove(link->offers, message->name);
 }
 
@@ -186,7 +197,7 @@ static void on_received(const struct link_frame *frame, void *data)
     struct proxy_link *link = data;
     message_autofree Brood__RouteMessage *message = route_message_decode(frame);
     bool is_overloaded =
-        link_is_congested(link->link) || g_tree_nnodes(link->proofs) > SUBSCRIPTIONS_MAX;
+        call_link_is_congested(link->link) || g_tree_nnodes(link->proofs) > SUBSCRIPTIONS_MAX;
     if (message == NULL || is_overloaded) {
         proxy_link_end(link);
         return;
@@ -197,7 +208,7 @@ static void on_received(const struct link_frame *frame, void *data)
     case ROUTE_MESSAGE(SUBSCRIBE): subscribe(link, message->proof); break;
     case ROUTE_MESSAGE(BUSY):
     case ROUTE_MESSAGE(QUIET):
-    case ROUTE_MESSAGE(RELEASED): update_offer(link, message); break;
+    case ROUTE_MESSAGE(WITHDRAWN): update_offer(link, message); break;
     default: proxy_link_end(link);
     }
 }
@@ -232,7 +243,9 @@ struct proxy_link *proxy_link_open(struct exposed_ports *exposure,
 
 void proxy_link_tick(struct proxy_link *link)
 {
-    if (clock_boot_ms() > link->heard_ms + ROUTE_SILENCE_MS) proxy_link_end(link);
+    /* A proxy holds its requests while it reconnects and proves that it knows the new secret. */
+    if (link->is_outdated || clock_boot_ms() > link->heard_ms + ROUTE_SILENCE_MS)
+        proxy_link_end(link);
 }
 
 void proxy_link_end(struct proxy_link *link)
@@ -244,7 +257,7 @@ void proxy_link_end(struct proxy_link *link)
         if (offer->is_busy) link->exposure->used(name, link->exposure->data);
     }
     g_ptr_array_remove_fast(link->exposure->links, link);
-    link_close(g_steal_pointer(&link->link));
+    call_link_close(g_steal_pointer(&link->link));
     MHD_resume_connection(link->connection);
     link->resumed(link->data);
 }
@@ -258,13 +271,13 @@ void proxy_link_free(struct proxy_link *link)
 }
 
 struct exposed_ports *exposure_open(uv_loop_t *loop, const char *node,
-                                    const struct supervisor *supervisor,
+                                    const struct manager *manager,
                                     void (*used)(const char *name, void *data), void *data)
 {
     struct exposed_ports *exposure = g_new(struct exposed_ports, 1);
     *exposure = (struct exposed_ports){.loop = loop,
                                        .node = node,
-                                       .supervisor = supervisor,
+                                       .manager = manager,
                                        .used = used,
                                        .data = data,
                                        .search_ms = UINT64_MAX};

@@ -1,17 +1,17 @@
-/* exposure.h — the agent's end of the links from proxies (docs/decisions/0083-routes.md). Offers
+/* exposure.h — the agent's end of the links from proxies (docs/design/workers.md#routes). Offers
  * them the exposed ports of ready processes, and knows which of these have requests. Loop thread
  * only. */
 #ifndef BROOD_AGENT_EXPOSURE_H
 #define BROOD_AGENT_EXPOSURE_H
 
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 #include <microhttpd.h>
 #include <uv.h>
 
 struct exposed_ports;
-/* Borrows `node` and `supervisor`. Calls `used` when a proxy begins or ceases to use a child. */
+/* Borrows `node` and `manager`. Calls `used` when a proxy begins or ceases to use a child. */
 struct exposed_ports *exposure_open(uv_loop_t *loop, const char *node,
-                                    const struct supervisor *supervisor,
+                                    const struct manager *manager,
                                     void (*used)(const char *name, void *data), void *data);
 /* After all links have ended. Freed by the loop. */
 void exposure_close(struct exposed_ports *exposure);

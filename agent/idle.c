@@ -1,6 +1,6 @@
 /* idle.c — tracks the use of on-demand workers, and reports those that have not been used for their
  * idle_ms. The servers then request a stop, which the agent declines if the worker has been used in
- * the meantime (docs/decisions/0085-use-keeps-a-worker-awake.md). Times are clock_boot_ms. */
+ * the meantime (docs/design/workers.md#sleep). Times are clock_boot_ms. */
 #include "agent/agent_internal.h"
 #include "agent/checks/port_listener.h"
 #include "lib/base/clock.h"
@@ -22,7 +22,7 @@ struct worker_use {
 /* Creates the entry if necessary. Returns NULL if the child is not a worker of this node. */
 static struct worker_use *use_of(struct agent *agent, const char *name)
 {
-    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, name);
+    const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
     if (assignment == NULL || assignment->key == NULL) return NULL;
     struct worker_use *use = g_hash_table_lookup(agent->worker_uses, name);
     if (use != NULL && use->epoch == assignment->epoch) return use;
@@ -32,7 +32,7 @@ static struct worker_use *use_of(struct agent *agent, const char *name)
     return use;
 }
 
-void agent_note_use(struct agent *agent, const char *name)
+void agent_record_use(struct agent *agent, const char *name)
 {
     struct worker_use *use = use_of(agent, name);
     if (use != NULL) use->used_ms = clock_boot_ms();
@@ -47,10 +47,10 @@ void agent_postpone_sleep(const char *name, void *agent)
 bool agent_keep_awake(const char *name, uint64_t epoch, void *data)
 {
     struct agent *agent = data;
-    const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
+    const Brood__ChildStatus *status = manager_status(agent->manager, name);
     if (status == NULL || status->epoch != epoch) return false;
-    agent_note_use(agent, name);
-    return supervisor_admits_calls(agent->supervisor, name);
+    agent_record_use(agent, name);
+    return manager_admits_calls(agent->manager, name);
 }
 
 /* Whether a request to or from the worker, or a `brood exec`, is in progress. */
@@ -62,8 +62,8 @@ static bool is_in_use_now(struct agent *agent, const char *name)
 
 /* Counts the last data on the connections to the worker's ports as use. `*silences` caches the
  * result of listeners_silence_ms, and is NULL at first. */
-static void note_connections(struct agent *agent, const Brood__ChildStatus *status,
-                             struct worker_use *use, GHashTable **silences)
+static void record_connections(struct agent *agent, const Brood__ChildStatus *status,
+                               struct worker_use *use, GHashTable **silences)
 {
     if (status->n_ports == 0) return;
     if (*silences == NULL) {
@@ -84,7 +84,7 @@ bool agent_declines_sleep(const char *name, void *data)
 {
     struct agent *agent = data;
     struct worker_use *use = use_of(agent, name);
-    const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
+    const Brood__ChildStatus *status = manager_status(agent->manager, name);
     if (use == NULL || status == NULL) return false;
     if (is_in_use_now(agent, name)) return true;
     /* A worker that a release has woken for a trial is stopped without a report. The messages of
@@ -92,12 +92,12 @@ bool agent_declines_sleep(const char *name, void *data)
     if (use->reported_ms != 0 && channel_used_ms(agent->channels, name) >= use->reported_ms)
         return true;
     g_autoptr(GHashTable) silences = NULL;
-    note_connections(agent, status, use, &silences);
+    record_connections(agent, status, use, &silences);
     return use->used_ms != 0 && use->used_ms >= use->reported_ms;
 }
 
 /* A report is repeated after each further idle_ms. */
-static bool is_report_due(struct agent *agent, const struct supervisor_child_view *view,
+static bool is_report_due(struct agent *agent, const struct manager_child_view *view,
                           const struct worker_use *use, uint64_t now_ms)
 {
     static const Brood__OnDemand defaults = BROOD__ON_DEMAND__INIT;
@@ -115,12 +115,12 @@ void agent_sweep_idle(void *data)
     g_autoptr(GHashTable) silences = NULL;
     uint64_t now_ms = clock_boot_ms();
     agent->sweeps_idle = false;
-    EACH_LOCAL_CHILD (view, agent->supervisor) {
+    EACH_LOCAL_CHILD (view, agent->manager) {
         struct worker_use *use = view->status != NULL ? use_of(agent, view->name) : NULL;
         if (use == NULL) continue;
         agent_watch_idle(agent);
         bool serves = view->status->state == BROOD__CHILD_STATE__RUNNING &&
-                      supervisor_admits_calls(agent->supervisor, view->name);
+                      manager_admits_calls(agent->manager, view->name);
         if (use->incarnation != view->incarnation) {
             use->serves_ms = now_ms;
             use->retry_ms = 0;
@@ -130,7 +130,7 @@ void agent_sweep_idle(void *data)
         else if (is_in_use_now(agent, view->name)) use->used_ms = now_ms;
 
         if (!is_report_due(agent, view, use, now_ms)) continue;
-        note_connections(agent, view->status, use, &silences);
+        record_connections(agent, view->status, use, &silences);
         if (!is_report_due(agent, view, use, now_ms)) continue;
         use->reported_ms = now_ms;
         agent_report_idle(agent, view->status);

@@ -30,10 +30,9 @@ void agent_on_left(bool reported, void *data)
 void agent_leave_check(struct agent *agent)
 {
     /* Without a sign of progress, the warden would stop the waiting children itself. */
-    if (supervisor_awaits_dependents(agent->supervisor))
-        warden_link_delay_leave(agent->link, 0, NULL);
+    if (manager_awaits_dependents(agent->manager)) warden_link_delay_leave(agent->link, 0, NULL);
     if (!agent->stops_all || agent->finished || agent->reporting_leave ||
-        supervisor_any_alive(agent->supervisor) || cleanups_are_running(agent->cleanups))
+        manager_any_alive(agent->manager) || cleanups_are_running(agent->cleanups))
         return;
     agent->reporting_leave = true;
     deadline_set(&agent->leave_limit, UINT64_MAX);
@@ -55,8 +54,7 @@ void agent_leave(struct agent *agent)
     agent->leaving = true;
     agent->restarting = false;
     deadline_set(&agent->exit_soon, UINT64_MAX);
-    g_message("leaving node=%s children=%zu", agent->options->name,
-              supervisor_count(agent->supervisor));
+    g_message("leaving node=%s children=%zu", agent->options->name, manager_count(agent->manager));
     if (agent->ready) agent_leave_begin(agent);
 }
 
@@ -78,8 +76,8 @@ void agent_on_awaits_surge(void *data)
 
 void agent_leave_begin(struct agent *agent)
 {
-    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_PREPARE_LEAVE});
-    if (supervisor_any_alive(agent->supervisor))
+    agent_feed(agent, &(struct manager_event){.kind = EVENT_PREPARE_LEAVE});
+    if (manager_any_alive(agent->manager))
         session_announce_leave(agent->session, ANNOUNCE_MS, surge_limit_ms(agent));
     else agent_stop_all(agent);
 }
@@ -94,7 +92,7 @@ void agent_stop_all(void *data)
     }
     agent->stops_all = true;
     deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
-    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEAVE, .limit_ms = limit_ms});
+    agent_feed(agent, &(struct manager_event){.kind = EVENT_LEAVE, .limit_ms = limit_ms});
     agent_leave_check(agent);
 }
 
@@ -102,7 +100,7 @@ void agent_on_leave_limit(void *data)
 {
     struct agent *agent = data;
     /* Both have time limits of their own. */
-    if (cleanups_are_running(agent->cleanups) || supervisor_awaits_dependents(agent->supervisor)) {
+    if (cleanups_are_running(agent->cleanups) || manager_awaits_dependents(agent->manager)) {
         deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
         return;
     }

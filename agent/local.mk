@@ -7,7 +7,10 @@ agent_libagent_a_SOURCES = \
 	agent/child_files.c agent/child_files.h \
 	agent/data_watch.c agent/data_watch.h \
 	agent/exposure.c agent/exposure.h \
+	agent/child_records.c \
+	agent/child_reports.c \
 	agent/effects.c \
+	agent/starts.c agent/starts.h \
 	agent/idle.c \
 	agent/leave.c \
 	agent/loop_thread.c agent/loop_thread.h \
@@ -19,7 +22,7 @@ agent_libagent_a_SOURCES = \
 	agent/warden_link.c agent/warden_link.h \
 	agent/artifacts/cache.c agent/artifacts/cache.h \
 	agent/artifacts/install.c agent/artifacts/install.h \
-	agent/artifacts/needs.c agent/artifacts/needs.h \
+	agent/artifacts/artifact_refs.c agent/artifacts/artifact_refs.h \
 	agent/artifacts/tree.c agent/artifacts/tree.h \
 	agent/checks/check_command.c agent/checks/check_command.h \
 	agent/checks/checks.c agent/checks/checks.h \
@@ -32,7 +35,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/check_policy.c agent/decide/check_policy.h \
 	agent/decide/environment.c agent/decide/environment.h \
 	agent/decide/exit_reason.c agent/decide/exit_reason.h \
-	agent/decide/last_words.c agent/decide/last_words.h \
+	agent/decide/error_line.c agent/decide/error_line.h \
 	agent/decide/lease.c agent/decide/lease.h \
 	agent/decide/local_status.c agent/decide/local_status.h \
 	agent/decide/port_pool.c agent/decide/port_pool.h \
@@ -45,21 +48,20 @@ agent_libagent_a_SOURCES = \
 	agent/decide/formats/channel_line.c agent/decide/formats/channel_line.h \
 	agent/decide/formats/end_mark.c agent/decide/formats/end_mark.h \
 	agent/decide/formats/http_response.c agent/decide/formats/http_response.h \
-	agent/decide/formats/kernel_text.c agent/decide/formats/kernel_text.h \
 	agent/decide/formats/log_line.c agent/decide/formats/log_line.h \
 	agent/decide/formats/notify_message.c agent/decide/formats/notify_message.h \
-	agent/decide/supervisor/supervisor.c agent/decide/supervisor/supervisor.h \
-	agent/decide/supervisor/supervisor_assignments.c \
-	agent/decide/supervisor/supervisor_child.c agent/decide/supervisor/supervisor_child.h \
-	agent/decide/supervisor/supervisor_decisions.c \
-	agent/decide/supervisor/supervisor_effects.c \
-	agent/decide/supervisor/supervisor_handoff.c \
-	agent/decide/supervisor/supervisor_order.c \
-	agent/decide/supervisor/supervisor_internal.h \
-	agent/decide/supervisor/supervisor_life.c agent/decide/supervisor/supervisor_life.h \
-	agent/decide/supervisor/supervisor_processes.c \
-	agent/decide/supervisor/supervisor_reload.c \
-	agent/decide/supervisor/supervisor_transition.c \
+	agent/decide/manager/manager.c agent/decide/manager/manager.h \
+	agent/decide/manager/manager_assignments.c \
+	agent/decide/manager/manager_child.c agent/decide/manager/manager_child.h \
+	agent/decide/manager/manager_decisions.c \
+	agent/decide/manager/manager_effects.c \
+	agent/decide/manager/manager_handoff.c \
+	agent/decide/manager/manager_order.c \
+	agent/decide/manager/manager_internal.h \
+	agent/decide/manager/manager_life.c agent/decide/manager/manager_life.h \
+	agent/decide/manager/manager_processes.c \
+	agent/decide/manager/manager_reload.c \
+	agent/decide/manager/manager_transition.c \
 	agent/decide/usage/process_sums.c agent/decide/usage/process_sums.h \
 	agent/decide/usage/usage_metrics.c agent/decide/usage/usage_metrics.h \
 	agent/decide/usage/usage_table.c agent/decide/usage/usage_table.h \
@@ -94,9 +96,9 @@ agent_libagent_a_SOURCES = \
 	agent/start/notify_path.c agent/start/notify_path.h \
 	agent/start/owner_change.c agent/start/owner_change.h \
 	agent/start/port_owner.c agent/start/port_owner.h \
-	agent/start/command_order.c agent/start/command_order.h \
+	agent/start/command_launch.c agent/start/command_launch.h \
 	agent/start/command_spawn.c agent/start/command_spawn.h \
-	agent/start/runner_order.c agent/start/runner_order.h \
+	agent/start/runner_request.c agent/start/runner_request.h \
 	agent/store/agent_identity.c agent/store/agent_identity.h \
 	agent/store/record_file.c agent/store/record_file.h \
 	agent/store/secret_files.c agent/store/secret_files.h \
@@ -106,6 +108,6 @@ agent_libagent_a_SOURCES = \
 	agent/usage/usage.c agent/usage/usage.h
 # A health command starts as its child does.
 agent_libagent_a_SOURCES += agent/warden/kernel/spawn.c agent/warden/kernel/process_tag.c agent/warden/kernel/notify_bind.c
-# The agent and the runner read the kernel's files as the warden does.
-agent_libagent_a_SOURCES += agent/warden/kernel/kernel_files.c agent/warden/kernel/node_memory.c agent/warden/kernel/own_cgroup.c
+# The agent reports the memory that the warden leaves to children.
+agent_libagent_a_SOURCES += agent/warden/kernel/node_memory.c
 AGENT_LIBS = agent/libagent.a $(HTTPD_LIBS) $(CLIENT_LIBS)

@@ -1,9 +1,11 @@
 #include "agent/process_owner.h"
-#include "agent/warden/kernel/own_cgroup.h"
 #include "agent/warden/kernel/process_tag.h"
+#include "agent/warden/protocol.h"
+#include "lib/base/files/directory_files.h"
+#include "lib/base/proc/own_cgroup.h"
+#include "lib/base/proc/proc.h"
 #include <glib.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -14,7 +16,8 @@
 /* As agent/warden/kernel/cgroup.c names it. */
 static char *entry_of(const struct process_owner *owner)
 {
-    return g_strdup_printf("/%s%s.%" PRIu64 ".%u", owner->prefix, owner->name, owner->epoch,
+    const char *prefix = owner->ends_with_lease ? WARDEN_FENCED_PREFIX : "";
+    return g_strdup_printf("/%s%s.%" PRIu64 ".%u", prefix, owner->name, owner->epoch,
                            owner->incarnation);
 }
 
@@ -37,17 +40,6 @@ bool process_owner_has_cgroup(const struct process_owner *owner, const char *pat
     return g_str_has_suffix(owner->cgroup, before);
 }
 
-/* Returns 0 if the process has exited or its parent is not visible. */
-static pid_t parent_of(pid_t pid)
-{
-    g_autofree char *file = g_strdup_printf("/proc/%d/stat", (int)pid);
-    g_autofree char *text = NULL;
-    if (!g_file_get_contents(file, &text, NULL, NULL)) return 0;
-    const char *name_end = strrchr(text, ')'); /* the name may contain any character */
-    int parent = 0;
-    return name_end != NULL && sscanf(name_end, ") %*c %d", &parent) == 1 ? parent : 0;
-}
-
 /* Anyone can copy a tag. So the process must also descend from the warden, and must not be in the
  * cgroup of another child. `path` is its cgroup. */
 static bool has_escaped(const struct process_owner *owner, pid_t pid, const char *path)
@@ -56,9 +48,9 @@ static bool has_escaped(const struct process_owner *owner, pid_t pid, const char
     if (tag == 0 || process_tag_get(pid) != tag) return false;
     g_autofree char *base = g_path_get_basename(owner->cgroup);
     if (strstr(path, base) != NULL) return false;
-    pid_t warden = parent_of(owner->pid);
+    pid_t warden = proc_parent(owner->pid);
     for (unsigned i = 0; i < ANCESTORS_MAX && pid > 1 && pid != warden; i++)
-        pid = parent_of(pid);
+        pid = proc_parent(pid);
     return warden > 0 && pid == warden;
 }
 
@@ -81,7 +73,7 @@ bool process_owner_has(const struct process_owner *owner, pid_t pid)
     if (owner->pid <= 0) return false;
     for (unsigned i = 0; i < ANCESTORS_MAX && pid > 1; i++) {
         if (is_of_session(owner, pid)) return true;
-        pid = parent_of(pid);
+        pid = proc_parent(pid);
     }
     return false;
 }
@@ -101,8 +93,7 @@ static void add_cgroup(const char *path, GArray *pids)
     struct stat status;
     if (stat(path, &status) != 0 || status.st_nlink == 2) return;
     g_autoptr(GDir) below = g_dir_open(path, 0, NULL);
-    const char *name;
-    while (below != NULL && (name = g_dir_read_name(below)) != NULL) {
+    EACH_FILE_NAME (name, below) {
         g_autofree char *inner = g_build_filename(path, name, NULL);
         if (g_file_test(inner, G_FILE_TEST_IS_DIR)) add_cgroup(inner, pids);
     }
@@ -122,19 +113,27 @@ static void remove_duplicates(GArray *pids)
             g_array_remove_index(pids, i - 1);
 }
 
+struct search {
+    const struct process_owner *owner;
+    uint64_t tag; /* of its main process */
+    GArray *pids;
+};
+
+static void add_if_owned(pid_t pid, void *data)
+{
+    struct search *search = data;
+    bool is_owned;
+    if (search->owner->cgroup == NULL) is_owned = is_of_session(search->owner, pid);
+    else is_owned = process_tag_get(pid) == search->tag && has_by_cgroup(search->owner, pid);
+    if (is_owned) g_array_append_val(search->pids, pid);
+}
+
 GArray *process_owner_search(const struct process_owner *owner)
 {
     GArray *pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
-    g_autoptr(GDir) processes = g_dir_open("/proc", 0, NULL);
-    uint64_t tag = process_tag_get(owner->pid);
-    const char *name;
-    while (owner->pid > 0 && processes != NULL && (name = g_dir_read_name(processes)) != NULL) {
-        pid_t pid = (pid_t)atoi(name);
-        if (pid <= 0) continue;
-        if (owner->cgroup != NULL ? process_tag_get(pid) == tag && has_by_cgroup(owner, pid)
-                                  : is_of_session(owner, pid))
-            g_array_append_val(pids, pid);
-    }
+    if (owner->pid <= 0) return pids;
+    struct search search = {owner, process_tag_get(owner->pid), pids};
+    proc_each_process(add_if_owned, &search);
     return pids;
 }
 

@@ -9,8 +9,8 @@
 #include <sys/types.h>
 
 struct process_owner {
-    const char *cgroup; /* parent of the children's cgroups; NULL: no cgroups */
-    const char *prefix; /* of its cgroup's name: see WARDEN_FENCED_PREFIX */
+    const char *cgroup;   /* parent of the children's cgroups; NULL: no cgroups */
+    bool ends_with_lease; /* the name of its cgroup begins with WARDEN_FENCED_PREFIX */
     const char *name;
     uint64_t epoch;
     uint32_t incarnation;

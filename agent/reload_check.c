@@ -2,7 +2,7 @@
  */
 #include "agent/agent_internal.h"
 #include "agent/session/request_slot.h"
-#include "agent/start/runner_order.h"
+#include "agent/start/runner_request.h"
 #include "agent/store/store.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
@@ -59,16 +59,16 @@ static bool check_program(const char *path, int usage_code, GError **error)
     bool ran = g_spawn_sync(NULL, arguments, environment, G_SPAWN_STDOUT_TO_DEV_NULL, NULL, NULL,
                             NULL, &output, &status, &failure);
     if (ran && WIFEXITED(status) && WEXITSTATUS(status) == usage_code) return true;
-    const char *why = !ran              ? failure->message
-                      : *output != '\0' ? g_strchomp(output)
-                                        : "the program is damaged";
+    const char *why = "the program is damaged";
+    if (!ran) why = failure->message;
+    else if (*output != '\0') why = g_strchomp(output);
     return error_set(error, ERROR_FAILED, "cannot run the installed program %s: %s", path, why);
 }
 
 static bool check_installation(const struct agent_options *options, GError **error)
 {
-    if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
-    return check_program(runner_order_program(), 1, error) &&
+    if (options->warden_argv != NULL) runner_request_locate(options->warden_argv[0]);
+    return check_program(runner_request_program(), 1, error) &&
            check_program(options->unpacker, 2, error);
 }
 
@@ -112,6 +112,7 @@ static bool check_registration(uv_loop_t *loop, const struct agent_options *opti
     struct client *client = client_open(loop, error);
     if (client == NULL) return false;
     client_set_tls(client, options->tls);
+    client_set_era(client, identity->era_id);
     g_autofree char *servers = agent_all_servers(options);
     struct dry_run run = {.slot = {.owner = &run,
                                    .client = client,
@@ -139,16 +140,23 @@ static bool check_registration(uv_loop_t *loop, const struct agent_options *opti
     return false;
 }
 
+/* The checks that need no server. */
+static bool check_machine(const struct agent_options *options, GError **error)
+{
+    if (!check_directory(options->data_dir, error)) return false;
+    if (!store_check_keys(options->data_dir, options->secret_keys, error)) return false;
+    if (!check_installation(options, error)) return false;
+    return check_address(options->http, error);
+}
+
 bool agent_check(const struct agent_options *options, GError **error)
 {
     struct identity identity;
     uv_loop_t loop;
     uv_loop_init(&loop);
-    bool passed = identity_read(&identity, options->data_dir, error) &&
-                  check_directory(options->data_dir, error) &&
-                  store_check_keys(options->data_dir, options->secret_keys, error) &&
-                  check_installation(options, error) && check_address(options->http, error) &&
-                  check_registration(&loop, options, &identity, error);
+    bool passed = identity_read(&identity, options->data_dir, error);
+    if (passed) passed = check_machine(options, error);
+    if (passed) passed = check_registration(&loop, options, &identity, error);
     identity_close(&identity);
     uv_loop_close(&loop);
     return passed;

@@ -83,9 +83,9 @@ static void on_connection(uv_stream_t *listener, int status)
     connection->text = self->describe(self->data);
     g_queue_push_tail(&self->connections, connection);
     uv_buf_t buffer = uv_buf_init(connection->text, (unsigned)strlen(connection->text));
-    if (uv_accept(listener, stream) != 0 ||
-        uv_write(&connection->write, stream, &buffer, 1, on_written) != 0)
-        connection_close(connection);
+    int result = uv_accept(listener, stream);
+    if (result == 0) result = uv_write(&connection->write, stream, &buffer, 1, on_written);
+    if (result != 0) connection_close(connection);
 }
 
 struct status_socket *status_socket_open(uv_loop_t *loop, const char *data_dir,
@@ -96,11 +96,14 @@ struct status_socket *status_socket_open(uv_loop_t *loop, const char *data_dir,
     if (directory < 0) return fail(error, "create", data_dir, STATUS_SOCKET_NAME);
     autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct sockaddr_un address = address_in(directory, STATUS_SOCKET_NAME);
+    if (fd < 0) return fail(error, "create", data_dir, STATUS_SOCKET_NAME);
+    if (unlinkat(directory, STATUS_SOCKET_NAME, 0) != 0 && errno != ENOENT)
+        return fail(error, "replace", data_dir, STATUS_SOCKET_NAME);
+    if (bind(fd, (struct sockaddr *)&address, sizeof address) != 0)
+        return fail(error, "bind", data_dir, STATUS_SOCKET_NAME);
     /* Nobody can connect before it listens, and by then the file has its mode. */
-    if (fd < 0 || (unlinkat(directory, STATUS_SOCKET_NAME, 0) != 0 && errno != ENOENT) ||
-        bind(fd, (struct sockaddr *)&address, sizeof address) != 0 ||
-        fchmodat(directory, STATUS_SOCKET_NAME, 0600, 0) != 0)
-        return fail(error, "create", data_dir, STATUS_SOCKET_NAME);
+    if (fchmodat(directory, STATUS_SOCKET_NAME, 0600, 0) != 0)
+        return fail(error, "set the mode of", data_dir, STATUS_SOCKET_NAME);
 
     struct status_socket *self = g_new0(struct status_socket, 1);
     self->describe = describe;
@@ -136,9 +139,12 @@ char *status_socket_read(const char *data_dir, const char *name, unsigned timeou
     if (directory < 0) return fail(error, "connect to", data_dir, name);
     autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct sockaddr_un address = address_in(directory, name);
-    if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) != 0 ||
-        setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) != 0 ||
-        connect(fd, (struct sockaddr *)&address, sizeof address) != 0)
+    if (fd < 0) return fail(error, "create a socket for", data_dir, name);
+    if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) != 0)
+        return fail(error, "set the send timeout for", data_dir, name);
+    if (setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) != 0)
+        return fail(error, "set the receive timeout for", data_dir, name);
+    if (connect(fd, (struct sockaddr *)&address, sizeof address) != 0)
         return fail(error, "connect to", data_dir, name);
 
     g_autoptr(GString) text = g_string_new(NULL);

@@ -1,7 +1,8 @@
-/* warden_events.c — turns the warden's messages into events for the supervisor, and cleans up
+/* warden_events.c — turns the warden's messages into events for the manager, and cleans up
  * after a warden that has died. */
 #include "agent/agent_internal.h"
 #include "lib/base/clock.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/interpreter.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
@@ -26,14 +27,14 @@ static void on_hello(const struct warden_hello *message, void *data)
     agent->weak = message->weak != 0;
     g_strlcpy(agent->cgroup, message->cgroup, sizeof agent->cgroup);
     const char *cgroup = agent->weak ? NULL : agent->cgroup;
-    child_checks_set_cgroup(agent->checks, cgroup, warden_fenced_prefix(message->protocol));
-    exec_sessions_set_cgroup(agent->execs, cgroup, warden_fenced_prefix(message->protocol));
-    usage_start(agent->usage, cgroup, warden_fenced_prefix(message->protocol));
-    process_watch_start(agent->process_watch, cgroup, warden_fenced_prefix(message->protocol));
+    child_checks_set_cgroup(agent->checks, cgroup);
+    exec_sessions_set_cgroup(agent->execs, cgroup);
+    usage_start(agent->usage, cgroup);
+    process_watch_start(agent->process_watch, cgroup);
     /* A new warden has no lease. Give it the one that was saved when the previous warden died. */
     struct warden_lease *lease = &agent->inherited_lease;
-    if (!store_take_lease(agent->store, lease) || message->lease.end_ms != 0)
-        *lease = message->lease;
+    bool has_saved_lease = store_take_lease(agent->store, lease);
+    if (!has_saved_lease || message->lease.end_ms != 0) *lease = message->lease;
     else if (!warden_link_lease(agent->link, lease, &error))
         g_warning("cannot send the lease to the warden: %s", error->message);
     /* Stale records may name children that run elsewhere by now: register before starting any. */
@@ -52,10 +53,10 @@ static void on_controllers(const struct warden_controllers *message, void *data)
     agent->controllers = *message;
 }
 
-static struct supervisor_event event_about(enum supervisor_event_kind kind,
-                                           const struct warden_identity *identity)
+static struct manager_event event_about(enum manager_event_kind kind,
+                                        const struct warden_identity *identity)
 {
-    return (struct supervisor_event){
+    return (struct manager_event){
         .kind = kind,
         .name = identity->name,
         .epoch = identity->epoch,
@@ -66,7 +67,7 @@ static struct supervisor_event event_about(enum supervisor_event_kind kind,
 static void attach(struct agent *agent, const struct warden_identity *identity, const int output[2],
                    int channel, bool adopted)
 {
-    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, identity->name);
+    const Brood__Assignment *assignment = manager_assignment(agent->manager, identity->name);
     logs_attach(agent->logs, identity->name, identity->epoch, identity->incarnation, output,
                 assignment != NULL ? assignment->spec : NULL);
     channels_attach(agent->channels, identity->name, identity->epoch, identity->incarnation,
@@ -76,7 +77,7 @@ static void attach(struct agent *agent, const struct warden_identity *identity, 
 static void attach_cleanup(struct agent *agent, const struct warden_identity *identity,
                            uint64_t started_ms, const int output[2])
 {
-    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, identity->name);
+    const Brood__Assignment *assignment = manager_assignment(agent->manager, identity->name);
     cleanups_on_running(agent->cleanups, identity, started_ms, output,
                         assignment != NULL ? assignment->spec : NULL);
 }
@@ -89,8 +90,8 @@ static void on_child(const struct warden_child *message, const int output[2], in
         attach_cleanup(agent, &message->identity, message->started_ms, output);
         return;
     }
-    cleanups_note_listed(agent->cleanups, &message->identity);
-    struct supervisor_event event = event_about(EVENT_ALIVE, &message->identity);
+    cleanups_record_listed(agent->cleanups, &message->identity);
+    struct manager_event event = event_about(EVENT_ALIVE, &message->identity);
     event.pid = message->pid;
     event.executed = message->exec_done != 0;
     event.stopping = message->stopping != 0;
@@ -106,10 +107,11 @@ static void on_ready(void *data)
     struct agent *agent = data;
     if (agent->ready) return;
     agent->ready = true;
-    agent_feed(agent, &(struct supervisor_event){
-                          .kind = EVENT_LEASE, .lease = lease_of_message(&agent->inherited_lease)});
+    agent_feed(agent, &(struct manager_event){.kind = EVENT_LEASE,
+                                              .lease = lease_of_message(&agent->inherited_lease)});
     cleanups_begin(agent->cleanups, agent->link, agent->weak);
-    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LISTED});
+    agent_feed(agent, &(struct manager_event){.kind = EVENT_LISTED});
+    session_raise_era(agent->session, store_identity(agent->store)->era_id);
     session_start(agent->session, store_identity(agent->store)->cluster_id, &agent->inherited_lease,
                   agent_http_address(agent->http), agent->options->advertise);
     if (agent->leaving) agent_leave_begin(agent);
@@ -123,7 +125,7 @@ static void on_started(const struct warden_started *message, const int output[2]
         attach_cleanup(agent, &message->identity, message->started_ms, output);
         return;
     }
-    struct supervisor_event event = event_about(EVENT_STARTED, &message->identity);
+    struct manager_event event = event_about(EVENT_STARTED, &message->identity);
     event.pid = message->pid;
     memcpy(event.limits, message->limits, sizeof event.limits);
     attach(agent, &message->identity, output, channel, false);
@@ -134,7 +136,7 @@ static void on_started(const struct warden_started *message, const int output[2]
 static void forget_end(struct agent *agent, const struct warden_identity *identity)
 {
     g_autoptr(GError) error = NULL;
-    const Brood__ChildStatus *status = supervisor_status(agent->supervisor, identity->name);
+    const Brood__ChildStatus *status = manager_status(agent->manager, identity->name);
     bool started_again = status != NULL && (status->epoch != identity->epoch ||
                                             status->incarnation != identity->incarnation);
     if (!started_again && !agent->warden_lost && !warden_link_forget(agent->link, identity, &error))
@@ -143,7 +145,7 @@ static void forget_end(struct agent *agent, const struct warden_identity *identi
     if (agent->leaving) agent_leave_check(agent);
 }
 
-void agent_on_cleaned(const struct supervisor_event *event, void *data)
+void agent_on_cleaned(const struct manager_event *event, void *data)
 {
     struct agent *agent = data;
     g_autoptr(GError) error = NULL;
@@ -153,8 +155,8 @@ void agent_on_cleaned(const struct supervisor_event *event, void *data)
     if (!warden_link_forget(agent->link, &process, &error))
         g_warning("cannot acknowledge the exit to the warden name=%s error=%s", event->name,
                   error->message);
-    /* If a start is waiting, the supervisor has already handled this exit or never knew of it. */
-    if (!agent_resume_start(agent, event->name)) agent_feed(agent, event);
+    /* If a start is waiting, the manager has already handled this exit or never knew of it. */
+    if (!starts_resume(agent->starts, event->name)) agent_feed(agent, event);
     logs_notify(agent->logs, event->name);
     if (agent->leaving) agent_leave_check(agent);
 }
@@ -164,8 +166,8 @@ static void feed_not_started(struct agent *agent, const struct warden_not_starte
                              const char *missing)
 {
     const Brood__Assignment *assignment =
-        supervisor_assignment(agent->supervisor, message->identity.name);
-    struct supervisor_event event = event_about(EVENT_NOT_STARTED, &message->identity);
+        manager_assignment(agent->manager, message->identity.name);
+    struct manager_event event = event_about(EVENT_NOT_STARTED, &message->identity);
     static const Brood__ChildSpec none = BROOD__CHILD_SPEC__INIT;
     const Brood__ChildSpec *spec = assignment != NULL ? assignment->spec : &none;
     event.failure = start_failure_from_warden(spec, message->step, message->error);
@@ -220,7 +222,7 @@ static void on_not_started(const struct warden_not_started *message, void *data)
     }
     cleanups_cancel(agent->cleanups, &message->identity);
     const Brood__Assignment *assignment =
-        supervisor_assignment(agent->supervisor, message->identity.name);
+        manager_assignment(agent->manager, message->identity.name);
     if (message->step != WARDEN_STEP_EXEC || message->error != ENOENT || assignment == NULL ||
         assignment->spec->n_command == 0) {
         feed_not_started(agent, message, NULL);
@@ -248,8 +250,8 @@ static struct child_exit exit_of(const struct warden_exited *message)
         .sent_signal = message->sent_signal,
         .late = message->late != 0,
         .limit_ms = message->limit_ms,
-        .left = message->left,
-        .left_names = message->left_names,
+        .leftover_count = message->leftover_count,
+        .leftover_names = message->leftover_names,
     };
 }
 
@@ -257,7 +259,7 @@ static void on_exited(const struct warden_exited *message, void *data)
 {
     struct agent *agent = data;
     if (warden_is_cleanup(&message->identity)) return;
-    struct supervisor_event event = event_about(EVENT_EXITED, &message->identity);
+    struct manager_event event = event_about(EVENT_EXITED, &message->identity);
     event.exit = exit_of(message);
     child_checks_drain(agent->checks, &message->identity);
     channels_end(agent->channels, message->identity.name, message->identity.epoch,
@@ -268,7 +270,7 @@ static void on_exited(const struct warden_exited *message, void *data)
 /* A child that fails soon after its start may have found its port taken. */
 static char *find_taken_port(struct agent *agent, const struct warden_exited *message)
 {
-    const Brood__ChildStatus *status = supervisor_status(agent->supervisor, message->identity.name);
+    const Brood__ChildStatus *status = manager_status(agent->manager, message->identity.name);
     if (status == NULL || message->code == 0 || message->stopped ||
         session_date_ms(agent->session) >= status->started_at + TAKEN_PORT_MS)
         return NULL;
@@ -282,18 +284,18 @@ static void on_empty(const struct warden_exited *message, void *data)
         cleanups_on_empty(agent->cleanups, message);
         return;
     }
-    struct supervisor_event event = event_about(EVENT_EMPTY, &message->identity);
-    g_autofree char *last_words =
-        logs_last_words(agent->logs, message->identity.name, message->identity.epoch,
+    struct manager_event event = event_about(EVENT_EMPTY, &message->identity);
+    g_autofree char *error_line =
+        logs_error_line(agent->logs, message->identity.name, message->identity.epoch,
                         message->identity.incarnation);
     event.exit = exit_of(message);
-    if (event.exit.fenced) renewer_note_fence(session_renewer(agent->session));
-    event.exit.last_words = last_words;
+    if (event.exit.fenced) renewer_record_fence(session_renewer(agent->session));
+    event.exit.error_line = error_line;
     g_autofree char *taken_port = find_taken_port(agent, message);
     event.exit.taken_port = taken_port;
     if (cleanups_hold_end(agent->cleanups, &event)) return;
     agent_feed(agent, &event);
-    logs_notify(agent->logs, message->identity.name); /* followers of its log may be done */
+    logs_notify(agent->logs, message->identity.name); /* live readers of its log may be done */
     forget_end(agent, &message->identity);
 }
 
@@ -308,7 +310,7 @@ static void on_unkillable(const struct warden_unkillable *message, void *data)
     struct agent *agent = data;
     if (warden_is_cleanup(&message->identity))
         cleanups_on_unkillable(agent->cleanups, &message->identity);
-    struct supervisor_event event = event_about(EVENT_UNKILLABLE, &message->identity);
+    struct manager_event event = event_about(EVENT_UNKILLABLE, &message->identity);
     g_warning("unkillable name=%s epoch=%" PRIu64, message->identity.name, message->identity.epoch);
     agent_feed(agent, &event);
 }
@@ -383,8 +385,7 @@ static unsigned empty_cgroups(const char *base, unsigned depth)
 {
     unsigned left = 0;
     g_autoptr(GDir) directory = g_dir_open(base, 0, NULL);
-    const char *entry;
-    while (directory != NULL && (entry = g_dir_read_name(directory)) != NULL) {
+    EACH_FILE_NAME (entry, directory) {
         g_autofree char *path = g_build_filename(base, entry, NULL);
         if (!g_file_test(path, G_FILE_TEST_IS_DIR)) continue;
         kill_cgroup(path);
@@ -395,12 +396,13 @@ static unsigned empty_cgroups(const char *base, unsigned depth)
 }
 
 /* Without cgroups: each child led a process group of its own, whose number is its pid. */
-static unsigned kill_groups(const struct supervisor *supervisor)
+static unsigned kill_groups(const struct manager *manager)
 {
     unsigned left = 0;
-    EACH_LOCAL_CHILD (view, supervisor)
-        if (view->status != NULL && view->status->has_pid && view->status->pid > 1)
-            left += kill(-view->status->pid, SIGKILL) == 0;
+    EACH_LOCAL_CHILD (view, manager) {
+        if (view->status == NULL || !view->status->has_pid || view->status->pid <= 1) continue;
+        if (kill(-view->status->pid, SIGKILL) == 0) left++;
+    }
     return left;
 }
 
@@ -411,7 +413,7 @@ bool agent_empty_leftovers(struct agent *agent)
         unsigned left = 0;
         if (!agent->weak && agent->cgroup[0] != '\0')
             left = empty_cgroups(agent->cgroup, CGROUP_DEPTH);
-        else left = kill_groups(agent->supervisor);
+        else left = kill_groups(agent->manager);
         if (left == 0) return true;
         if (clock_boot_ms() >= end_ms) return false;
         g_usleep(EMPTY_STEP_MS * 1000);

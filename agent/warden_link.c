@@ -88,7 +88,9 @@ static void complete_output(int output[2])
 {
     for (size_t i = 0; i < 2; i++) {
         if (output[i] < 0) output[i] = ended_stream();
-        if (output[i] >= 0 && set_nonblocking(output[i])) continue;
+        if (output[i] >= 0) {
+            if (set_nonblocking(output[i])) continue;
+        }
         g_warning("cannot set up a file descriptor for a child's output: %s", g_strerror(errno));
         close_all(output, 2);
         return;
@@ -97,7 +99,8 @@ static void complete_output(int output[2])
 
 static void complete_channel(int *channel)
 {
-    if (*channel < 0 || set_nonblocking(*channel)) return;
+    if (*channel < 0) return;
+    if (set_nonblocking(*channel)) return;
     g_warning("cannot use a child's channel: %s", g_strerror(errno));
     close_all(channel, 1);
 }
@@ -210,7 +213,7 @@ static enum sent send_bytes(struct warden_link *link, const void *message, size_
     return SENT_NEVER; /* the loop will read EOF and call `lost` */
 }
 
-static bool has_room(const struct warden_link *link)
+static bool has_capacity(const struct warden_link *link)
 {
     struct pollfd socket = {.fd = link->socket, .events = POLLOUT};
     return poll(&socket, 1, 0) == 1;
@@ -218,7 +221,7 @@ static bool has_room(const struct warden_link *link)
 
 static void send_waiting(struct warden_link *link)
 {
-    while (link->waiting != NULL && (link->closing || has_room(link))) {
+    while (link->waiting != NULL && (link->closing || has_capacity(link))) {
         const char *next = link->waiting->str + link->sent;
         size_t size;
         memcpy(&size, next, sizeof size);
@@ -243,7 +246,7 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
     /* One loop iteration may queue a thousand starts. Send them without waiting for it to finish.
      */
     if (!urgent) send_waiting(link);
-    if (urgent || (link->waiting == NULL && has_room(link))) {
+    if (urgent || (link->waiting == NULL && has_capacity(link))) {
         switch (send_bytes(link, message, size)) {
         case SENT: return true;
         case SENT_NOT_YET: break;
@@ -268,8 +271,10 @@ static void on_poll(uv_poll_t *poll, int status, int events)
         lose(link);
         return;
     }
-    for (unsigned i = 0; events & UV_READABLE && i < MESSAGES_PER_TURN; i++)
-        if (!receive(link) || link->lost || link->closing) break;
+    for (unsigned i = 0; events & UV_READABLE && i < MESSAGES_PER_TURN; i++) {
+        if (!receive(link)) break;
+        if (link->lost || link->closing) break;
+    }
     if (link->lost || link->closing) return;
     if (events & UV_WRITABLE) {
         send_waiting(link);
@@ -301,26 +306,31 @@ static uint32_t append_strings(GByteArray *message, char *const *strings)
     return count;
 }
 
-bool warden_link_start(struct warden_link *link, const struct launch_order *order, GError **error)
+bool warden_link_start(struct warden_link *link, const struct launch_request *request,
+                       GError **error)
 {
-    struct warden_start message = order->message;
+    struct warden_start message = request->message;
     message.identity.slot = 0;
-    const char *directory = order->directory != NULL ? order->directory : "";
+    const char *directory = request->directory != NULL ? request->directory : "";
     g_autoptr(GByteArray) bytes = g_byte_array_new();
     g_byte_array_append(bytes, (const guint8 *)&message, sizeof message);
-    message.argument_count = append_strings(bytes, order->arguments);
-    message.variable_count = append_strings(bytes, order->variables);
+    message.argument_count = append_strings(bytes, request->arguments);
+    message.variable_count = append_strings(bytes, request->variables);
     g_byte_array_append(bytes, (const guint8 *)directory, (guint)strlen(directory) + 1);
-    bool is_runner = order->cleanup_ms > 0;
+    bool is_runner = request->cleanup_ms > 0;
     if (is_runner)
-        g_byte_array_append(bytes, (const guint8 *)&order->cleanup_ms, sizeof order->cleanup_ms);
-    if (bytes->len > WARDEN_MESSAGE_SIZE_MAX || message.argument_count > LIMIT_EXEC_STRINGS ||
-        message.variable_count > LIMIT_EXEC_STRINGS)
-        return error_set(
-            error, ERROR_TOO_LARGE,
-            "command and environment are too large: %u bytes, %u arguments, %u variables",
-            bytes->len, message.argument_count, message.variable_count);
-    enum warden_message_kind kind = order->is_job ? WARDEN_START_JOB : WARDEN_START;
+        g_byte_array_append(bytes, (const guint8 *)&request->cleanup_ms,
+                            sizeof request->cleanup_ms);
+    if (bytes->len > WARDEN_MESSAGE_SIZE_MAX)
+        return error_set(error, ERROR_TOO_LARGE, "command and environment are too large: %u bytes",
+                         bytes->len);
+    if (message.argument_count > LIMIT_EXEC_STRINGS)
+        return error_set(error, ERROR_TOO_LARGE, "the command is too large: %u arguments",
+                         message.argument_count);
+    if (message.variable_count > LIMIT_EXEC_STRINGS)
+        return error_set(error, ERROR_TOO_LARGE, "the environment is too large: %u variables",
+                         message.variable_count);
+    enum warden_message_kind kind = request->is_job ? WARDEN_START_JOB : WARDEN_START;
     message.header = warden_header(is_runner ? WARDEN_START_RUNNER : kind, bytes->len);
     memcpy(bytes->data, &message, sizeof message);
     return send_message(link, bytes->data, bytes->len, false, error);

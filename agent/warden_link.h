@@ -44,7 +44,7 @@ struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warde
 void warden_link_close(struct warden_link *link);
 
 /* Everything that a start needs. */
-struct launch_order {
+struct launch_request {
     struct warden_start message; /* without its header and counts */
     char **arguments;      /* NULL-terminated; [0] is looked up in the PATH of `variables` when
                             * it has no slash */
@@ -52,14 +52,15 @@ struct launch_order {
     char *directory;       /* NULL: "/" */
     uint32_t cleanup_ms;   /* not 0: it starts a runner; see WARDEN_START_RUNNER */
     bool is_job;           /* see WARDEN_START_JOB */
-    uint64_t key_index;    /* for the runner of a worker: see Assignment; otherwise 0 */
+    uint64_t key_index;    /* for the runner of a agent: see Assignment; otherwise 0 */
     uint64_t create_index; /* for a runner: see Assignment */
     uint64_t tag;          /* for a check command: the child's process tag, or 0 */
 };
 /* While the socket is full, these messages are queued in order. A lease skips the queue, so that a
  * warden that is busy with starts does not fence. They return false with an error if the message is
  * too large or the warden has exited. */
-bool warden_link_start(struct warden_link *link, const struct launch_order *order, GError **error);
+bool warden_link_start(struct warden_link *link, const struct launch_request *request,
+                       GError **error);
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
                         int signal, GError **error);
 bool warden_link_runner_request(struct warden_link *link, const struct warden_identity *identity,

@@ -4,7 +4,7 @@
 #include "cli/token_lookup.h"
 #include "cli/trust.h"
 #include "lib/base/clock.h"
-#include "lib/base/files/new_file.h"
+#include "lib/base/files/memory_file.h"
 #include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/client/endpoints.h"
@@ -12,7 +12,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <unistd.h>
 
 #define SERVER_DEFAULT "127.0.0.1:" API_PORT_DEFAULT
@@ -80,13 +79,13 @@ static bool open_tls(struct api *api, const struct context *target, const char *
         return false;
     }
     if (target->authority != NULL) {
-        api->authority_fd = memfd_create("brood-ca", MFD_CLOEXEC);
-        if (api->authority_fd < 0 ||
-            !new_file_write_all(api->authority_fd, target->authority, strlen(target->authority))) {
+        api->authority_fd =
+            memory_file_open("brood-ca", target->authority, strlen(target->authority));
+        if (api->authority_fd < 0) {
             *exit_code = command_fail(EXIT_FAILED, "cannot load the CA: %s", g_strerror(errno));
             return false;
         }
-        copy = g_strdup_printf("/proc/self/fd/%d", api->authority_fd);
+        copy = memory_file_path(api->authority_fd);
         authority = copy;
     }
     const struct tls_files files = {
@@ -98,7 +97,9 @@ static bool open_tls(struct api *api, const struct context *target, const char *
                                   "--cert and --key must be used together, and require --cacert");
         return false;
     }
-    if (authority == NULL || (api->tls = tls_watch_open(&files, &error)) != NULL) return true;
+    if (authority == NULL) return true;
+    api->tls = tls_watch_open(&files, &error);
+    if (api->tls != NULL) return true;
     *exit_code = command_fail(EXIT_USAGE, "%s", error->message);
     return false;
 }
@@ -141,6 +142,7 @@ static struct api *open_target(const struct context *target, const char *authori
     }
     client_set_tls(api->client, api->tls);
     client_set_token(api->client, target->token);
+    client_set_era(api->client, target->era_id);
     return g_steal_pointer(&api);
 }
 
@@ -171,8 +173,8 @@ static bool select_context(const char *servers, const char *authority, struct co
     if (authority != NULL)
         return command_reject(EXIT_USAGE,
                               "a context cannot be used together with --cacert or BROOD_CACERT");
-    return servers == NULL || has_server(context, servers) ||
-           command_reject(EXIT_USAGE,
+    if (servers == NULL || has_server(context, servers)) return true;
+    return command_reject(EXIT_USAGE,
                           "'%s' (from --server or BROOD_ADDR) is not one of the servers of the "
                           "context '%s': %s",
                           servers, context->name, context_servers(context));
@@ -225,7 +227,9 @@ struct api *api_open(int *exit_code)
         *exit_code = EXIT_DENIED;
         return NULL;
     }
-    struct api *api = token != NULL ? api_open_as(token, exit_code) : open_selected(exit_code);
+    struct api *api;
+    if (token != NULL) api = api_open_as(token, exit_code);
+    else api = open_selected(exit_code);
     if (api == NULL || file == NULL) return api;
     api->token_file = g_steal_pointer(&file);
     client_set_token_source(api->client, reread_token, api);
@@ -243,8 +247,9 @@ void api_close(struct api *api)
 {
     if (api == NULL) return;
     /* The command has done its work, so a read-only home directory is not an error. */
-    if (api->context.name != NULL && api->has_succeeded && trust_refresh(api, &api->context))
-        context_update(&api->context, NULL);
+    if (api->context.name != NULL && api->has_succeeded) {
+        if (trust_refresh(api, &api->context)) context_update(&api->context, NULL);
+    }
     context_clear(&api->context);
     server_file_close(api->server_file);
     client_close(api->client, NULL, NULL);
@@ -496,7 +501,7 @@ static bool should_retry(const struct api_request *request, const struct attempt
 }
 
 /* An earlier attempt may have been applied, even though the last one failed. */
-static void note_earlier_attempt(const struct api_request *request, struct api_response *response)
+static void record_earlier_attempt(const struct api_request *request, struct api_response *response)
 {
     if (response->error == NULL || strcmp(request->method, "GET") == 0) return;
     g_autofree char *error = g_steal_pointer(&response->error);
@@ -534,7 +539,7 @@ static bool try_in_turn(struct api *api, const struct api_request *request, stru
         any_abandoned = any_abandoned || attempt->outcome == CLIENT_CANCELLED;
         if (is_unknown(attempt, response))
             perhaps_done = true; /* its own error message mentions that */
-        else if (perhaps_done) note_earlier_attempt(request, response);
+        else if (perhaps_done) record_earlier_attempt(request, response);
         if (response->overloaded) {
             if (!await_retry_after(api, attempt, overload_deadline_ms)) return perhaps_done;
             started = monotonic_ms(); /* an election may still follow */
@@ -639,16 +644,63 @@ bool api_read(struct api *api, const char *pattern, const char *name, struct api
     return api_call(api, "GET", pattern, name, NULL, response);
 }
 
-void *api_decode(struct api_response *response, const ProtobufCMessageDescriptor *type)
+void api_reject_body(struct api_response *response, const char *field, const char *detail)
+{
+    response->exit_code = EXIT_FAILED;
+    response->error = g_strdup_printf("cannot parse the server's response: %s%s%s", field,
+                                      *field != '\0' ? ": " : "", detail);
+}
+
+/* These fields are optional in the schema, but a server always sends them. */
+static const char *find_missing_field(const ProtobufCMessage *message)
+{
+    if (message->descriptor == &brood__child__descriptor) {
+        const Brood__Child *child = (const Brood__Child *)message;
+        if (child->name == NULL) return "/name";
+        if (child->spec == NULL) return "/spec";
+    } else if (message->descriptor == &brood__service__descriptor) {
+        const Brood__Service *service = (const Brood__Service *)message;
+        if (service->name == NULL) return "/name";
+        if (service->spec == NULL) return "/spec";
+    }
+    return NULL;
+}
+
+void *api_decode_part(struct api_response *response, const ProtobufCMessageDescriptor *type,
+                      const cJSON *part)
 {
     if (response->exit_code != EXIT_DONE) return NULL;
+    if (part == NULL) {
+        api_reject_body(response, "", "it is not valid JSON");
+        return NULL;
+    }
     struct fault fault;
-    void *message = json_decode_tolerant(type, response->body, strlen(response->body), &fault);
-    if (message != NULL) return message;
-    response->exit_code = EXIT_FAILED;
-    response->error = g_strdup_printf("cannot parse the server's response: %s%s%s", fault.field,
-                                      *fault.field != '\0' ? ": " : "", fault.detail);
-    return NULL;
+    message_autofree ProtobufCMessage *message = json_decode_response(type, part, &fault);
+    if (message == NULL) {
+        api_reject_body(response, fault.field, fault.detail);
+        return NULL;
+    }
+    const char *missing = find_missing_field(message);
+    if (missing != NULL) {
+        api_reject_body(response, missing, "the field is required");
+        return NULL;
+    }
+    return g_steal_pointer(&message);
+}
+
+void *api_decode(struct api_response *response, const ProtobufCMessageDescriptor *type)
+{
+    if (response->json != NULL || response->size > 0)
+        return api_decode_part(response, type, response->json);
+    g_autoptr(cJSON) empty = cJSON_CreateObject();
+    return api_decode_part(response, type, empty);
+}
+
+void *api_fetch(struct api *api, const char *pattern, const char *name,
+                const ProtobufCMessageDescriptor *type, struct api_response *response)
+{
+    api_read(api, pattern, name, response);
+    return api_decode(response, type);
 }
 
 bool api_get_cluster(struct api *api, bool stale, struct api_response *response)
@@ -688,7 +740,7 @@ void api_response_clear(struct api_response *response)
 int api_fail(const struct api_response *response)
 {
     g_assert(response->error != NULL);
-    if (response->status >= 400) command_note_problem(response->json);
+    if (response->status >= 400) command_record_problem(response->json);
     if ((response->status == 401 || response->overloaded) && response->follows_write) {
         return command_fail(
             EXIT_TIMED_OUT,

@@ -8,6 +8,7 @@
 
 #include "cli/context.h"
 #include "cli/exit_code.h"
+#include "lib/base/message.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/schema/api.pb-c.h"
 #include <glib.h>
@@ -90,10 +91,20 @@ bool api_read(struct api *api, const char *pattern, const char *name,
               struct api_response *response);
 
 /* Decodes the body of a response as a message of `type`, which the caller frees with message_free.
- * The server may be of a later release, so unknown fields are ignored, and an optional enum with an
- * unknown value stays unset. Returns NULL if the request has failed or the body does not fit the
- * type; `response` then has the error and the exit code, for api_fail. */
+ * The server may be of a later version, so unknown fields are ignored, and any enum may be
+ * JSON_ENUM_UNKNOWN. A child and a service always have a name and a spec. Returns NULL if the
+ * request has failed or the body does not fit the type; `response` then has the error and the exit
+ * code, for api_fail. */
 void *api_decode(struct api_response *response, const ProtobufCMessageDescriptor *type);
+
+/* The same for one object inside the body, such as an item of a list. */
+void *api_decode_part(struct api_response *response, const ProtobufCMessageDescriptor *type,
+                      const cJSON *part);
+/* Calls api_read, and then api_decode. */
+void *api_fetch(struct api *api, const char *pattern, const char *name,
+                const ProtobufCMessageDescriptor *type, struct api_response *response);
+/* Turns a successful response into an error, for api_fail. `field` is a JSON Pointer, or "". */
+void api_reject_body(struct api_response *response, const char *field, const char *detail);
 
 /* GETs /v1/cluster and decodes it into `response->cluster`. Returns whether that has succeeded.
  * `stale`: what one server knows, without a leader. */

@@ -25,7 +25,9 @@ static bool parse_output(const struct cli_option *option, const char *text, GErr
     struct global_options *options = option->value.target;
     options->markdown = strcmp(text, "markdown") == 0;
     options->yaml = strcmp(text, "yaml") == 0;
-    const char *name = options->markdown ? "table" : options->yaml ? "json" : text;
+    const char *name = text;
+    if (options->markdown) name = "table";
+    if (options->yaml) name = "json";
     for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {
         if (strcmp(name, names[i]) != 0) continue;
         options->output = (enum output_format)i;
@@ -127,7 +129,7 @@ int command_fail_usage(const struct invocation *call)
                         call->command->usage);
 }
 
-void command_note_problem(const cJSON *problem)
+void command_record_problem(const cJSON *problem)
 {
     if (first_problem == NULL && cJSON_IsObject(problem))
         first_problem = cJSON_Duplicate(problem, true);
@@ -184,8 +186,11 @@ GString *read_standard_input(size_t size_max)
 {
     GString *input = g_string_new(NULL);
     char part[65536];
-    for (size_t size; input->len <= size_max && (size = fread(part, 1, sizeof part, stdin)) > 0;)
+    while (input->len <= size_max) {
+        size_t size = fread(part, 1, sizeof part, stdin);
+        if (size == 0) break;
         g_string_append_len(input, part, (gssize)size);
+    }
     return input;
 }
 

@@ -88,7 +88,7 @@ int command_fail(enum exit_code exit_code, const char *format, ...) G_GNUC_PRINT
 int command_fail_usage(const struct invocation *call);
 
 /* Keeps a copy of the problem document behind the next command_fail. */
-void command_note_problem(const cJSON *problem);
+void command_record_problem(const cJSON *problem);
 /* Called after every command. With -o json, a command that has failed without any output prints its
  * first error as a JSON object, so that a pipe to jq is never empty. Returns `exit_code`. */
 int command_finish(int exit_code);

@@ -21,6 +21,8 @@ struct spelling {
  * argument. A plural, such as `nodes`, needs no row. */
 static const struct spelling aliases[] = {
     {"service", "ls"},
+    {"application", "ls"},
+    {"ls ls", "ls"},
     {"supervisor", "ls supervisors"},
     {"ls supervisors ls", "ls supervisors"},
     {"deployment", "rollout"},
@@ -31,17 +33,11 @@ static const struct spelling aliases[] = {
     {"child worker *", "child worker ls"},
     {"secret *", "secret ls"},
     {"blob", "artifact"},
-    {"whereis", "name show"},
-    {"unregister", "name rm"},
     {"name group *", "name group show"},
     {"node data *", "node data ls"},
     {"node undrain", "node uncordon"},
-    {"token self", "token show"},
     {"token revoke", "token rm"},
     {"logout", "context rm"},
-    {"cluster add", "server add"},
-    {"cluster remove", "server rm"},
-    {"cluster replace", "server replace"},
     /* Verbs without their noun. */
     {"push", "artifact push"},
     {"call", "child call"},
@@ -71,7 +67,8 @@ static const struct spelling aliases[] = {
     {"data rm", "node data rm"},
     {"drain", "node drain"},
     {"uncordon", "node uncordon"},
-    {"history", "rollout history"},
+    {"rollout history", "history"},
+    {"releases", "history"},
     {"promote", "rollout promote"},
     {0},
 };
@@ -164,8 +161,8 @@ const char *command_word_under(const struct command *command, const struct comma
 /* Whether the command, which may be NULL, stands for a kind of object. */
 static bool is_kind(const struct command *command)
 {
-    return command != NULL && (command_is_noun(command) || command == &services_command ||
-                               command == &supervisors_command);
+    return command != NULL &&
+           (command_is_noun(command) || command == &ls_command || command == &supervisors_command);
 }
 
 /* By its name or an alias; NULL if there is none. */
@@ -281,7 +278,8 @@ const char *command_suggest(const struct command *noun, const char *word)
     const struct command *top = find_under(&root_command, word);
     if (top != NULL && !command_is_noun(top) && is_about_workloads(noun)) return top->name;
     const char *equivalent = is_about_workloads(noun) ? meaning(equivalents, word) : NULL;
-    return equivalent ?: nearest_command(noun != &root_command ? noun : NULL, word);
+    if (equivalent != NULL) return equivalent;
+    return nearest_command(noun != &root_command ? noun : NULL, word);
 }
 
 /* ---------------------------------------------------------------- options */

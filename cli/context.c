@@ -3,6 +3,8 @@
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
 #include "lib/model/spec/spec.h"
+#include "lib/tls/managed.h"
+#include "lib/tls/server_token.h"
 #include <fcntl.h>
 #include <sys/file.h>
 #include <unistd.h>
@@ -19,9 +21,11 @@ static const struct {
     {"token", offsetof(struct context, token)},
     {"cert", offsetof(struct context, certificate)},
     {"key", offsetof(struct context, key)},
+    {"server-tls-dir", offsetof(struct context, server_tls_dir)},
 };
 #define FIELD(context, i) G_STRUCT_MEMBER(char *, context, fields[i].offset)
 #define CURRENT "current"
+#define ERA "era"
 
 void context_clear(struct context *context)
 {
@@ -42,8 +46,8 @@ static GKeyFile *read_file(GError **error)
     g_autofree char *path = file_path();
     g_autoptr(GKeyFile) file = g_key_file_new();
     g_autoptr(GError) cause = NULL;
-    if (!g_file_test(path, G_FILE_TEST_EXISTS) ||
-        g_key_file_load_from_file(file, path, G_KEY_FILE_KEEP_COMMENTS, &cause))
+    if (!g_file_test(path, G_FILE_TEST_EXISTS)) return g_steal_pointer(&file);
+    if (g_key_file_load_from_file(file, path, G_KEY_FILE_KEEP_COMMENTS, &cause))
         return g_steal_pointer(&file);
     /* GLib quotes a malformed line, which may contain a token. */
     error_set(error, ERROR_INVALID, "cannot read '%s': %s", path,
@@ -53,21 +57,49 @@ static GKeyFile *read_file(GError **error)
 
 static bool check_exists(GKeyFile *file, const char *name, GError **error)
 {
-    return g_key_file_has_key(file, name, "servers", NULL) ||
-           error_set(error, ERROR_NOT_FOUND, "there is no context '%s'; see 'brood context ls'",
+    if (g_key_file_has_key(file, name, "servers", NULL)) return true;
+    return error_set(error, ERROR_NOT_FOUND, "there is no context '%s'; see 'brood context ls'",
                      name);
+}
+
+/* Keeps the stored value if the server has not written the file yet. */
+static void read_server_file(const struct context *context, const char *name, char **value)
+{
+    g_autofree char *path = g_build_filename(context->server_tls_dir, name, NULL);
+    char *text = NULL;
+    if (!g_file_get_contents(path, &text, NULL, NULL)) return;
+    g_free(*value);
+    *value = text;
+}
+
+/* The machine's own server is tried first: the others may have moved, or belong to an earlier era.
+ */
+static void follow_server(struct context *context)
+{
+    g_free(context->token);
+    context->token = server_token_read(context->server_tls_dir, NULL);
+    read_server_file(context, TLS_DIRECTORY_BUNDLE, &context->authority);
+    read_server_file(context, TLS_DIRECTORY_URL, &context->servers);
+    g_auto(GStrv) known = g_strsplit(context_servers(context), ",", -1);
+    GString *urls = g_string_new(context->servers);
+    for (char **url = known; *url != NULL; url++)
+        if (g_strcmp0(*url, context->servers) != 0) g_string_append_printf(urls, ",%s", *url);
+    g_free(context->known_servers);
+    context->known_servers = g_string_free(urls, FALSE);
 }
 
 static bool read_group(GKeyFile *file, const char *name, struct context *context, GError **error)
 {
     if (!check_exists(file, name, error)) return false;
     context->name = g_strdup(name);
+    context->era_id = g_key_file_get_uint64(file, name, ERA, NULL);
     for (size_t i = 0; i < G_N_ELEMENTS(fields); i++) {
         FIELD(context, i) = g_key_file_get_string(file, name, fields[i].key, NULL);
         if (FIELD(context, i) == NULL && g_key_file_has_key(file, name, fields[i].key, NULL))
             return error_set(error, ERROR_INVALID, "'%s' of the context '%s' is malformed",
                              fields[i].key, name);
     }
+    if (context->server_tls_dir != NULL) follow_server(context);
     return true;
 }
 
@@ -84,7 +116,8 @@ bool context_load(const char *name, struct context *context, GError **error)
     g_auto(GStrv) names = g_key_file_get_groups(file, NULL);
     for (size_t i = 0; name == NULL && names[i] != NULL; i++)
         if (g_key_file_get_boolean(file, names[i], CURRENT, NULL)) name = names[i];
-    return name == NULL || read_group(file, name, context, error);
+    if (name == NULL) return true;
+    return read_group(file, name, context, error);
 }
 
 /* ---------------------------------------------------------------- changing */
@@ -98,11 +131,16 @@ static bool change_file(edit_function *edit, const struct context *context, GErr
     if (g_mkdir_with_parents(directory, 0700) != 0) return fail_errno(error, "create", directory);
     int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (lock < 0) return fail_errno(error, "open", directory);
-    bool locked = flock(lock, LOCK_EX) == 0 || fail_errno(error, "lock", directory);
-    g_autoptr(GKeyFile) file = locked ? read_file(error) : NULL;
-    g_autofree char *text =
-        file != NULL && edit(file, context, error) ? g_key_file_to_data(file, NULL, NULL) : NULL;
-    bool saved = text != NULL && new_file_replace(path, text, strlen(text), error);
+    g_autoptr(GKeyFile) file = NULL;
+    if (flock(lock, LOCK_EX) == 0) file = read_file(error);
+    else fail_errno(error, "lock", directory);
+    bool saved = false;
+    if (file != NULL) {
+        if (edit(file, context, error)) {
+            g_autofree char *text = g_key_file_to_data(file, NULL, NULL);
+            saved = new_file_replace(path, text, strlen(text), error);
+        }
+    }
     close(lock);
     return saved;
 }
@@ -114,6 +152,9 @@ static void write_group(GKeyFile *file, const struct context *context)
         if (value != NULL) g_key_file_set_string(file, context->name, fields[i].key, value);
         else g_key_file_remove_key(file, context->name, fields[i].key, NULL);
     }
+    if (context->era_id != 0) g_key_file_set_uint64(file, context->name, ERA, context->era_id);
+    else g_key_file_remove_key(file, context->name, ERA, NULL);
+    if (context->server_tls_dir != NULL) g_key_file_remove_key(file, context->name, "token", NULL);
 }
 
 static bool edit_use(GKeyFile *file, const struct context *context, GError **error)
@@ -127,6 +168,8 @@ static bool edit_use(GKeyFile *file, const struct context *context, GError **err
 /* The ids come first, because one CA may serve several clusters. */
 static bool is_same_cluster(const struct context *a, const struct context *b)
 {
+    if (a->server_tls_dir != NULL && g_strcmp0(a->server_tls_dir, b->server_tls_dir) == 0)
+        return true;
     if (a->cluster_id != NULL && b->cluster_id != NULL)
         return g_str_equal(a->cluster_id, b->cluster_id);
     return g_strcmp0(a->authority, b->authority) == 0;
@@ -153,15 +196,15 @@ static bool edit_update(GKeyFile *file, const struct context *context, GError **
     (void)error;
     g_auto(cli_context) old = {0};
     if (read_group(file, context->name, &old, NULL) && g_strcmp0(old.token, context->token) == 0 &&
-        g_strcmp0(old.servers, context->servers) == 0)
+        g_strcmp0(old.servers, context->servers) == 0 && old.era_id <= context->era_id)
         write_group(file, context);
     return true;
 }
 
 static bool edit_remove(GKeyFile *file, const struct context *context, GError **error)
 {
-    return g_key_file_remove_group(file, context->name, NULL) ||
-           check_exists(file, context->name, error);
+    if (g_key_file_remove_group(file, context->name, NULL)) return true;
+    return check_exists(file, context->name, error);
 }
 
 bool context_store(const struct context *context, GError **error)

@@ -8,6 +8,7 @@
 
 #include <glib.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 /* Only `name` and `servers` are required. */
 typedef struct context {
@@ -15,9 +16,13 @@ typedef struct context {
     char *servers;           /* URL[,URL], as the user gave them */
     char *known_servers;     /* those and the ones that the cluster has listed, the best first */
     char *cluster_id;        /* NULL: the cluster has not been contacted yet */
+    uint64_t era_id;         /* the latest era in which the cluster has responded */
     char *authority;         /* the trusted CAs in PEM; NULL: those of the system */
     char *token;             /* its secret */
     char *certificate, *key; /* absolute paths of a client certificate and its key */
+    /* The --tls-dir of a server on this machine, or NULL. If set, no token is stored: each load
+     * takes the token, the CAs and the address from that server's files. */
+    char *server_tls_dir;
 } cli_context;
 /* Frees the strings, and sets them to NULL. */
 void context_clear(struct context *context);
@@ -40,7 +45,7 @@ bool context_load(const char *name, struct context *context, GError **error);
  * ERROR_STALE, because that token may be the only one of another cluster. */
 bool context_store(const struct context *context, GError **error);
 /* Saves what has been learned about a loaded context. Does nothing if that has been removed or has
- * got another token or other `servers` in the meantime. */
+ * got another token, other `servers` or a later era in the meantime. */
 bool context_update(const struct context *context, GError **error);
 
 /* Both fail with ERROR_NOT_FOUND for an unknown name. After the removal of the current context,

@@ -1,5 +1,6 @@
 #include "cli/dev_unit.h"
 #include "lib/base/error.h"
+#include "lib/base/proc/proc.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/close_range.h>
@@ -129,10 +130,9 @@ static void become(char *const *arguments, int input, int output, pid_t parent)
     signal(SIGTERM, SIG_DFL);
     signal(SIGPIPE, SIG_DFL);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    if (dup2(input, STDIN_FILENO) < 0 || dup2(output, STDOUT_FILENO) < 0 ||
-        dup2(output, STDERR_FILENO) < 0) {
-        _exit(EXIT_FAILURE);
-    }
+    if (dup2(input, STDIN_FILENO) < 0) _exit(EXIT_FAILURE);
+    if (dup2(output, STDOUT_FILENO) < 0) _exit(EXIT_FAILURE);
+    if (dup2(output, STDERR_FILENO) < 0) _exit(EXIT_FAILURE);
     execv(arguments[0], arguments);
     dprintf(STDERR_FILENO, "brood: cannot start %s: %s\n", arguments[0], strerror(errno));
     _exit(127);
@@ -208,22 +208,13 @@ pid_t dev_process_leftover(const char *pid_file, const char *word)
 {
     pid_t pid = read_pid(pid_file);
     if (pid == 0) return 0;
-    g_autofree char *line = NULL;
-    gsize size = 0;
-    g_autofree char *path = g_strdup_printf("/proc/%d/cmdline", (int)pid);
-    if (!g_file_get_contents(path, &line, &size, NULL)) return 0;
-    for (const char *at = line; at < line + size; at += strlen(at) + 1)
-        if (strcmp(at, word) == 0) return pid;
-    return 0;
+    return proc_has_argument(pid, word) ? pid : 0;
 }
 
-/* The pids of our children; newly allocated words. */
-static char **children_of_ours(void)
+static void kill_child(pid_t pid, void *data)
 {
-    g_autofree char *path = g_strdup_printf("/proc/self/task/%d/children", (int)getpid());
-    g_autofree char *text = NULL;
-    if (!g_file_get_contents(path, &text, NULL, NULL)) return g_new0(char *, 1);
-    return g_strsplit(g_strchomp(text), " ", -1);
+    (void)data;
+    kill(pid, SIGKILL);
 }
 
 bool dev_process_kill_rest(void)
@@ -234,11 +225,7 @@ bool dev_process_kill_rest(void)
             ended = waitpid(-1, NULL, WNOHANG);
         } while (ended > 0);
         if (ended < 0 && errno == ECHILD) return true;
-        g_auto(GStrv) pids = children_of_ours();
-        for (char **pid = pids; *pid != NULL; pid++) {
-            long number = strtol(*pid, NULL, 10);
-            if (number > 1) kill((pid_t)number, SIGKILL);
-        }
+        proc_each_child(PROC_SELF, kill_child, NULL);
         g_usleep(KILL_PAUSE_MS * 1000);
     }
     return false;

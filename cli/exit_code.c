@@ -54,11 +54,11 @@ const char *exit_code_meaning(enum exit_code code)
 enum exit_code exit_code_of_outcome(Brood__Verdict__Outcome outcome)
 {
     switch (outcome) {
-    case OUTCOME(SUCCEEDED): return EXIT_DONE;
+    case OUTCOME(SUCCEEDED):
+    case OUTCOME(NOT_TRIED): return EXIT_DONE;
     case OUTCOME(NOT_FOUND): return EXIT_NOT_FOUND;
     case OUTCOME(CONFLICT):
-    case OUTCOME(SUPERSEDED):
-    case OUTCOME(NOT_TRIED): return EXIT_CONFLICT;
+    case OUTCOME(SUPERSEDED): return EXIT_CONFLICT;
     case OUTCOME(UNPLACED): return EXIT_NOT_PLACED;
     case OUTCOME(ROLLOUT_FAILED): return EXIT_ROLLOUT_FAILED;
     case OUTCOME(PENDING):

@@ -1,10 +1,11 @@
 #include "cli/foreground.h"
 #include "lib/base/error.h"
+#include "lib/base/exit_text.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/memory_file.h"
 #include "lib/base/handles.h"
 #include <signal.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <unistd.h>
 
 /* Static, because the loop closes them after the command has returned. */
@@ -89,12 +90,9 @@ static void on_program_end(uv_process_t *process, int64_t status, int signal)
 /* A file rather than a pipe, so that a program that does not read it blocks nothing. -1: error. */
 static int open_input(const char *text, GError **error)
 {
-    int descriptor = memfd_create("input", MFD_CLOEXEC);
-    size_t size = strlen(text);
-    if (descriptor >= 0 && pwrite(descriptor, text, size, 0) == (ssize_t)size) return descriptor;
-    fail_errno(error, "write", "the standard input of a program");
-    if (descriptor >= 0) close(descriptor);
-    return -1;
+    int descriptor = memory_file_open("input", text, strlen(text));
+    if (descriptor < 0) fail_errno(error, "write", "the standard input of a program");
+    return descriptor;
 }
 
 static bool await_program(const struct foreground_program *program, struct program_run *run,
@@ -106,17 +104,18 @@ static bool await_program(const struct foreground_program *program, struct progr
         await(&run->ended, FOREGROUND_NO_LIMIT, program->delays_stop);
         return error_set(error, ERROR_FAILED, "command '%s' timed out and was killed", file);
     }
-    if (run->signal != 0)
-        return error_set(error, ERROR_FAILED, "command '%s' was killed by signal %d", file,
-                         run->signal);
-    return run->status == 0 ||
-           error_set(error, ERROR_FAILED, "command '%s' exited with code %d", file, run->status);
+    if (run->signal == 0 && run->status == 0) return true;
+    return error_set(error, ERROR_FAILED, "command '%s' %s", file,
+                     exit_text(run->status, run->signal, NULL).after_subject);
 }
 
 bool foreground_run(const struct foreground_program *program, GError **error)
 {
     int input = -1;
-    if (program->input != NULL && (input = open_input(program->input, error)) < 0) return false;
+    if (program->input != NULL) {
+        input = open_input(program->input, error);
+        if (input < 0) return false;
+    }
     uv_stdio_container_t streams[] = {{input >= 0 ? UV_INHERIT_FD : UV_IGNORE, .data.fd = input},
                                       {UV_INHERIT_FD, .data.fd = STDOUT_FILENO},
                                       {UV_INHERIT_FD, .data.fd = STDERR_FILENO}};
@@ -131,9 +130,11 @@ bool foreground_run(const struct foreground_program *program, GError **error)
     run->process.data = run;
     int code = uv_spawn(limit.loop, &run->process, &spawn);
     if (input >= 0) close(input);
-    bool succeeded = code == 0 ? await_program(program, run, error)
-                               : error_set(error, ERROR_FAILED, "cannot run '%s': %s", spawn.file,
-                                           uv_strerror(code));
+    bool succeeded;
+    if (code == 0) succeeded = await_program(program, run, error);
+    else
+        succeeded =
+            error_set(error, ERROR_FAILED, "cannot run '%s': %s", spawn.file, uv_strerror(code));
     HANDLES_CLOSE(g_free, run, &run->process);
     return succeeded;
 }

@@ -21,20 +21,21 @@ cli_libcli_a_SOURCES = \
 	cli/commands/children.c \
 	cli/commands/cluster.c \
 	cli/commands/data.c \
-	cli/commands/deployments.c \
+	cli/commands/rollouts.c \
 	cli/commands/events.c \
 	cli/commands/exec.c \
 	cli/commands/export.c \
 	cli/commands/groups.c \
 	cli/commands/history.c \
 	cli/commands/import.c \
-	cli/commands/lease.c \
+	cli/commands/cluster_settings.c \
 	cli/commands/list.c \
 	cli/commands/login.c \
 	cli/commands/logs.c \
 	cli/commands/message.c \
 	cli/commands/names.c \
 	cli/commands/next.c \
+	cli/commands/machines.c cli/commands/machines.h \
 	cli/commands/nodes.c \
 	cli/commands/notify.c \
 	cli/commands/rollback.c \
@@ -60,13 +61,16 @@ cli_libcli_a_SOURCES = \
 	cli/options/config_file.c cli/options/config_file.h \
 	cli/options/field_options.c cli/options/field_options.h \
 	cli/options/options.c cli/options/options.h \
+	cli/options/settings_options.c cli/options/settings_options.h \
 	cli/options/spec_options.c cli/options/spec_options.h \
 	cli/output/columns.c cli/output/columns.h \
+	cli/output/field_text.c cli/output/field_text.h \
+	cli/output/release_text.c cli/output/release_text.h \
 	cli/output/show.c cli/output/show.h \
 	cli/output/table.c cli/output/table.h \
 	cli/output/usage_text.c cli/output/usage_text.h \
 	cli/wait/job.c cli/wait/job.h \
-	cli/wait/log_follower.c cli/wait/log_follower.h \
+	cli/wait/log_tail.c cli/wait/log_tail.h \
 	cli/wait/rollout_wait.c cli/wait/rollout_wait.h \
 	cli/wait/wait.c cli/wait/wait.h
 CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(IMPORT_LIBS)
@@ -81,6 +85,7 @@ brood_SOURCES = cli/main.c \
 	cli/commands/discovery.c \
 	cli/commands/init.c \
 	cli/commands/join.c \
+	cli/commands/leave.c \
 	cli/commands/manual.c \
 	cli/commands/proxy.c \
 	cli/commands/server.c \
@@ -91,6 +96,13 @@ brood_SOURCES = cli/main.c \
 	cli/setup/host.c cli/setup/host.h \
 	cli/setup/local_address.c cli/setup/local_address.h \
 	cli/setup/default_account.c cli/setup/default_account.h \
+	cli/setup/host_context.c cli/setup/host_context.h \
+	cli/options/node_labels.c cli/options/node_labels.h \
+	cli/setup/host_probe.c cli/setup/host_probe.h \
+	cli/setup/host_restore.c cli/setup/host_restore.h \
+	cli/setup/host_retire.c cli/setup/host_retire.h \
+	cli/setup/host_wait.c cli/setup/host_wait.h \
+	cli/setup/host_erase.c cli/setup/host_erase.h \
 	cli/setup/host_start.c cli/setup/host_start.h
 brood_LDFLAGS = $(AM_LDFLAGS) $(SANITIZER_LDFLAGS)
 brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(PROXY_LIBS) $(HTTP_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) lib/libbrood/libbrood.a

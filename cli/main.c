@@ -123,8 +123,10 @@ static int check_and_run(struct invocation *call)
 {
     int exit_code = check_arguments(call);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (call->command->api == API_OPEN && (call->api = api_open(&exit_code)) == NULL)
-        return exit_code;
+    if (call->command->api == API_OPEN) {
+        call->api = api_open(&exit_code);
+        if (call->api == NULL) return exit_code;
+    }
     exit_code = call->command->run(call);
     api_close(call->api);
     return exit_code;
@@ -161,10 +163,8 @@ static int parse_and_run(struct invocation *call, char *const *words)
     return check_and_run(call);
 }
 
-int main(int argc, char **argv)
+static int run_command_line(int argc, char **argv)
 {
-    standard_streams_reserve();
-    log_init();
     if (argc > 1 && strcmp(argv[1], "--version") == 0) {
         puts("brood " PACKAGE_VERSION "\nlibraft " LIBRAFT_VERSION);
         return EXIT_DONE;
@@ -193,4 +193,16 @@ int main(int argc, char **argv)
     }
     if (wants_help) return print_help(found);
     return command_finish(parse_and_run(&call, line));
+}
+
+int main(int argc, char **argv)
+{
+    standard_streams_reserve();
+    log_init();
+    int exit_code = run_command_line(argc, argv);
+    /* Otherwise `brood export >backup.yaml` would succeed on a full disk. */
+    fflush(stdout);
+    if (exit_code == EXIT_DONE && ferror(stdout))
+        return command_fail(EXIT_FAILED, "cannot write to standard output");
+    return exit_code;
 }

@@ -1,72 +1,85 @@
 #include "cli/pages.h"
 #include <glib.h>
+#include <inttypes.h>
 #include <string.h>
 
-const cJSON *pages_items(const struct api_response *response)
+cJSON *page_items(const cJSON *page, const char *key)
 {
-    return json_member(response->json, "items");
+    cJSON *items = json_member(page, key != NULL ? key : "items");
+    return cJSON_IsArray(items) ? items : NULL;
 }
 
-bool pages_each(struct api *api, const char *path, uint64_t index, uint64_t wait_ms,
-                pages_visitor *visit, void *data, struct api_response *response)
+const char *page_cursor(const cJSON *page)
 {
-    const char *separator = strchr(path, '?') == NULL ? "?" : "&";
-    g_autoptr(GString) query = g_string_new(NULL);
-    g_string_printf(query, "%s%slimit=1000", path, separator);
-    size_t common_size = query->len;
-    if (index > 0) {
-        g_string_append_printf(query, "&index=%" G_GUINT64_FORMAT "&wait_ms=%" G_GUINT64_FORMAT,
-                               index, wait_ms);
+    return json_string(page, "next_cursor");
+}
+
+static bool visit_page(struct api_response *response, const struct pages_query *query,
+                       pages_visitor *visit, void *data)
+{
+    if (response->exit_code != EXIT_DONE) return false;
+    cJSON *items = page_items(response->json, query->key);
+    if (items == NULL) {
+        api_reject_body(response, "", "it is not a list");
+        return false;
     }
-    struct api_request request = {
-        .method = "GET", .path = query->str, .wait_ms = index > 0 ? wait_ms : 0};
-    if (!api_send(api, &request, response)) return false;
+    JSON_EACH (json, items) {
+        void *item = api_decode_part(response, query->type, json);
+        if (item == NULL) return false;
+        visit(item, json, data);
+    }
+    return true;
+}
+
+size_t pages_each(struct api *api, const struct pages_query *query, pages_visitor *visit,
+                  void *data, struct api_response *response)
+{
+    const char *separator = strchr(query->path, '?') == NULL ? "?" : "&";
+    g_autoptr(GString) path = g_string_new(NULL);
+    g_string_printf(path, "%s%slimit=1000", query->path, separator);
+    size_t common_size = path->len;
+    struct api_request request = {.method = "GET"};
+    if (query->index > 0) {
+        g_string_append_printf(path, "&index=%" PRIu64 "&wait_ms=%" PRIu64, query->index,
+                               query->wait_ms);
+        request.wait_ms = query->wait_ms;
+    }
+    request.path = path->str;
+    api_send(api, &request, response);
     uint64_t first_index = response->index;
-    for (;;) {
-        visit(response->json, data);
-        const char *cursor = json_string(response->json, "next_cursor");
-        if (cursor == NULL) break;
-        g_autofree char *place = url_encode(cursor);
-        g_string_truncate(query, common_size);
-        g_string_append_printf(query, "&cursor=%s", place);
-        if (!api_get(api, query->str, response)) return false;
-    }
-    response->index = first_index;
-    return true;
-}
-
-struct merge {
-    const char *key;
-    bool (*keep)(const cJSON *item);
-    cJSON *items;
-};
-
-static void merge_page(cJSON *page, void *data)
-{
-    struct merge *merge = data;
-    cJSON *items = json_member(page, merge->key);
-    while (cJSON_GetArrayItem(items, 0) != NULL) {
-        cJSON *item = cJSON_DetachItemFromArray(items, 0);
-        if (merge->keep == NULL || merge->keep(item)) cJSON_AddItemToArray(merge->items, item);
-        else cJSON_Delete(item);
+    for (size_t count = 1;; count++) {
+        if (!visit_page(response, query, visit, data)) return 0;
+        const char *cursor = page_cursor(response->json);
+        if (cursor == NULL) {
+            response->index = first_index;
+            return count;
+        }
+        g_autofree char *encoded = url_encode(cursor);
+        g_string_truncate(path, common_size);
+        g_string_append_printf(path, "&cursor=%s", encoded);
+        api_get(api, path->str, response);
     }
 }
 
-bool pages_get_under(struct api *api, const char *path, const char *key,
-                     bool (*keep)(const cJSON *item), struct api_response *response)
+static void collect(void *item, cJSON *json, void *items)
 {
-    g_autoptr(cJSON) items = cJSON_CreateArray();
-    struct merge merge = {key, keep, items};
-    if (!pages_each(api, path, 0, 0, merge_page, &merge, response)) return false;
-    if (json_member(response->json, key) == NULL) return true;
-    cJSON_ReplaceItemInObjectCaseSensitive(response->json, key, g_steal_pointer(&items));
-    g_free(response->body);
-    response->body = cJSON_PrintUnformatted(response->json);
-    response->size = strlen(response->body);
-    return true;
+    (void)json;
+    g_ptr_array_add(items, item);
 }
 
-bool pages_get(struct api *api, const char *path, struct api_response *response)
+GPtrArray *pages_get(struct api *api, const char *path, const ProtobufCMessageDescriptor *type,
+                     struct api_response *response)
 {
-    return pages_get_under(api, path, "items", NULL, response);
+    g_autoptr(GPtrArray) items = g_ptr_array_new_with_free_func(message_free);
+    const struct pages_query query = {.path = path, .type = type};
+    if (pages_each(api, &query, collect, items, response) == 0) return NULL;
+    return g_steal_pointer(&items);
+}
+
+GPtrArray *page_decode(struct api_response *response, const ProtobufCMessageDescriptor *type)
+{
+    g_autoptr(GPtrArray) items = g_ptr_array_new_with_free_func(message_free);
+    const struct pages_query query = {.type = type};
+    if (!visit_page(response, &query, collect, items)) return NULL;
+    return g_steal_pointer(&items);
 }

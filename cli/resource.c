@@ -1,33 +1,32 @@
 #include "cli/resource.h"
 #include "cli/command.h"
-#include "lib/model/advice.h"
+#include "cli/pages.h"
 #include <string.h>
 
-int resource_identify(struct api *api, const char *text, bool stale, cJSON **meaning)
+int resource_identify(struct api *api, const char *text, bool stale, Brood__Selection **meaning)
 {
     g_auto(api_response) response = {0};
-    if (api_read(api, stale ? "/v1/resolve?stale&about={}" : "/v1/resolve?about={}", text,
-                 &response)) {
-        *meaning = g_steal_pointer(&response.json);
-        return EXIT_DONE;
-    }
+    const char *pattern = stale ? "/v1/resolve?stale&about={}" : "/v1/resolve?about={}";
+    *meaning = api_fetch(api, pattern, text, &brood__selection__descriptor, &response);
+    if (*meaning != NULL) return EXIT_DONE;
     if (response.status != 404 || strchr(text, '/') != NULL) return api_fail(&response);
-    *meaning = cJSON_CreateObject();
-    cJSON_AddStringToObject(*meaning, "kind", "child");
-    cJSON_AddStringToObject(*meaning, "name", text);
+    *meaning = message_new(&brood__selection__descriptor);
+    (*meaning)->kind = BROOD__SELECTION__KIND__CHILD;
+    (*meaning)->name = g_strdup(text);
     return EXIT_DONE;
 }
 
-bool resource_is_workload(const cJSON *meaning)
+bool resource_is_workload(const Brood__Selection *meaning)
 {
-    return json_is(meaning, "kind", "service") || json_is(meaning, "kind", "child");
+    return meaning->kind == BROOD__SELECTION__KIND__SERVICE ||
+           meaning->kind == BROOD__SELECTION__KIND__CHILD;
 }
 
 int resource_strip_kind(struct api *api, const char **name)
 {
     const char *slash = strchr(*name, '/');
     if (slash == NULL) return EXIT_DONE;
-    g_autoptr(cJSON) meaning = NULL;
+    message_autofree Brood__Selection *meaning = NULL;
     int exit_code = resource_identify(api, *name, false, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
     if (!resource_is_workload(meaning))
@@ -38,24 +37,32 @@ int resource_strip_kind(struct api *api, const char **name)
 
 void resource_clear(struct resource *resource)
 {
-    g_clear_pointer(&resource->service, cJSON_Delete);
-    g_clear_pointer(&resource->single, cJSON_Delete);
+    g_clear_pointer(&resource->service, message_free);
+    g_clear_pointer(&resource->single, message_free);
+    g_clear_pointer(&resource->child, message_free);
+}
+
+static int read_workload(struct api *api, struct resource *resource, struct api_response *response)
+{
+    resource_clear(resource);
+    int exit_code = resource_strip_kind(api, &resource->name);
+    if (exit_code != EXIT_DONE) return exit_code;
+    Brood__Service *workload =
+        api_fetch(api, "/v1/services/{}", resource->name, &brood__service__descriptor, response);
+    if (response->status == 404) return EXIT_DONE;
+    if (workload == NULL) return api_fail(response);
+    if (workload->single) resource->single = workload;
+    else resource->service = workload;
+    return EXIT_DONE;
 }
 
 int resource_resolve(struct api *api, struct resource *resource)
 {
     g_auto(api_response) response = {0};
-    resource_clear(resource);
-    int exit_code = resource_strip_kind(api, &resource->name);
-    if (exit_code != EXIT_DONE) return exit_code;
-    if (!api_read(api, "/v1/services/{}", resource->name, &response))
-        return response.status == 404 ? EXIT_DONE : api_fail(&response);
-    if (json_true(response.json, "single")) resource->single = g_steal_pointer(&response.json);
-    else resource->service = g_steal_pointer(&response.json);
-    return EXIT_DONE;
+    return read_workload(api, resource, &response);
 }
 
-const cJSON *resource_workload(const struct resource *resource)
+const Brood__Service *resource_workload(const struct resource *resource)
 {
     return resource->service != NULL ? resource->service : resource->single;
 }
@@ -68,50 +75,22 @@ char *resource_path(const struct resource *resource, const char *suffix)
 
 int resource_get(struct api *api, struct resource *resource, struct api_response *response)
 {
-    resource_clear(resource);
-    int exit_code = resource_strip_kind(api, &resource->name);
-    if (exit_code != EXIT_DONE) return exit_code;
-    if (!api_read(api, "/v1/services/{}", resource->name, response)) {
-        if (response->status != 404) return api_fail(response);
-    } else if (!json_true(response->json, "single")) {
-        resource->service = cJSON_Duplicate(response->json, true);
-        return EXIT_DONE;
-    }
-    g_autofree char *path = resource_path(resource, "");
-    return api_get(api, path, response) ? EXIT_DONE : api_fail(response);
+    int exit_code = read_workload(api, resource, response);
+    if (exit_code != EXIT_DONE || resource->service != NULL) return exit_code;
+    resource->child =
+        api_fetch(api, "/v1/children/{}", resource->name, &brood__child__descriptor, response);
+    if (resource->child == NULL) return api_fail(response);
+    return EXIT_DONE;
 }
 
-char *resource_replicas_path(const struct resource *resource)
+const Brood__ChildSpec *resource_spec(const struct resource *resource)
 {
-    return api_path("/v1/children?service=", resource->name, "");
+    return resource->service != NULL ? resource->service->spec : resource->child->spec;
 }
 
-const char *replica_service(const cJSON *child)
+GPtrArray *resource_get_replicas(struct api *api, const struct resource *resource,
+                                 struct api_response *response)
 {
-    return json_string(json_member(child, "spec"), "service");
-}
-
-/* The fields that lib/model/advice.h reads. The name is borrowed. */
-static Brood__Service mixed_service_of(const cJSON *json)
-{
-    Brood__Service service = BROOD__SERVICE__INIT;
-    service.name = (char *)json_string_or_empty(json, "name");
-    service.revision = (uint64_t)json_number(json, "revision");
-    service.count = (uint32_t)json_number(json, "count");
-    service.replicas = (uint32_t)json_number(json, "replicas");
-    service.outdated = (uint32_t)json_number(json, "outdated");
-    service.per_node = json_true(json, "per_node");
-    return service;
-}
-
-char *service_mixed_detail(const cJSON *service)
-{
-    Brood__Service message = mixed_service_of(service);
-    return advice_describe_mixed_service(&message);
-}
-
-char *service_mixed_advice(const cJSON *service)
-{
-    Brood__Service message = mixed_service_of(service);
-    return advice_for_mixed_service(&message);
+    g_autofree char *path = api_path("/v1/children?service=", resource->name, "");
+    return pages_get(api, path, &brood__child__descriptor, response);
 }

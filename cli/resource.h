@@ -14,12 +14,12 @@
     "Write KIND/NAME, such as node/db, to select one kind."
 
 /* Asks the server what `text` means, and sets `*meaning` to the response of GET /v1/resolve, for
- * cJSON_Delete. An unknown name is taken as a child's, because a removed child can still have
+ * message_free. An unknown name is taken as a child's, because a removed child can still have
  * output or be restored. With `stale`, no leader is needed. Returns the exit code; an error has
  * been printed. */
-int resource_identify(struct api *api, const char *text, bool stale, cJSON **meaning);
+int resource_identify(struct api *api, const char *text, bool stale, Brood__Selection **meaning);
 /* Pure. Whether that response describes a service or a child. */
-bool resource_is_workload(const cJSON *meaning);
+bool resource_is_workload(const Brood__Selection *meaning);
 
 /* If `*name` has the form KIND/NAME, checks that it means a service or a child, and advances it to
  * NAME. Returns the exit code; an error has been printed. */
@@ -27,8 +27,10 @@ int resource_strip_kind(struct api *api, const char **name);
 
 struct resource {
     const char *name; /* borrowed */
-    cJSON *service;   /* as it was when the name was resolved; NULL: the name is not a service's */
-    cJSON *single;    /* the same for a workload without a count */
+    /* As it was when the name was resolved, or NULL if the name is not that of a service. */
+    Brood__Service *service;
+    Brood__Service *single; /* the same for a workload without a count */
+    Brood__Child *child;    /* set by resource_get */
 };
 void resource_clear(struct resource *resource);
 #define resource_autoclear __attribute__((cleanup(resource_clear)))
@@ -40,18 +42,16 @@ int resource_resolve(struct api *api, struct resource *resource);
 /* "/v1/services/NAME" or "/v1/children/NAME", followed by `suffix`. For g_free. */
 char *resource_path(const struct resource *resource, const char *suffix);
 /* The workload that the resolved name means, with or without a count; or NULL. Borrowed. */
-const cJSON *resource_workload(const struct resource *resource);
-/* Resolves the name, and gets the service or the child. Returns the exit code, as above. */
+const Brood__Service *resource_workload(const struct resource *resource);
+/* Resolves the name, and sets either `resource->service` or `resource->child`. `response` is the
+ * one that it was decoded from. Returns the exit code, as above. */
 int resource_get(struct api *api, struct resource *resource, struct api_response *response);
 
-/* The path of the list of a service's replicas, for pages_get. For g_free. */
-char *resource_replicas_path(const struct resource *resource);
+/* The spec of what resource_get has found. Borrowed. */
+const Brood__ChildSpec *resource_spec(const struct resource *resource);
 
-/* Pure. The name of the service that a child belongs to, or NULL. Borrowed. */
-const char *replica_service(const cJSON *child);
-/* Pure. For a service that is left on mixed revisions or with surplus replicas: what is wrong, and
- * the commands that repair it. For g_free. */
-char *service_mixed_detail(const cJSON *service);
-char *service_mixed_advice(const cJSON *service);
+/* Returns the replicas of a service as messages of type Child; see pages_get. */
+GPtrArray *resource_get_replicas(struct api *api, const struct resource *resource,
+                                 struct api_response *response);
 
 #endif

@@ -56,108 +56,93 @@ int rollout_body_new(cJSON **body)
     return EXIT_DONE;
 }
 
-/* ---------------------------------------------------------------- deployments */
+/* ---------------------------------------------------------------- rollouts */
 
-bool is_deployment_id(const char *word)
+bool is_rollout_id(const char *word)
 {
     return g_str_has_prefix(word, "d-") &&
            g_ascii_string_to_unsigned(word + 2, 10, 0, G_MAXUINT64, NULL, NULL);
 }
 
-void rollout_print_for_scripts(const cJSON *deployment)
+void rollout_print_for_scripts(const char *id, const cJSON *json)
 {
-    if (deployment == NULL) return;
-    if (global_options.output == OUTPUT_JSON) show_json(deployment);
-    if (global_options.output == OUTPUT_NAME) puts(json_string_or_empty(deployment, "id"));
+    if (json == NULL) return;
+    if (global_options.output == OUTPUT_JSON) show_json(json);
+    if (global_options.output == OUTPUT_NAME) puts(id);
 }
 
-static enum goal goal_of(const char *action)
+/* Prints the state of a rollout that is not waited for. The change has been accepted, so a failure
+ * to read its state is not an error. */
+static void print_state(const char *id, struct api_response *response)
 {
-    return strcmp(action, "/rollback") == 0 ? GOAL_ROLLED_BACK : GOAL_DEPLOYED;
+    message_autofree Brood__Rollout *rollout = api_decode(response, &brood__rollout__descriptor);
+    if (rollout != NULL) {
+        if (output_is_for_people()) printf("%s: %s\n", id, rollout_state(rollout));
+        rollout_print_for_scripts(id, response->json);
+        return;
+    }
+    g_autoptr(cJSON) json = cJSON_CreateObject();
+    cJSON_AddStringToObject(json, "id", id);
+    if (output_is_for_people()) printf("%s: accepted\n", id);
+    rollout_print_for_scripts(id, json);
 }
 
-/* `deployments` is an array of them as they were after the request. Unless it `waits`, only prints
- * that state. */
-static int follow(struct api *api, const cJSON *deployments, enum goal goal, bool waits,
-                  const char *service)
+/* Waits for each of the NULL-terminated `ids`. */
+static int follow(struct api *api, char **ids, enum goal goal, const char *service)
 {
     int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
-    g_autoptr(GString) ids = g_string_new(NULL);
-    JSON_EACH (begun, deployments) {
-        const char *id = json_string_or_empty(begun, "id");
-        g_string_append_printf(ids, "%s%s", ids->len > 0 ? " " : "", id);
-        if (waits) continue;
-        if (output_is_for_people()) printf("%s: %s\n", id, rollout_state(begun));
-        rollout_print_for_scripts(begun);
-    }
-    if (!waits) return EXIT_DONE;
-    int worst = EXIT_DONE;
-    rollout_catch_interrupts(ids->str);
+    g_autofree char *all = g_strjoinv(" ", ids);
+    rollout_catch_interrupts(all);
     api_learn_servers(api);
-    JSON_EACH (begun, deployments) {
-        if (worst == EXIT_NO_SERVER) break;
-        struct wait wait = {.goal = goal,
-                            .name = service,
-                            .deployment = json_string_or_empty(begun, "id"),
-                            .deadline_ms = deadline_ms};
+    int worst = EXIT_DONE;
+    for (char **id = ids; *id != NULL && worst != EXIT_NO_SERVER; id++) {
+        struct wait wait = {
+            .goal = goal, .name = service, .rollout = *id, .deadline_ms = deadline_ms};
         g_autoptr(cJSON) report = cJSON_CreateObject();
         worst = exit_code_worse(worst, rollout_await(api, wait, report));
-        rollout_print_for_scripts(json_member(report, "result"));
+        rollout_print_for_scripts(*id, json_member(report, "result"));
     }
     return worst;
 }
 
 int rollout_watch(struct api *api, char **ids)
 {
-    g_autoptr(cJSON) deployments = cJSON_CreateArray();
-    for (; *ids != NULL; ids++) {
-        cJSON *deployment = cJSON_CreateObject();
-        cJSON_AddStringToObject(deployment, "id", *ids);
-        cJSON_AddItemToArray(deployments, deployment);
-    }
-    return follow(api, deployments, GOAL_DEPLOYED, true, NULL);
+    return follow(api, ids, GOAL_DEPLOYED, NULL);
 }
 
-int rollout_steer(struct api *api, char **ids, const char *action, const cJSON *body, bool waits)
+int rollout_steer(struct api *api, char **ids, const char *action, bool waits)
 {
-    g_autoptr(cJSON) deployments = cJSON_CreateArray();
-    g_autofree char *text = body != NULL ? cJSON_PrintUnformatted(body) : NULL;
-    for (; *ids != NULL; ids++) {
-        g_autofree char *path = api_path("/v1/deployments/", *ids, action);
+    for (char **id = ids; *id != NULL; id++) {
+        g_autofree char *path = api_path("/v1/rollouts/", *id, action);
         g_auto(api_response) response = {0};
-        struct api_request request = {.method = "POST", .path = path, .body = text};
+        struct api_request request = {.method = "POST", .path = path};
         if (!api_send(api, &request, &response)) return api_fail(&response);
-        const char *id = json_string_or_empty(response.json, "id");
-        if (output_is_for_people() && strcmp(id, *ids) != 0) printf("%s rolls back %s\n", id, *ids);
-        cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
+        if (!waits) print_state(*id, &response);
     }
-    return follow(api, deployments, goal_of(action), waits, NULL);
+    if (!waits) return EXIT_DONE;
+    return rollout_watch(api, ids);
 }
 
 /* ---------------------------------------------------------------- services */
 
 static int follow_id(struct api *api, const char *id, enum goal goal, const char *service)
 {
-    g_autoptr(cJSON) deployments = cJSON_CreateArray();
-    g_auto(api_response) response = {.json = cJSON_CreateObject()};
-    g_autofree char *path = api_path("/v1/deployments/", id, "");
-    cJSON_AddStringToObject(response.json, "id", id);
-    if (wait_options.no_wait) wait_refresh(api, path, &response);
-    cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
-    return follow(api, deployments, goal, !wait_options.no_wait, service);
+    char *ids[] = {(char *)id, NULL};
+    if (!wait_options.no_wait) return follow(api, ids, goal, service);
+    g_auto(api_response) response = {0};
+    api_read(api, "/v1/rollouts/{}", id, &response);
+    print_state(id, &response);
+    return EXIT_DONE;
 }
 
-int rollout_roll_back_release(struct api *api, const cJSON *body)
+int rollout_follow_rollback(struct api *api, const char *id)
 {
-    g_autofree char *text = cJSON_PrintUnformatted(body);
-    g_auto(api_response) response = {0};
-    struct api_request request = {.method = "POST", .path = "/v1/rollback", .body = text};
-    if (!api_send(api, &request, &response)) return api_fail(&response);
-    const char *id = json_string_or_empty(response.json, "id");
-    const char *undone = json_string(response.json, "rollback_of"), *to = json_string(body, "to");
-    if (output_is_for_people() && undone != NULL) printf("%s rolls back %s\n", id, undone);
-    if (output_is_for_people() && to != NULL) printf("%s restores the release of %s\n", id, to);
     return follow_id(api, id, GOAL_ROLLED_BACK, NULL);
+}
+
+int rollout_follow(struct api *api, const char *id)
+{
+    return follow_id(api, id, GOAL_DEPLOYED, NULL);
 }
 
 int rollout_change(struct api *api, struct resource *resource, const char *method,
@@ -167,23 +152,29 @@ int rollout_change(struct api *api, struct resource *resource, const char *metho
                     *text = cJSON_PrintUnformatted(body);
     g_auto(api_response) response = {0};
     struct api_request request = {.method = method, .path = path, .body = text};
-    if (!api_send(api, &request, &response)) return api_fail(&response);
-    const char *id = json_string(response.json, "deployment");
+    api_send(api, &request, &response);
+    message_autofree Brood__ActionResponse *change =
+        api_decode(&response, &brood__action_response__descriptor);
+    if (change == NULL) return api_fail(&response);
+    const char *id = change->rollout;
+    const Brood__Service *workload = resource_workload(resource);
     /* What is asked for may be under way already, for example because a command is repeated. */
-    if (id == NULL) id = json_string(resource_workload(resource), "deployment");
-    struct wait wait = {.goal = goal_of(suffix),
+    if (id == NULL && workload != NULL) id = workload->rollout;
+    struct wait wait = {.goal = GOAL_DEPLOYED,
                         .name = resource->name,
                         .since = response.index,
                         .deadline_ms = wait_deadline(wait_options.timeout_ms)};
     int exit_code = EXIT_DONE;
     if (id != NULL) exit_code = follow_id(api, id, wait.goal, wait.name);
-    else if (output_is_for_people()) printf("%s: unchanged\n", resource->name);
+    else if (output_is_for_people())
+        printf("%s: %s\n", resource->name,
+               g_strcmp0(change->action, "none") == 0 ? "unchanged" : "updated");
     else if (global_options.output == OUTPUT_JSON) show_json(response.json);
     if (!exit_code_is_reached(exit_code) || wait_options.no_wait) return exit_code;
     exit_code = exit_code_worse(exit_code, wait_await(api, &wait));
-    g_autofree char *service = api_path("/v1/services/", resource->name, "");
-    if (exit_code_is_reached(exit_code) && output_is_for_people() &&
-        api_get(api, service, &response))
-        show_service_line(response.json);
+    if (!exit_code_is_reached(exit_code) || !output_is_for_people()) return exit_code;
+    message_autofree Brood__Service *service =
+        api_fetch(api, "/v1/services/{}", resource->name, &brood__service__descriptor, &response);
+    if (service != NULL) show_service_line(service);
     return exit_code;
 }

@@ -4,6 +4,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/small_file.h"
+#include "lib/base/random.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include <stdio.h>
@@ -13,11 +14,11 @@
 /* An empty secret is rejected: it nearly always comes from an unset pipeline variable. */
 static char *checked_copy(const char *text, size_t size, const char *source, GError **error)
 {
-    const char *why = size == 0                 ? "is empty or not set"
-                      : size > LIMIT_EXEC_BYTES ? "is too large"
-                      : !g_utf8_validate(text, (gssize)size, NULL)
-                          ? "is not valid UTF-8; encode it with base64"
-                          : NULL;
+    const char *why = NULL;
+    if (size == 0) why = "is empty or not set";
+    else if (size > LIMIT_EXEC_BYTES) why = "is too large";
+    else if (!g_utf8_validate(text, (gssize)size, NULL))
+        why = "is not valid UTF-8; encode it with base64";
     if (why == NULL) return g_strndup(text, size);
     error_set(error, ERROR_INVALID, "%s %s", source, why);
     return NULL;
@@ -26,10 +27,13 @@ static char *checked_copy(const char *text, size_t size, const char *source, GEr
 char *secret_read_file(const char *path, GError **error)
 {
     bool is_input = strcmp(path, "-") == 0;
-    FILE *file = is_input ? stdin : fopen(path, "re");
+    FILE *file = stdin;
+    if (!is_input) file = fopen(path, "re");
     g_autofree char *text = g_malloc(LIMIT_EXEC_BYTES + 2);
-    size_t size = file != NULL ? fread(text, 1, LIMIT_EXEC_BYTES + 2, file) : 0;
-    bool read = (file != NULL && !ferror(file)) || fail_errno(error, "read", path);
+    size_t size = 0;
+    if (file != NULL) size = fread(text, 1, LIMIT_EXEC_BYTES + 2, file);
+    bool read = file != NULL && !ferror(file);
+    if (!read) fail_errno(error, "read", path);
     if (file != NULL && !is_input) fclose(file);
     if (!read) return NULL;
     if (size > 0 && memchr(text, '\n', size) == text + size - 1)
@@ -54,12 +58,8 @@ char *secret_read_variable(const char *name, GError **error)
 
 char *secret_generate_key(GError **error)
 {
-    uint8_t random[32];
-    if (getentropy(random, sizeof random) != 0) {
-        fail_errno(error, "get random bytes from", "getentropy");
-        return NULL;
-    }
-    g_autofree char *key = g_base64_encode(random, sizeof random);
+    g_autofree char *key = random_key_new(error);
+    if (key == NULL) return NULL;
     return g_strconcat(key, "\n", NULL);
 }
 
@@ -81,33 +81,41 @@ bool secret_read_keys(const char *path, struct secret_keys **keys)
     return false;
 }
 
-static char *read_beside(const char *file, const char *path, GError **error)
+/* `source` is the member "from_env" or "from_file". */
+static char *read_source(const cJSON *source, const char *file, GError **error)
 {
-    g_autofree char *resolved = manifest_file_resolve(file, path);
+    if (strcmp(source->string, "from_env") == 0)
+        return secret_read_variable(source->valuestring, error);
+    g_autofree char *resolved = manifest_file_resolve(file, source->valuestring);
     return secret_read_file(resolved, error);
 }
 
-bool spec_read_secrets(cJSON *spec, const char *file, GError **error)
+/* Returns NULL also if the secret has other members than a name, which validation then reports. */
+static cJSON *find_source(const cJSON *secret)
+{
+    int members = json_member(secret, "name") != NULL ? 2 : 1;
+    if (cJSON_GetArraySize(secret) != members) return NULL;
+    cJSON *source = json_member(secret, "from_env") ?: json_member(secret, "from_file");
+    return cJSON_IsString(source) ? source : NULL;
+}
+
+bool spec_read_secrets(cJSON *spec, const char *file, enum secret_values wanted, GError **error)
 {
     cJSON *secrets = json_member(spec, "secrets");
     if (!cJSON_IsObject(secrets)) return true;
-    for (cJSON *item = secrets->child, *next; item != NULL; item = next) {
-        const char *variable = json_string(item, "from_env"),
-                   *path = json_string(item, "from_file");
-        next = item->next;
-        if (cJSON_GetArraySize(item) != 1 || (variable == NULL && path == NULL)) continue;
-        if (file == NULL) {
-            cJSON_ReplaceItemInObjectCaseSensitive(secrets, item->string,
-                                                   cJSON_Parse("{\"set\":true}"));
-            continue;
-        }
-        g_autofree char *value = variable != NULL ? secret_read_variable(variable, error)
-                                                  : read_beside(file, path, error);
-        if (value == NULL) {
-            g_prefix_error(error, "secret '%s': ", item->string);
+    JSON_EACH (secret, secrets) {
+        cJSON *source = find_source(secret);
+        if (source == NULL) continue;
+        g_autofree char *value = NULL;
+        if (wanted != SECRET_VALUES_NONE)
+            value = read_source(source, file, wanted == SECRET_VALUES_ALL ? error : NULL);
+        if (value == NULL && wanted == SECRET_VALUES_ALL) {
+            g_prefix_error(error, "secret '%s': ", secret->string);
             return false;
         }
-        cJSON_ReplaceItemInObjectCaseSensitive(secrets, item->string, cJSON_CreateString(value));
+        cJSON_Delete(cJSON_DetachItemViaPointer(secret, source));
+        if (value != NULL) cJSON_AddStringToObject(secret, "value", value);
+        else cJSON_AddTrueToObject(secret, wanted == SECRET_VALUES_NONE ? "set" : "withheld");
     }
     return true;
 }

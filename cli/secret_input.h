@@ -24,9 +24,16 @@ char *secret_ask(const char *prompt, const char *path, GError **error);
 /* The value of an environment variable, under the same conditions. */
 char *secret_read_variable(const char *name, GError **error);
 
-/* Replaces {"from_env": VARIABLE} and {"from_file": PATH} among a spec's secrets by their values. A
- * relative PATH is resolved against the directory of `file`, which the spec is from. With `file`
- * NULL nothing is read, and they become {"set": true}. */
-bool spec_read_secrets(cJSON *spec, const char *file, GError **error);
+/* Which values of a manifest's secrets a command reads. */
+enum secret_values {
+    SECRET_VALUES_NONE,      /* the manifest is not sent to a server */
+    SECRET_VALUES_AVAILABLE, /* for a plan: a value that cannot be read is marked as withheld */
+    SECRET_VALUES_ALL,
+};
+
+/* Replaces "from_env" and "from_file" among a spec's secrets by their values. A relative path is
+ * resolved against the directory of `file`, which the spec is from. Only SECRET_VALUES_ALL can
+ * fail. */
+bool spec_read_secrets(cJSON *spec, const char *file, enum secret_values wanted, GError **error);
 
 #endif

@@ -34,7 +34,8 @@ bool token_find(char **secret, char **path)
     if (global_options.token != NULL) return token_parse(global_options.token, "--token", secret);
     if (file == NULL && text != NULL) return token_parse(text, "BROOD_TOKEN", secret);
     *path = g_strdup(file != NULL ? file : command_setting(NULL, "BROOD_TOKEN_FILE"));
-    return *path == NULL || token_read_file(*path, true, secret);
+    if (*path == NULL) return true;
+    return token_read_file(*path, true, secret);
 }
 
 char *token_reread(const char *path)
@@ -51,8 +52,10 @@ char *token_generate(const char *path)
     g_autoptr(GError) error = NULL;
     g_autofree char *secret = random_secret_new(&error);
     g_autofree char *line = secret != NULL ? g_strconcat(secret, "\n", NULL) : NULL;
-    if (line != NULL && (path == NULL || new_file_replace(path, line, strlen(line), &error)))
-        return g_steal_pointer(&secret);
+    if (line != NULL) {
+        if (path == NULL) return g_steal_pointer(&secret);
+        if (new_file_replace(path, line, strlen(line), &error)) return g_steal_pointer(&secret);
+    }
     command_fail(EXIT_FAILED, "cannot create a token: %s", error->message);
     return NULL;
 }

@@ -27,11 +27,21 @@ static bool open_pair(const Brood__Authority *authority, const struct secret_key
     return tls_pair_import(authority->certificate, key, pair, error);
 }
 
-/* Earlier cross-certificates are not kept: GnuTLS 3.7 rejects a chain that continues for more than
- * one certificate beyond the CA that the verifier trusts. */
-static bool inherit(Brood__Authority *next, const struct tls_pair *next_pair,
-                    const Brood__Authority *previous, const struct secret_keys *keys,
-                    GError **error)
+static void extend_lineage(Brood__Authority *next, const Brood__Authority *previous)
+{
+    size_t kept = MIN(previous->n_lineage, TLS_LINEAGE_MAX - 1);
+    next->n_lineage = kept + 1;
+    next->lineage = g_new(char *, next->n_lineage);
+    for (size_t i = 0; i < kept; i++)
+        next->lineage[i] = g_strdup(previous->lineage[previous->n_lineage - kept + i]);
+    next->lineage[kept] = g_strdup(next->predecessor->cross_certificate);
+}
+
+/* Only the newest cross-certificate is sent in handshakes: GnuTLS 3.7 rejects a chain that
+ * continues for more than one certificate beyond the CA that the verifier trusts. */
+static bool link_to_predecessor(Brood__Authority *next, const struct tls_pair *next_pair,
+                                const Brood__Authority *previous, const struct secret_keys *keys,
+                                GError **error)
 {
     g_auto(tls_pair) pair = {0};
     if (!open_pair(previous, keys, &pair, error)) return false;
@@ -42,7 +52,9 @@ static bool inherit(Brood__Authority *next, const struct tls_pair *next_pair,
     next->predecessor = last;
     next->version = previous->version + 1;
     next->lifetime_ms = previous->lifetime_ms;
-    return last->cross_certificate != NULL;
+    if (last->cross_certificate == NULL) return false;
+    extend_lineage(next, previous);
+    return true;
 }
 
 Brood__Authority *authority_new(const Brood__Authority *previous, const struct secret_keys *keys,
@@ -53,11 +65,9 @@ Brood__Authority *authority_new(const Brood__Authority *previous, const struct s
     message_autofree Brood__Authority *made = message_new(&brood__authority__descriptor);
     made->version = 1;
     made->lifetime_ms = LIMIT_CERTIFICATE_DEFAULT_MS;
-    if (!tls_issue_authority(LIMIT_AUTHORITY_MS / 1000, &pair, error) ||
-        !tls_pair_export(&pair, &made->certificate, &key, error) ||
-        (previous != NULL && !inherit(made, &pair, previous, keys, error))) {
-        return NULL;
-    }
+    if (!tls_issue_authority(LIMIT_AUTHORITY_MS / 1000, &pair, error)) return NULL;
+    if (!tls_pair_export(&pair, &made->certificate, &key, error)) return NULL;
+    if (previous != NULL && !link_to_predecessor(made, &pair, previous, keys, error)) return NULL;
     made->first_version = made->version;
     made->fingerprint = tls_fingerprint(made->certificate);
     made->expires_at = (uint64_t)gnutls_x509_crt_get_expiration_time(pair.certificate) * 1000;
@@ -78,6 +88,9 @@ char *authority_sign(const Brood__Authority *authority, const struct secret_keys
     struct tls_subject complete = *subject;
     complete.authority_version = authority->version;
     if (complete.lifetime_s == 0) complete.lifetime_s = authority->lifetime_ms / 1000;
+    /* A server has the CA's key, so an earlier expiry would not restrict it. It would only cut off
+     * machines whose clocks differ from the issuer's. */
+    if (subject->role == TLS_SERVER) complete.lifetime_s = TLS_LIFETIME_OF_AUTHORITY;
     if (!open_pair(authority, keys, &pair, error)) return NULL;
     g_autofree char *certificate = tls_issue_for_key(&pair, &complete, public_key, error);
     if (certificate == NULL) return NULL;

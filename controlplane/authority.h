@@ -1,5 +1,5 @@
 /* authority.h — creates the cluster's certificate authority, and signs with it. Its key is in plain
- * text only during these calls. Any thread. See docs/decisions/0071-certificate-authority.md. */
+ * text only during these calls. Any thread. See docs/design/security.md. */
 #ifndef BROOD_CONTROLPLANE_AUTHORITY_H
 #define BROOD_CONTROLPLANE_AUTHORITY_H
 
@@ -14,7 +14,8 @@ Brood__Authority *authority_new(const Brood__Authority *previous, const struct s
                                 GError **error);
 
 /* Issues a certificate for `public_key` (see tls_request_public_key). If the subject's lifetime is
- * 0, the cluster's is used. Returns it in PEM, followed by any cross-certificate, for g_free.
+ * 0, the cluster's is used. A server's certificate lasts as long as the CA.
+ * Returns it in PEM, followed by any cross-certificate, for g_free.
  * errors  `keys` (may be NULL) cannot open the CA's key, or the CA has expired */
 char *authority_sign(const Brood__Authority *authority, const struct secret_keys *keys,
                      const struct tls_subject *subject, const char *public_key, GError **error);

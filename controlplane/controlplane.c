@@ -17,13 +17,13 @@ static void trace_event(const struct event *event)
 {
     if (event->topic == BROOD__EVENT__TOPIC__NODE) {
         const char *state = json_enum_name(&brood__node_state__descriptor, event->state);
-        trace_note(TRACE_LEASE, "%s %s event=%s index=%" PRIu64, event->name,
-                   state != NULL ? state : "-", event->type, event->index);
+        trace_record(TRACE_LEASE, "%s %s event=%s index=%" PRIu64, event->name,
+                     state != NULL ? state : "-", event->type, event->index);
     } else if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
         const char *state = json_enum_name(&brood__child_state__descriptor, event->state);
-        trace_note(TRACE_CHILD, "%s %s event=%s node=%s epoch=%" PRIu64 " index=%" PRIu64,
-                   event->name, state != NULL ? state : "-", event->type,
-                   event->node != NULL ? event->node : "-", event->epoch, event->index);
+        trace_record(TRACE_CHILD, "%s %s event=%s node=%s epoch=%" PRIu64 " index=%" PRIu64,
+                     event->name, state != NULL ? state : "-", event->type,
+                     event->node != NULL ? event->node : "-", event->epoch, event->index);
     }
 }
 
@@ -47,9 +47,9 @@ static void trace_role(const struct raft_node *node)
                                         [RAFT_NODE_CANDIDATE] = "candidate",
                                         [RAFT_NODE_LEADER] = "leader",
                                         [RAFT_NODE_FAILED] = "failed"};
-    trace_note(TRACE_SERVER, "%s term=%" PRIu64 " leader=%" PRIu64 " raft_index=%" PRIu64,
-               roles[raft_node_role(node)], raft_node_term(node), raft_node_leader(node, NULL, 0),
-               raft_node_commit_raft_index(node));
+    trace_record(TRACE_SERVER, "%s term=%" PRIu64 " leader=%" PRIu64 " raft_index=%" PRIu64,
+                 roles[raft_node_role(node)], raft_node_term(node), raft_node_leader(node, NULL, 0),
+                 raft_node_commit_raft_index(node));
 }
 
 /* In each turn of the loop, before it waits. */
@@ -153,7 +153,7 @@ static void on_restored(void *data)
     struct controlplane *plane = data;
     plane->changed = true;
     plane->traced = 0;
-    trace_note(TRACE_SERVER, "snapshot loaded");
+    trace_record(TRACE_SERVER, "snapshot loaded");
     shared_state_follow_time(plane->state, false);
     leader_loop_restored(plane->leader);
 }
@@ -190,6 +190,7 @@ struct controlplane *controlplane_open(uv_loop_t *loop, const struct controlplan
     g_assert(options->server_id != 0 && options->recovered != NULL);
     struct controlplane *plane = g_new0(struct controlplane, 1);
     plane->options = *options;
+    plane->era_id = ERA_UNKNOWN;
     plane->status = status_board_new(options->server_id);
     plane->state = shared_state_new();
     plane->proposals = proposals_open(loop, plane->state, plane->status, on_renewal, plane, error);
@@ -223,8 +224,9 @@ struct raft_node *controlplane_start(struct controlplane *plane,
                                           .failed = on_failed,
                                           .recovered = on_recovered};
     leader_loop_set_addresses(plane->leader, options->address, plane->options.http);
-    leader_loop_start(plane->leader, plane->options.cluster_name, plane->options.lease_ms,
-                      options->bootstrap, options->bootstrap_count);
+    leader_loop_start(plane->leader, plane->options.cluster_name, plane->options.initial_settings,
+                      plane->options.lease_ms, options->bootstrap, options->bootstrap_count);
+    plane->era_id = options->peers.era_id;
     plane->node = raft_node_open(options, &hooks, error);
     if (plane->node == NULL) return NULL;
     shared_state_attach(plane->state, plane->node);

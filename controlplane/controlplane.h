@@ -12,14 +12,17 @@
 
 struct controlplane_options {
     uint64_t server_id;
-    const char *http;              /* its advertised API address; borrowed; NULL: as in the state */
-    const char *cluster_name;      /* for a cluster that has none; borrowed; may be NULL */
-    int64_t lease_ms;              /* of a new cluster */
+    const char *http;         /* its advertised API address; borrowed; NULL: as in the state */
+    const char *cluster_name; /* for a cluster that has none; borrowed; may be NULL */
+    const Brood__ServerSettings *initial_settings; /* likewise */
+    int64_t lease_ms;                              /* of a new cluster */
     bool lease_given;              /* by the operator; warn if the cluster's lease differs */
     struct loop_watch *watch;      /* may be NULL */
     void (*recovered)(void *data); /* see raft_node_hooks */
     void *data;
 };
+
+#define ERA_UNKNOWN UINT64_MAX
 
 struct controlplane {
     struct proposals *proposals;
@@ -27,6 +30,11 @@ struct controlplane {
     struct status_board *status;
     struct leader_loop *leader;
     struct peer_reports *peer_reports;
+    /* Any thread. The era of this server, which its state may not have reached yet; ERA_UNKNOWN
+     * until it is started. */
+    _Atomic uint64_t era_id;
+    /* Any thread. A later era that another server has announced; 0: none. */
+    _Atomic uint64_t announced_era_id;
 
     /* Private. */
     struct controlplane_options options;

@@ -34,8 +34,10 @@ static int time_flush(const char *data_dir)
     g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
     uint64_t began_ms = clock_boot_ms();
     int file = open(path, O_WRONLY | O_CLOEXEC);
-    bool flushed = file >= 0 && futimens(file, NULL) == 0 && fsync(file) == 0;
-    if (file >= 0) close(file);
+    if (file < 0) return -1;
+    bool flushed = futimens(file, NULL) == 0;
+    if (flushed) flushed = fsync(file) == 0;
+    close(file);
     return flushed ? (int)(clock_boot_ms() - began_ms) : -1;
 }
 
@@ -62,7 +64,8 @@ static void measure(uv_work_t *work)
         replaced_code_find(getpid(), watch->state.replaced_file);
     }
     bool probes = watch->polls % ((watch->is_slow ? SLOW_PROBE_MS : PROBE_MS) / POLL_MS) == 0;
-    watch->state.probe_ms = probes ? time_flush(watch->data_dir) : -1;
+    watch->state.probe_ms = -1;
+    if (probes) watch->state.probe_ms = time_flush(watch->data_dir);
     struct statvfs disk;
     if (statvfs(watch->data_dir, &disk) != 0) return; /* the level stays as it was */
     struct disk_state *state = &watch->state;

@@ -3,12 +3,12 @@
 #include "controlplane/decide/commands.h"
 #include "controlplane/decide/drain_deadlines.h"
 #include "controlplane/decide/due_times.h"
+#include "controlplane/decide/lease_planner.h"
 #include "controlplane/decide/leases.h"
 #include "controlplane/decide/name_leases.h"
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/reconciler.h"
 #include "controlplane/decide/rollout_timers.h"
-#include "controlplane/decide/terms_planner.h"
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
 #include "lib/base/clock.h"
@@ -16,9 +16,11 @@
 #include "lib/base/message.h"
 #include "lib/base/random.h"
 #include "lib/base/time_zone.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
+#include "lib/model/server_settings.h"
 #include "raft_fsm/commands/key_timers.h"
 #include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/tokens.h"
 
 #define POLL_MS 100          /* between two ticks */
@@ -38,7 +40,7 @@ struct leader_loop {
     struct rebalance *rebalance;
     struct rollout_timers *rollouts;
     struct era_watch era;
-    struct terms_planner terms;
+    struct lease_planner parameters;
     bool witnesses_changing;        /* at the last tick */
     Brood__PutCluster *new_cluster; /* all but its id */
     const char *raft, *http;        /* of this server */
@@ -51,7 +53,7 @@ struct leader_loop {
     bool rebuild;            /* the work list, before the next round */
     /* Proposals of each kind; the next decision of a kind waits until all are applied. */
     unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight,
-        terms_in_flight, schedules_in_flight, keys_in_flight, deletions_in_flight;
+        parameters_in_flight, schedules_in_flight, keys_in_flight, deletions_in_flight;
     uint64_t evaluated_ms;  /* the last search for bad nodes */
     uint64_t sole_until_ms; /* until then, a node may know no other server than this one */
     uint64_t swept_ms;      /* the last sweep of unused records */
@@ -135,7 +137,7 @@ static void create_cluster(struct leader_loop *loop)
     propose(loop, command, &loop->in_flight);
 }
 
-/* Only a sole server can start at other addresses than the state has. */
+/* Followers report new addresses to the leader's API, so the leader must record its own. */
 static void record_addresses(struct leader_loop *loop, const struct state *state)
 {
     const Brood__ServerRecord *self = state_find_server(state, raft_node_id(loop->node));
@@ -155,12 +157,18 @@ static void record_addresses(struct leader_loop *loop, const struct state *state
     propose(loop, command, &loop->in_flight);
 }
 
-static void name_cluster(struct leader_loop *loop)
+/* Stores the initial name and settings in an existing cluster that has never had them. */
+static void complete_cluster(struct leader_loop *loop, const struct state *state)
 {
+    struct cluster_settings current = state_settings(state);
+    Brood__PutCluster put = BROOD__PUT_CLUSTER__INIT;
+    if (current.name == NULL) put.cluster_name = loop->new_cluster->cluster_name;
+    if (server_settings_lack(current.servers, loop->new_cluster->initial_settings))
+        put.initial_settings = loop->new_cluster->initial_settings;
+    if (put.cluster_name == NULL && put.initial_settings == NULL) return;
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
-    command->put_cluster = message_new(&brood__put_cluster__descriptor);
-    command->put_cluster->cluster_name = g_strdup(loop->new_cluster->cluster_name);
+    command->put_cluster = message_copy(&put.base);
     propose(loop, command, NULL);
 }
 
@@ -275,14 +283,14 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
         return;
     }
     if (result->grant == NULL) {
-        trace_note(TRACE_LEASE, "%s renewal refused: lease expired", node->name);
+        trace_record(TRACE_LEASE, "%s renewal refused: lease expired", node->name);
         fault_set(&result->fault, FAULT_CONFLICT, "",
                   "the node's lease expired, and its children are being moved; register again");
         return;
     }
     MESSAGE_SET(result->grant, assignments_index, state_node_wanted_index(state, node->name));
     if (node->leaving)
-        MESSAGE_SET(result->grant, may_leave, !terms_await_handover(state, node->name));
+        MESSAGE_SET(result->grant, may_leave, !parameters_await_handover(state, node->name));
     if (renewal->stragglers.any) list_revoked(state, result->grant);
     result->grant->servers = state_server_addresses(state);
     result->grant->n_servers = g_strv_length(result->grant->servers);
@@ -290,7 +298,7 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
 
 /* A new leader cannot know what the former one granted last, so it treats every lease as granted
  * now. */
-static void hold_off(struct leader_loop *loop)
+static void assume_leases(struct leader_loop *loop)
 {
     lock_leases(loop);
     EACH_NODE (node, shared_state_peek(loop->state), NULL) {
@@ -301,30 +309,32 @@ static void hold_off(struct leader_loop *loop)
 }
 
 /* When a change of the witnesses has ended. */
-static void log_witnesses(struct leader_loop *loop, const Brood__LeaseTerms *terms)
+static void log_witnesses(struct leader_loop *loop, const Brood__LeaseParameters *parameters)
 {
     bool was_changing = loop->witnesses_changing;
-    loop->witnesses_changing = terms->next_witnesses != NULL;
+    loop->witnesses_changing = parameters->next_witnesses != NULL;
     if (!was_changing || loop->witnesses_changing) return;
     g_autoptr(GString) names = g_string_new(NULL);
-    for (size_t i = 0; i < witness_set_size(terms->witnesses); i++)
-        g_string_append_printf(names, " %s", terms->witnesses->members[i]->name);
+    for (size_t i = 0; i < witness_set_size(parameters->witnesses); i++)
+        g_string_append_printf(names, " %s", parameters->witnesses->members[i]->name);
     g_message("witnesses:%s", names->len > 0 ? names->str : " none");
 }
 
-static void tick_terms(struct leader_loop *loop, const struct state *state)
+static void tick_parameters(struct leader_loop *loop, const struct state *state)
 {
-    log_witnesses(loop, state_lease_terms(state));
-    if (loop->terms_in_flight > 0) return;
-    message_autofree Brood__LeaseTerms *terms = terms_planner_tick(
-        &loop->terms, state, loop->leases, clock_boot_ms(), shared_state_steady_ms(loop->state));
-    if (terms == NULL) return;
-    if (terms->request_key == NULL && (terms->request_key = random_id_new(NULL)) == NULL) return;
+    log_witnesses(loop, state_lease_parameters(state));
+    if (loop->parameters_in_flight > 0) return;
+    message_autofree Brood__LeaseParameters *parameters =
+        lease_planner_tick(&loop->parameters, state, loop->leases, clock_boot_ms(),
+                           shared_state_steady_ms(loop->state));
+    if (parameters == NULL) return;
+    if (parameters->request_key == NULL) parameters->request_key = random_id_new(NULL);
+    if (parameters->request_key == NULL) return;
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
     command->put_cluster = message_new(&brood__put_cluster__descriptor);
-    command->put_cluster->terms = g_steal_pointer(&terms);
-    propose(loop, command, &loop->terms_in_flight);
+    command->put_cluster->parameters = g_steal_pointer(&parameters);
+    propose(loop, command, &loop->parameters_in_flight);
 }
 
 /* ---- leadership */
@@ -338,15 +348,14 @@ static void become_leader(struct leader_loop *loop)
     loop->swept_ms = clock_boot_ms();
     loop->event_position = events_end_position(state_events(state));
     loop->era = (struct era_watch){.number = 0};
-    loop->terms = (struct terms_planner){.idle = false};
-    hold_off(loop);
-    trace_note(TRACE_LEASE, "all leases extended by the new leader");
+    loop->parameters = (struct lease_planner){.idle = false};
+    assume_leases(loop);
+    trace_record(TRACE_LEASE, "all leases extended by the new leader");
     name_leases_clear(loop->names);
     rebalance_clear(loop->rebalance);
     rollout_timers_clear(loop->rollouts);
     if (state_settings(state).cluster_id[0] == '\0') create_cluster(loop);
-    else if (state_settings(state).name == NULL && loop->new_cluster->cluster_name != NULL)
-        name_cluster(loop);
+    else complete_cluster(loop, state);
     record_addresses(loop, state);
 }
 
@@ -390,7 +399,7 @@ static void on_event(struct leader_loop *loop, const struct event *event)
     reconciler_observe(loop->reconciler, event);
     if (event->assignment) raft_node_hasten_commit(loop->node); /* its agent may use a follower */
     if (event->topic == BROOD__EVENT__TOPIC__NODE || event->topic == BROOD__EVENT__TOPIC__CLUSTER)
-        loop->terms.idle = false;
+        loop->parameters.idle = false;
     if (event->topic != BROOD__EVENT__TOPIC__NODE) return;
     g_message("node %s: %s%s%s", event->name, event->type, event->reason != NULL ? ": " : "",
               event->reason != NULL ? event->reason : "");
@@ -417,8 +426,8 @@ static void read_events(struct leader_loop *loop)
          * lost. */
         loop->event_position = events_first_position(events);
         loop->rebuild = true;
-        loop->terms.idle = false;
-        hold_off(loop);
+        loop->parameters.idle = false;
+        assume_leases(loop);
     }
     for (uint64_t at = loop->event_position; at < events_end_position(events); at++)
         on_event(loop, events_at(events, at));
@@ -538,13 +547,16 @@ static void find_bad_nodes(struct leader_loop *loop, const struct state *state, 
 }
 
 /* Sweeps unused records. Time enters the state only with commands, so this one is also proposed
- * after a long idle period, and after the clock was set back. */
+ * after a long idle period, and after a step of the clock. */
 static void record_time(struct leader_loop *loop, const struct state *state, uint64_t steady_ms)
 {
     struct cluster_settings settings = state_settings(state);
     uint64_t retention_ms = (uint64_t)MIN(settings.retention_ms, settings.node_retention_ms);
     uint64_t last_ms = state_steady_ms(state);
-    if (steady_ms < last_ms + STEADY_RECORD_MS &&
+    /* A later removal of a node must cover the certificates that are issued at the new date. */
+    bool has_jumped_ahead = state_authority(state) != NULL &&
+                            clock_wall_ms() > state_date_of(state, steady_ms) + LIMIT_BACKDATED_MS;
+    if (!has_jumped_ahead && steady_ms < last_ms + STEADY_RECORD_MS &&
         clock_boot_ms() < loop->swept_ms + MIN(retention_ms, STEADY_RECORD_MS) &&
         clock_wall_ms() + SCHEDULE_AHEAD_MS >= state_date_of(state, last_ms))
         return;
@@ -602,7 +614,8 @@ static void on_tick(uv_timer_t *timer)
     }
     record_addresses(loop, state);
     tick_membership(loop, state);
-    read_events(loop); /* every node that has registered must have a lease before they are judged */
+    read_events(
+        loop); /* every node that has registered must have a lease before they are evaluated */
     lock_leases(loop);
     leases_tick(loop->leases, clock_boot_ms());
     uint64_t stall_ms = server_status_http_stall_ms(loop->status);
@@ -620,7 +633,7 @@ static void on_tick(uv_timer_t *timer)
         publish_hold(loop, reconciler_held_until_ms(loop->reconciler));
         propose_all(loop, commands, &loop->nodes_in_flight);
     }
-    tick_terms(loop, state);
+    tick_parameters(loop, state);
     tick_names_and_balance(loop, state);
     tick_rollouts(loop, state);
     tick_keys(loop, state);
@@ -652,13 +665,15 @@ struct leader_loop *leader_loop_open(uv_loop_t *uv, struct proposals *proposals,
     return loop;
 }
 
-void leader_loop_start(struct leader_loop *loop, const char *cluster_name, int64_t lease_ms,
+void leader_loop_start(struct leader_loop *loop, const char *cluster_name,
+                       const Brood__ServerSettings *initial_settings, int64_t lease_ms,
                        const struct raft_node_member *members, size_t count)
 {
     g_assert(loop->new_cluster == NULL);
     Brood__PutCluster *put = loop->new_cluster = message_new(&brood__put_cluster__descriptor);
     put->has_lease_ms = put->has_kill_budget_ms = true;
     put->cluster_name = g_strdup(cluster_name);
+    if (initial_settings != NULL) put->initial_settings = message_copy(&initial_settings->base);
     put->lease_ms = lease_ms;
     put->kill_budget_ms = KILL_BUDGET_MS;
     put->n_servers = count;

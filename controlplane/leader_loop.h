@@ -28,8 +28,10 @@ bool leader_loop_may_have_heard(const struct leader_loop *loop, const struct nod
 struct leader_loop *leader_loop_open(uv_loop_t *uv, struct proposals *proposals,
                                      struct shared_state *state, struct status_board *status);
 /* The first leader of a cluster writes the lease and the members into the state. Any leader
- * gives `cluster_name`, which may be NULL, to a cluster that has no name. Copies the arguments. */
-void leader_loop_start(struct leader_loop *loop, const char *cluster_name, int64_t lease_ms,
+ * gives `cluster_name` and `initial_settings`, which may be NULL, to a cluster that lacks them.
+ * Copies the arguments. */
+void leader_loop_start(struct leader_loop *loop, const char *cluster_name,
+                       const Brood__ServerSettings *initial_settings, int64_t lease_ms,
                        const struct raft_node_member *members, size_t count);
 /* This server's addresses, which it writes into the state as leader if it has moved. Borrows them.
  * If `http` is NULL, the state is left as it is. */

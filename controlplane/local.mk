@@ -5,6 +5,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/controlplane.c controlplane/controlplane.h \
 	controlplane/disk_watch.c controlplane/disk_watch.h \
 	controlplane/peers/guard_switch.h \
+	controlplane/key_file.c controlplane/key_file.h \
 	controlplane/leader_loop.c controlplane/leader_loop.h \
 	controlplane/consensus/loop_watch.c controlplane/consensus/loop_watch.h \
 	controlplane/membership_loop.c controlplane/membership_loop.h \
@@ -12,7 +13,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/peer_reports.c controlplane/peer_reports.h \
 	controlplane/server_status.c controlplane/server_status.h \
 	controlplane/shared_state.c controlplane/shared_state.h \
-	controlplane/consensus/aio_release.c controlplane/consensus/aio_release.h \
+	controlplane/consensus/aio_destroy.c controlplane/consensus/aio_destroy.h \
 	controlplane/consensus/raft_directory.c controlplane/consensus/raft_directory.h \
 	controlplane/consensus/raft_files.c controlplane/consensus/raft_files.h \
 	controlplane/consensus/raft_guard.c controlplane/consensus/raft_guard.h \
@@ -38,6 +39,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/disk_reserve.c controlplane/decide/disk_reserve.h \
 	controlplane/decide/drain_deadlines.c controlplane/decide/drain_deadlines.h \
 	controlplane/decide/due_times.c controlplane/decide/due_times.h \
+	controlplane/decide/key_steps.c controlplane/decide/key_steps.h \
 	controlplane/decide/leases.c controlplane/decide/leases.h \
 	controlplane/decide/membership.c controlplane/decide/membership.h \
 	controlplane/decide/name_leases.c controlplane/decide/name_leases.h \
@@ -54,14 +56,15 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/rotation.c controlplane/decide/rotation.h \
 	controlplane/decide/scheduler.c controlplane/decide/scheduler.h \
 	controlplane/decide/spread.c controlplane/decide/spread.h \
-	controlplane/decide/terms_planner.c controlplane/decide/terms_planner.h \
+	controlplane/decide/lease_planner.c controlplane/decide/lease_planner.h \
 	controlplane/decide/token_review.c controlplane/decide/token_review.h \
 	controlplane/decide/tolerance.c controlplane/decide/tolerance.h \
 	controlplane/decide/verdict/child_verdict.c \
 	controlplane/decide/verdict/cluster_verdict.c \
-	controlplane/decide/verdict/deployment_verdict.c \
+	controlplane/decide/verdict/machine_verdict.c \
+	controlplane/decide/verdict/rollout_verdict.c \
 	controlplane/decide/verdict/drain_verdict.c \
-	controlplane/decide/verdict/judges.h \
+	controlplane/decide/verdict/evaluation.h \
 	controlplane/decide/verdict/stop_verdict.c \
 	controlplane/decide/verdict/verdict.c controlplane/decide/verdict/verdict.h \
 	controlplane/decide/fair_share.c controlplane/decide/fair_share.h \
@@ -70,6 +73,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/peers/peer_connection.c \
 	controlplane/peers/peer_frame.c controlplane/peers/peer_frame.h \
 	controlplane/peers/peer_handshake.c \
+	controlplane/peers/peer_addresses.c controlplane/peers/peer_addresses.h \
 	controlplane/peers/peer_hello.c controlplane/peers/peer_hello.h \
 	controlplane/peers/peer_internal.h \
 	controlplane/peers/peer_options.h \

@@ -61,8 +61,8 @@ bool membership_loop_admit(struct raft_node *node, uint64_t id, uint64_t replace
 {
     struct members members;
     read_members(node, &members);
-    return removing ? membership_may_remove(&members.view, id, fault)
-                    : membership_may_replace(&members.view, id, replaces, fault);
+    if (removing) return membership_may_remove(&members.view, id, fault);
+    return membership_may_replace(&members.view, id, replaces, fault);
 }
 
 uint64_t membership_loop_awaited_voter(const struct raft_node *node, uint64_t id,

@@ -1,7 +1,10 @@
 #include "controlplane/peer_reports.h"
 #include "lib/base/clock.h"
+#include "lib/base/each.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
+
+#define AGREEMENT_MS 60000 /* more than a report is delayed */
 
 struct peer_reports {
     GMutex lock;
@@ -47,6 +50,7 @@ void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, 
     struct peer_report *report = g_atomic_rc_box_new(struct peer_report);
     *report = (struct peer_report){.server = view->answered_by,
                                    .received_ms = now_ms,
+                                   .date_ms = view->answered_at,
                                    .certificate_version = view->certificate_version,
                                    .clock_skew_ms = clock_skew_ms(view->answered_at),
                                    .round_trips_ms = {now_ms - sent_ms},
@@ -66,4 +70,28 @@ struct peer_report *peer_reports_get(struct peer_reports *reports, uint64_t serv
     struct peer_report *report = g_hash_table_lookup(reports->by_server, &server);
     bool is_fresh = report != NULL && now_ms <= report->received_ms + PEER_REPORT_MAX_AGE_MS;
     return is_fresh ? g_atomic_rc_box_acquire(report) : NULL;
+}
+
+static int compare_dates(const void *one, const void *other)
+{
+    uint64_t first = *(const uint64_t *)one, second = *(const uint64_t *)other;
+    return (first > second) - (first < second);
+}
+
+uint64_t peer_reports_date_ms(struct peer_reports *reports, uint64_t own_date_ms, uint64_t now_ms)
+{
+    g_autoptr(GArray) dates = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+    g_array_append_val(dates, own_date_ms);
+    LOCK_SCOPE(&reports->lock);
+    EACH_HASH_VALUE (const struct peer_report, report, reports->by_server) {
+        uint64_t age_ms = now_ms - MIN(now_ms, report->received_ms);
+        uint64_t date_ms = report->date_ms + age_ms;
+        if (age_ms <= PEER_REPORT_MAX_AGE_MS) g_array_append_val(dates, date_ms);
+    }
+    g_array_sort(dates, compare_dates);
+    uint64_t lower_ms = g_array_index(dates, uint64_t, (dates->len - 1) / 2);
+    uint64_t upper_ms = g_array_index(dates, uint64_t, dates->len / 2);
+    if (own_date_ms + AGREEMENT_MS < lower_ms) return lower_ms;
+    if (own_date_ms > upper_ms + AGREEMENT_MS) return upper_ms;
+    return own_date_ms;
 }

@@ -1,6 +1,6 @@
 /* peer_reports.h — what the other servers have last reported about themselves. These facts are not
- * replicated, since that would need the disk that may be full. The leader polls for them
- * (controlplane/server/removal_watch.h) and keeps them in memory. Any thread; times are from
+ * replicated, since that would need the disk that may be full. The servers poll for them
+ * (controlplane/server/removal_watch.h) and keep them in memory. Any thread; times are from
  * clock_boot_ms. */
 #ifndef BROOD_CONTROLPLANE_PEER_REPORTS_H
 #define BROOD_CONTROLPLANE_PEER_REPORTS_H
@@ -15,6 +15,7 @@
 struct peer_report {
     uint64_t server;
     uint64_t received_ms;
+    uint64_t date_ms;             /* its time of day at `received_ms`, since 1970 */
     int64_t clock_skew_ms;        /* how far its time of day was ahead of this server's */
     uint64_t round_trips_ms[3];   /* of the last polls, the newest first; 0: not known */
     uint64_t certificate_version; /* see tls_identity.authority_version */
@@ -34,5 +35,9 @@ void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, 
 /* For peer_report_unref. NULL if there is none, or it is older than PEER_REPORT_MAX_AGE_MS. */
 struct peer_report *peer_reports_get(struct peer_reports *reports, uint64_t server,
                                      uint64_t now_ms);
+
+/* Returns the time of day of the majority, in ms since 1970: the median of `own_date_ms` and the
+ * clocks in the fresh reports. A tie, or a difference of under a minute, gives `own_date_ms`. */
+uint64_t peer_reports_date_ms(struct peer_reports *reports, uint64_t own_date_ms, uint64_t now_ms);
 
 #endif

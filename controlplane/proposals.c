@@ -21,7 +21,7 @@
 #define BEHIND_MS 250
 #define BEHIND_WEIGHT_MAX 4096
 #define QUORUM_TIMEOUT_MS 10000
-#define TRIAL_TIMEOUT_MS 2000 /* for the remaining voters to confirm the removal of a server */
+#define PRECHECK_TIMEOUT_MS 2000 /* for the remaining voters to confirm the removal of a server */
 /* Renewals alone cost a round of heartbeats at most once in a hundredth of the lease, within these
  * bounds. The wait also delays the end of a lost node's lease. */
 #define RENEWAL_GAP_MIN_MS 50
@@ -49,7 +49,7 @@ struct proposals {
     uint64_t proposer, next_sequence; /* mark the entries of this process */
     bool stopped;
     GQueue writes;             /* that wait for the next batch */
-    GQueue trials;             /* and writes that remove a server: they wait for their entry */
+    GQueue prechecks;          /* and writes that remove a server: they wait for their entry */
     GQueue barriers, renewals; /* that wait for the next read of Raft */
     GQueue confirming;         /* of both kinds: they wait for the read under way */
 
@@ -75,7 +75,7 @@ static void enqueue(struct proposals *proposals, struct operation *operation)
     if (wakes) uv_async_send(&proposals->wake);
 }
 
-static void note_command(struct operation *operation, const Brood__Command *command)
+static void record_command(struct operation *operation, const Brood__Command *command)
 {
     operation->command_kind = command->kind_case;
     operation->server_id = operation->replaces_id = 0;
@@ -85,6 +85,8 @@ static void note_command(struct operation *operation, const Brood__Command *comm
     } else if (command->kind_case == BROOD__COMMAND__KIND_REMOVE_SERVER &&
                !command->remove_server->gone) { /* `gone` only records a finished removal */
         operation->server_id = command->remove_server->id;
+    } else if (command->kind_case == BROOD__COMMAND__KIND_REMOVE_MACHINE) {
+        operation->server_id = command->remove_machine->server;
     }
 }
 
@@ -94,7 +96,7 @@ void proposals_submit(struct proposals *proposals, struct operation *operation,
     MESSAGE_SET(command, at_ms, clock_wall_ms());
     MESSAGE_SET(command, steady_ms, shared_state_steady_ms(proposals->state));
     operation->kind = OPERATION_WRITE;
-    note_command(operation, command);
+    record_command(operation, command);
     operation->weight = command_own_weight(command);
     operation->entry_size = entry_size(command);
     operation->entry = NULL;
@@ -138,9 +140,9 @@ void proposals_renew(struct proposals *proposals, struct operation *operation, c
 void proposals_try_membership(struct proposals *proposals, struct operation *operation,
                               const Brood__Command *command)
 {
-    operation->kind = OPERATION_TRIAL;
+    operation->kind = OPERATION_PRECHECK;
     operation->entry = NULL;
-    note_command(operation, command);
+    record_command(operation, command);
     enqueue(proposals, operation);
 }
 
@@ -200,11 +202,16 @@ static bool is_leader(const struct proposals *proposals)
     return proposals->node != NULL && raft_node_role(proposals->node) == RAFT_NODE_LEADER;
 }
 
+static bool is_removal(const struct operation *operation)
+{
+    return operation->command_kind == BROOD__COMMAND__KIND_REMOVE_SERVER ||
+           operation->command_kind == BROOD__COMMAND__KIND_REMOVE_MACHINE;
+}
+
 /* The server that the operation takes out of the cluster; 0: none. */
 static uint64_t removed_server(const struct operation *operation)
 {
-    return operation->command_kind == BROOD__COMMAND__KIND_REMOVE_SERVER ? operation->server_id
-                                                                         : operation->replaces_id;
+    return is_removal(operation) ? operation->server_id : operation->replaces_id;
 }
 
 static void collect_one(struct proposals *proposals, const struct server_status *status,
@@ -222,9 +229,9 @@ static void collect_one(struct proposals *proposals, const struct server_status 
         g_queue_push_tail_link(&proposals->renewals, &operation->link);
     } else if (operation->kind == OPERATION_WRITE && operation->entry == NULL) {
         refuse(operation, FAULT_TOO_LARGE, "the request is too large for one log entry");
-    } else if (operation->kind == OPERATION_TRIAL || removed_server(operation) != 0) {
+    } else if (operation->kind == OPERATION_PRECHECK || removed_server(operation) != 0) {
         operation->raft_index = raft_node_last_raft_index(proposals->node) + 1;
-        g_queue_push_tail_link(&proposals->trials, &operation->link);
+        g_queue_push_tail_link(&proposals->prechecks, &operation->link);
     } else if (!disk_level_admits(status->disk.level, operation->command_kind)) {
         char why[256];
         server_status_describe_disk(&status->disk, why, sizeof why);
@@ -256,43 +263,43 @@ void proposals_collect(struct proposals *proposals)
 
 static bool admit_server(const struct proposals *proposals, struct operation *operation)
 {
-    bool removing = operation->command_kind == BROOD__COMMAND__KIND_REMOVE_SERVER;
+    bool removing = is_removal(operation);
     return membership_loop_admit(proposals->node, operation->server_id, operation->replaces_id,
                                  removing, &operation->result.fault);
 }
 
-/* Returns false if the trial cannot be decided yet. Otherwise its fault holds the result. */
-static bool decide_trial(const struct proposals *proposals, struct operation *trial)
+/* Returns false if the precheck cannot be decided yet. Otherwise its fault holds the result. */
+static bool decide_precheck(const struct proposals *proposals, struct operation *precheck)
 {
-    if (raft_node_commit_raft_index(proposals->node) < trial->raft_index) return false;
-    if (!admit_server(proposals, trial)) return true;
-    uint64_t id = removed_server(trial);
+    if (raft_node_commit_raft_index(proposals->node) < precheck->raft_index) return false;
+    if (!admit_server(proposals, precheck)) return true;
+    uint64_t id = removed_server(precheck);
     const Brood__ServerRecord *server = state_find_server(raft_node_state(proposals->node), id);
     if (server == NULL || server->leaving) return true; /* nothing more is removed */
-    uint64_t awaited = membership_loop_awaited_voter(proposals->node, id, trial->raft_index);
+    uint64_t awaited = membership_loop_awaited_voter(proposals->node, id, precheck->raft_index);
     if (awaited == 0) return true;
-    if (clock_boot_ms() < trial->queued_ms + TRIAL_TIMEOUT_MS) return false;
+    if (clock_boot_ms() < precheck->queued_ms + PRECHECK_TIMEOUT_MS) return false;
     fault_set(
-        &trial->result.fault, FAULT_CONFLICT, "",
+        &precheck->result.fault, FAULT_CONFLICT, "",
         "cannot remove server %" G_GUINT64_FORMAT " yet: the quorum would then require server "
         "%" G_GUINT64_FORMAT ", which is down or still catching up; try again when it is ready",
         id, awaited);
-    trial->result.fault.retryable = true;
+    precheck->result.fault.retryable = true;
     return true;
 }
 
-static void flush_trials(struct proposals *proposals)
+static void flush_prechecks(struct proposals *proposals)
 {
-    while (proposals->trials.length > 0 &&
-           decide_trial(proposals, g_queue_peek_head(&proposals->trials))) {
-        struct operation *trial = pop(&proposals->trials);
-        bool passed = trial->result.fault.code == FAULT_NONE;
-        if (passed && trial->kind == OPERATION_WRITE) {
-            g_queue_push_head_link(&proposals->writes, &trial->link);
-            return; /* the next trial must see its effect */
+    while (proposals->prechecks.length > 0 &&
+           decide_precheck(proposals, g_queue_peek_head(&proposals->prechecks))) {
+        struct operation *precheck = pop(&proposals->prechecks);
+        bool passed = precheck->result.fault.code == FAULT_NONE;
+        if (passed && precheck->kind == OPERATION_WRITE) {
+            g_queue_push_head_link(&proposals->writes, &precheck->link);
+            return; /* the next precheck must see its effect */
         }
-        if (passed) trial->result.revision = state_revision(raft_node_state(proposals->node));
-        finish(trial);
+        if (passed) precheck->result.index = state_index(raft_node_state(proposals->node));
+        finish(precheck);
     }
 }
 
@@ -307,7 +314,9 @@ static size_t weigh(const struct proposals *proposals, const struct operation *o
     const Brood__Command *command = brood__command__unpack(&arena.allocator, (size_t)header.size,
                                                            operation->entry + ENTRY_HEADER_SIZE);
     struct fault fault;
-    if (command == NULL || !message_check(&command->base, &fault)) return 1; /* it has no effect */
+    /* An invalid command has no effect. */
+    if (command == NULL) return 1;
+    if (!message_check(&command->base, &fault)) return 1;
     return command_weight(raft_node_state(proposals->node), command);
 }
 
@@ -360,13 +369,13 @@ static bool renewals_are_due(struct proposals *proposals)
     return now_ms >= due_ms;
 }
 
-/* A trial needs any entry proposed after it arrived. If there are no writes, use a barrier. */
+/* A precheck needs any entry proposed after it arrived. If there are no writes, use a barrier. */
 static void propose_barrier(struct proposals *proposals)
 {
-    const struct operation *newest = g_queue_peek_tail(&proposals->trials);
+    const struct operation *newest = g_queue_peek_tail(&proposals->prechecks);
     if (newest == NULL || newest->raft_index <= raft_node_last_raft_index(proposals->node)) return;
     if (!raft_node_barrier(proposals->node))
-        refuse_all(&proposals->trials, FAULT_NO_LEADER, NOT_LEADING);
+        refuse_all(&proposals->prechecks, FAULT_NO_LEADER, NOT_LEADING);
 }
 
 /* False: the read is still under way. */
@@ -378,7 +387,7 @@ static bool finish_read(struct proposals *proposals)
     if (outcome == READ_FAILED) refuse_all(&proposals->confirming, FAULT_NO_LEADER, NOT_LEADING);
     while (proposals->confirming.length > 0) {
         struct operation *operation = pop(&proposals->confirming);
-        operation->result.revision = state_revision(raft_node_state(proposals->node));
+        operation->result.index = state_index(raft_node_state(proposals->node));
         if (operation->kind == OPERATION_RENEWAL)
             proposals->renew(proposals->renew_data, operation);
         finish(operation);
@@ -410,11 +419,11 @@ void proposals_flush(struct proposals *proposals)
     flush_barriers(proposals);
     if (!is_leader(proposals)) {
         proposals_drop_writes(proposals);
-        refuse_all(&proposals->trials, FAULT_NO_LEADER, NOT_LEADING);
+        refuse_all(&proposals->prechecks, FAULT_NO_LEADER, NOT_LEADING);
         return;
     }
     if (!raft_node_is_ready(proposals->node) || raft_node_batch_in_flight(proposals->node)) return;
-    flush_trials(proposals);
+    flush_prechecks(proposals);
     if (proposals->writes.length > 0) propose_batch(proposals);
     else propose_barrier(proposals);
 }
@@ -445,7 +454,7 @@ void proposals_batch_over(struct proposals *proposals, bool lost)
     refuse_batch(
         proposals, FAULT_UNKNOWN_OUTCOME,
         "leadership was lost during replication; the request may or may not have been applied");
-    if (lost) refuse_all(&proposals->trials, FAULT_NO_LEADER, NOT_LEADING);
+    if (lost) refuse_all(&proposals->prechecks, FAULT_NO_LEADER, NOT_LEADING);
 }
 
 static bool is_overdue(const struct operation *operation, uint64_t now_ms)
@@ -464,7 +473,7 @@ void proposals_expire(struct proposals *proposals)
 {
     uint64_t now_ms = clock_boot_ms();
     expire_queue(&proposals->writes, now_ms);
-    expire_queue(&proposals->trials, now_ms);
+    expire_queue(&proposals->prechecks, now_ms);
     expire_queue(&proposals->barriers, now_ms);
     expire_queue(&proposals->renewals, now_ms);
     expire_queue(&proposals->confirming, now_ms);
@@ -522,7 +531,7 @@ void proposals_stop(struct proposals *proposals)
 {
     proposals->stopped = true;
     refuse_all(&proposals->writes, FAULT_NO_LEADER, STOPPING);
-    refuse_all(&proposals->trials, FAULT_NO_LEADER, STOPPING);
+    refuse_all(&proposals->prechecks, FAULT_NO_LEADER, STOPPING);
     refuse_all(&proposals->barriers, FAULT_NO_LEADER, STOPPING);
     refuse_all(&proposals->renewals, FAULT_NO_LEADER, STOPPING);
     refuse_all(&proposals->confirming, FAULT_NO_LEADER, STOPPING);

@@ -9,14 +9,15 @@
 
 struct proposals;
 
-/* A write, barrier, renewal or trial. The caller keeps it until `done` is called, exactly once. */
+/* A write, barrier, renewal or precheck. The caller keeps it until `done` is called, exactly once.
+ */
 struct operation {
     void (*done)(struct operation *operation); /* in the loop's thread; must not block */
     void *data;                                /* the caller's own */
     struct apply_result result; /* the caller clears it; result.fault says how it went */
 
     /* The rest is private to the control plane. */
-    enum { OPERATION_WRITE, OPERATION_BARRIER, OPERATION_RENEWAL, OPERATION_TRIAL } kind;
+    enum { OPERATION_WRITE, OPERATION_BARRIER, OPERATION_RENEWAL, OPERATION_PRECHECK } kind;
     GList link; /* in the queue that holds it */
     uint64_t queued_ms;
     /* Of a write: */
@@ -25,7 +26,7 @@ struct operation {
     size_t weight; /* see command_own_weight */
     Brood__Command__KindCase command_kind;
     uint64_t server_id, replaces_id; /* that it adds or removes; 0: none */
-    uint64_t raft_index;             /* of the first entry after it came, if it is a trial */
+    uint64_t raft_index;             /* of the first entry after it came, if it is a precheck */
     /* Of a renewal: */
     struct lease_renewal renewal;
 };
@@ -48,7 +49,7 @@ void proposals_barrier(struct proposals *proposals, struct operation *operation)
 void proposals_renew(struct proposals *proposals, struct operation *operation, const char *node,
                      const Brood__LeaseRequest *request);
 /* For a dry run of AddServer or RemoveServer: after the next entry, says whether the quorum would
- * allow it, which the state alone cannot. A write that removes a server passes the same trial
+ * allow it, which the state alone cannot. A write that removes a server passes the same precheck
  * first. Any thread. */
 void proposals_try_membership(struct proposals *proposals, struct operation *operation,
                               const Brood__Command *command);

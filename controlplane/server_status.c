@@ -70,6 +70,12 @@ void status_board_free(struct status_board *board)
     g_free(board);
 }
 
+bool server_status_is_current(const struct server_status *status)
+{
+    bool follows = status->leader_id != 0 && status->leader_id != status->id;
+    return status->leads || (follows && !status->catching_up);
+}
+
 static void read_raft(const struct raft_node *node, struct server_status *status)
 {
     const struct state *state = raft_node_state(node);
@@ -103,7 +109,10 @@ static size_t read_peers(const struct raft_node *node, struct server_peer *peers
         else log_progress_update(&peers[i].log, peer.reachable, last - peer.behind, last, now_ms);
         peers[i].id = peer.id;
         peers[i].reachable = peer.reachable;
-        g_strlcpy(peers[i].raft, peer.address, sizeof peers[i].raft);
+        /* Raft's configuration does not follow a server that moves. */
+        const Brood__ServerRecord *record = state_find_server(raft_node_state(node), peer.id);
+        g_strlcpy(peers[i].raft, record != NULL ? record->raft : peer.address,
+                  sizeof peers[i].raft);
         g_strlcpy(peers[i].role, raft_node_role_name(peer.role), sizeof peers[i].role);
         g_strlcpy(peers[i].refusal, refusal != NULL ? refusal : "", sizeof peers[i].refusal);
     }

@@ -42,6 +42,9 @@ struct server_status {
     uint64_t longest_turn_processor_us;              /* the same, in processor time */
 };
 
+/* Whether the server leads, or has caught up with a leader. Pure. */
+bool server_status_is_current(const struct server_status *status);
+
 /* A member of Raft's configuration. */
 struct server_peer {
     uint64_t id;

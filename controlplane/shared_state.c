@@ -31,7 +31,7 @@ void shared_state_try(struct shared_state *shared, const Brood__Command *command
                       struct apply_result *result)
 {
     const struct state *state = shared_state_read(shared);
-    *result = (struct apply_result){.revision = state_revision(state)};
+    *result = (struct apply_result){.index = state_index(state)};
     if (access_dry_run(state, command, &result->fault)) state_try(state, command, result);
     shared_state_done(shared);
 }

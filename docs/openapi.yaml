@@ -18,7 +18,7 @@ openapi: "3.0.3"
 info:
   title: brood
   version: "1"
-  description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, answers reads itself, and forwards writes to the leader. Reads are linearizable unless they have `stale`. Every response has the headers X-Brood-Index (the revision that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors, except in what agents and servers send to each other. `x-default` is the value of a field that a request omits, and `x-one-of` lists the types of a field that has several. A few query parameters change the type of the response, as `x-schema-with` and the description of the response say; a generated client must then decode the body itself."
+  description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, answers reads itself, and forwards writes to the leader. Reads are linearizable unless they have `stale`. Every response has the headers X-Brood-Index (the index that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors, except in what agents and servers send to each other. `x-default` is the value of a field that a request omits, and `x-one-of` lists the types of a field that has several. A few query parameters change the type of the response, as `x-schema-with` and the description of the response say; a generated client must then decode the body itself."
 servers:
   - url: "{scheme}://{address}"
     description: "Any server"
@@ -27,6 +27,8 @@ servers:
       address: {"description": "The server’s `--http`", "default": "127.0.0.1:4700"}
 security: [{"token": []}, {}]
 tags:
+  - name: applications
+    description: "Sets of workloads with numbered releases"
   - name: children
     description: "Named processes"
   - name: services
@@ -225,7 +227,7 @@ paths:
       operationId: renewCertificate
       tags: ["agents"]
       summary: "Renew a node's certificate"
-      description: "The request must be for the key of the certificate that the node presents. The status is 409 if the node has not registered, or the cluster has no CA of its own."
+      description: "The request must be for the key of the certificate that the node presents. If that is the node's recorded key, the certificate may have expired or be from a retired CA. The status is 409 if the node has a usable certificate and has not registered, or the cluster has no CA of its own."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -600,6 +602,7 @@ paths:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"name": "replace", "in": "query", "description": "If false, respond with 409 `exists` when the child has a different spec", "schema": {"type": "boolean", "default": true}}
         - {"name": "adopt", "in": "query", "description": "Take the child over from another owner or supervisor, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -670,6 +673,7 @@ paths:
       summary: "Stop a child, then remove it"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -848,6 +852,7 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/force"}
+        - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1019,6 +1024,7 @@ paths:
         - {"name": "like", "in": "query", "description": "A service or child whose environment, secrets and artifacts the job inherits (docs/guides/jobs.md). It requires the right to deploy that workload", "schema": {"type": "string"}}
         - {"name": "replace", "in": "query", "description": "If false, respond with 409 `exists` when the child has a different spec", "schema": {"type": "boolean", "default": false}}
         - {"name": "adopt", "in": "query", "description": "Take the child over from another owner or supervisor, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1419,6 +1425,141 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/applications:
+    get:
+      operationId: listApplications
+      tags: ["applications"]
+      summary: "List applications"
+      description: "An application is a supervisor, or one workload of the default supervisor."
+      parameters:
+        - {"name": "supervisor", "in": "query", "description": "Only workloads of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "owner", "in": "query", "description": "Only workloads of this owner", "schema": {"type": "string"}}
+        - {"name": "jobs", "in": "query", "description": "Include the jobs of the default supervisor that have no schedule", "schema": {"type": "boolean", "default": true}}
+        - {"name": "removed", "in": "query", "description": "Include removed applications that a rollback can restore", "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "Sorted by name"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ApplicationList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/applications/{name}:
+    get:
+      operationId: getApplication
+      tags: ["applications"]
+      summary: "Read an application"
+      description: "Reports which release and commit each workload runs, and which jobs have run."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "description": "The application, or one of its workloads", "schema": {"type": "string"}, "example": "api"}
+        - {"name": "owner", "in": "query", "description": "Only workloads of this owner", "schema": {"type": "string"}}
+        - {"name": "workloads_after", "in": "query", "description": "Only workloads whose names follow this one", "schema": {"type": "string"}}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The application"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Application"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+    delete:
+      operationId: deleteApplication
+      tags: ["apply"]
+      summary: "Remove all workloads of an application"
+      description: "The removal is one release. For the cluster's `retention_ms`, a rollback of the application restores the deployed workloads and their states. The supervisor is kept."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/abort_release"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+      responses:
+        "200":
+          description: "With `wait`: all processes are gone. With `dry_run`: what would be removed"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Removal"}}}
+        "202":
+          description: "The workloads are removed. Each child is listed until its processes are gone"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Removal"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/applications/{name}/releases:
+    get:
+      operationId: listReleases
+      tags: ["applications"]
+      summary: "List the releases of an application"
+      description: "A token sees only the releases that include a workload in its scope."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "description": "The application, or one of its workloads", "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "Newest first"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ApplicationReleaseList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/applications/{name}/releases/{number}:
+    get:
+      operationId: getRelease
+      tags: ["applications"]
+      summary: "Read a release"
+      description: "Includes the old and new values of its changes. `GET /v1/export` returns its manifest."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "description": "The application, or one of its workloads", "schema": {"type": "string"}, "example": "api"}
+        - {"name": "number", "in": "path", "required": true, "schema": {"type": "string"}, "example": "1"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The release"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ApplicationRelease"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/services:
     get:
       operationId: listServices
@@ -1482,6 +1623,7 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"name": "adopt", "in": "query", "description": "Take the service over from another owner or supervisor, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1519,7 +1661,7 @@ paths:
       operationId: updateService
       tags: ["services"]
       summary: "Set or remove secrets of a service"
-      description: "Creates a new revision, and replaces the replicas within the availability budget. If a deployment is already changing the service, that deployment carries out the change."
+      description: "Adds variables to the `secrets` of its spec, or removes them. A value is stored in its application, as by updateSecrets, so it also reaches the other workloads that use the secret."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1536,7 +1678,7 @@ paths:
             example: {"secrets": {"DB_PASSWORD": "correct horse"}}
       responses:
         "200":
-          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
+          description: "`rollout` is the id of the rollout that performs the change; null if there is nothing to do, and in a dry run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1544,7 +1686,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "The service is being removed, or some replicas have an earlier release that no deployment is replacing"
+          description: "The service is being removed, or some replicas have an earlier release that no rollout is replacing"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1552,10 +1694,11 @@ paths:
       operationId: deleteService
       tags: ["services"]
       summary: "Remove a service and its replicas"
-      description: "For the cluster's `retention_ms`, `POST /v1/services/{name}/rollback` restores a deployed workload with its secrets."
+      description: "For the cluster's `retention_ms`, `POST /v1/applications/{name}/rollback` restores a deployed workload with its secrets."
       parameters:
-        - {"name": "purge", "in": "query", "description": "Also erase its specs and secrets from the stored deployments, even if it was removed earlier. This cannot be undone", "schema": {"type": "boolean"}}
+        - {"name": "purge", "in": "query", "description": "Also erase its specs and secrets from the stored rollouts, even if it was removed earlier. This cannot be undone", "schema": {"type": "boolean"}}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1574,33 +1717,8 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/revisions:
-    get:
-      operationId: listRevisions
-      tags: ["services"]
-      summary: "List the revisions of a service"
-      description: "Returns the current revision and up to 20 earlier ones, as long as their differences fit in 16 KiB. The revision that a rollback would return to is always kept."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
-        - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/min_index"}
-        - {"$ref": "#/components/parameters/index"}
-        - {"$ref": "#/components/parameters/wait_ms"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"name": "revision", "in": "query", "description": "Return only the revision with this number", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
-      responses:
-        "200":
-          description: "Newest first. With `revision`: one Revision"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RevisionList"}, "x-schema-with": {"revision": {"$ref": "#/components/schemas/Revision"}}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/services/{name}/logs:
     get:
@@ -1664,6 +1782,7 @@ paths:
       description: "The replicas stop at once, regardless of the availability budget. Replicas that are added later are stopped too."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1680,6 +1799,7 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/services/{name}/restart:
@@ -1704,7 +1824,7 @@ paths:
             example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
       responses:
         "200":
-          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
+          description: "`rollout` is the id of the rollout that performs the change; null if there is nothing to do, and in a dry run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1770,7 +1890,7 @@ paths:
             example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
       responses:
         "200":
-          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
+          description: "`rollout` is the id of the rollout that performs the change; null if there is nothing to do, and in a dry run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -2015,7 +2135,7 @@ paths:
       operationId: scaleService
       tags: ["services"]
       summary: "Change the number of replicas"
-      description: "Surplus replicas are removed within the availability budget. If a deployment is already changing the service, that deployment carries out the change."
+      description: "Surplus replicas are removed within the availability budget. If a rollout is already changing the service, that rollout carries out the change."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2033,7 +2153,7 @@ paths:
             example: {"count": 2}
       responses:
         "200":
-          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
+          description: "`rollout` is the id of the rollout that performs the change; null if there is nothing to do, and in a dry run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -2042,41 +2162,6 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
           description: "`limit`; or `conflict`: the name of a new replica is taken, or the service has one replica per node"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/rollback:
-    post:
-      operationId: rollbackService
-      tags: ["services"]
-      summary: "Return a service to an earlier revision"
-      description: "Creates a new revision from the earlier template, for all replicas. The count does not change, and secrets that have changed since then keep their current values. During a deployment, a request without `revision` rolls that deployment back."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"$ref": "#/components/parameters/If-Match"}
-        - {"$ref": "#/components/parameters/wait"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-      requestBody:
-        required: false
-        content:
-          application/json:
-            schema: {"$ref": "#/components/schemas/RollbackRequest"}
-            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
-      responses:
-        "200":
-          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409":
-          description: "No earlier revision ran well"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -2371,12 +2456,46 @@ paths:
           description: "timeout: the child did not reply in time, but may still act on the call; unknown_outcome: its process exited during the request"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/remove:
+    post:
+      operationId: removeWorkloads
+      tags: ["apply"]
+      summary: "Remove several workloads"
+      description: "The request is accepted or rejected as a whole, and makes one release in each application that it changes."
+      parameters:
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/abort_release"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/RemovalRequest"}
+            example: {"names": ["web", "api"]}
+      responses:
+        "200":
+          description: "With `wait`: all processes are gone. With `dry_run`: what would be removed"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Removal"}}}
+        "202":
+          description: "The workloads are removed. Each child is listed until its processes are gone"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Removal"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/apply:
     post:
       operationId: applyManifest
       tags: ["apply"]
       summary: "Apply one or more manifests as one release"
-      description: "The body is a Manifest, or several in the form Manifests. It is accepted or rejected as a whole, and creates one deployment (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
+      description: "The body is a Manifest, or several in the form Manifests. It is accepted or rejected as a whole, and creates one rollout (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2430,7 +2549,7 @@ paths:
       parameters:
         - {"name": "supervisor", "in": "query", "description": "Only this supervisor", "schema": {"type": "string"}}
         - {"name": "name", "in": "query", "description": "Only this workload, without the settings of its supervisor", "schema": {"type": "string"}}
-        - {"name": "revision", "in": "query", "description": "With `name`: the spec of this revision", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
+        - {"name": "release", "in": "query", "description": "With `name`, which may then be an application: its content in this release", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
         - {"name": "format", "in": "query", "description": "With `yaml`, the response is a file as `brood export` writes it, with units and one document for each manifest", "schema": {"type": "string", "enum": ["json", "yaml"]}}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
@@ -2448,11 +2567,11 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/deployments:
+  /v1/rollouts:
     get:
-      operationId: listDeployments
+      operationId: listRollouts
       tags: ["apply"]
-      summary: "List deployments"
+      summary: "List rollouts"
       description: "`children` and `log_tail` are empty in a list."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
@@ -2464,25 +2583,25 @@ paths:
         - {"$ref": "#/components/parameters/about"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
-        - {"name": "owner", "in": "query", "description": "Only deployments of this owner", "schema": {"type": "string"}}
-        - {"name": "supervisor", "in": "query", "description": "Only deployments of this supervisor", "schema": {"type": "string"}}
-        - {"name": "state", "in": "query", "description": "Only deployments in this state", "schema": {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}}
+        - {"name": "owner", "in": "query", "description": "Only rollouts of this owner", "schema": {"type": "string"}}
+        - {"name": "supervisor", "in": "query", "description": "Only rollouts of this supervisor", "schema": {"type": "string"}}
+        - {"name": "state", "in": "query", "description": "Only rollouts in this state", "schema": {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}}
       responses:
         "200":
           description: "Newest first"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/DeploymentList"}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RolloutList"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/deployments/{id}:
+  /v1/rollouts/{id}:
     get:
-      operationId: getDeployment
+      operationId: getRollout
       tags: ["apply"]
-      summary: "Get a deployment"
-      description: "To follow a deployment, repeat the request with `index` while `outcome` is `pending`."
+      summary: "Get a rollout"
+      description: "To follow a rollout, repeat the request with `index` while `outcome` is `pending`."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/stale"}
@@ -2493,8 +2612,8 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
-          description: "The deployment"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+          description: "The rollout"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Rollout"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2502,11 +2621,11 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/deployments/{id}/outcome:
+  /v1/rollouts/{id}/outcome:
     get:
-      operationId: getDeploymentOutcome
+      operationId: getRolloutOutcome
       tags: ["apply"]
-      summary: "Get the outcome of a deployment"
+      summary: "Get the outcome of a rollout"
       description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
@@ -2526,11 +2645,11 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/deployments/{id}/pause:
+  /v1/rollouts/{id}/pause:
     post:
-      operationId: pauseDeployment
+      operationId: pauseRollout
       tags: ["apply"]
-      summary: "Pause a deployment"
+      summary: "Pause a rollout"
       description: "No further child is changed, and the deadline is suspended."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
@@ -2540,8 +2659,8 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
       responses:
         "200":
-          description: "The deployment to follow"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+          description: "The rollout to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Rollout"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2549,12 +2668,12 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/deployments/{id}/resume:
+  /v1/rollouts/{id}/resume:
     post:
-      operationId: resumeDeployment
+      operationId: resumeRollout
       tags: ["apply"]
-      summary: "Resume a paused deployment"
-      description: "Children that have failed are retried. A deployment that awaits promotion cannot be resumed."
+      summary: "Resume a paused rollout"
+      description: "Children that have failed are retried. A rollout that awaits promotion cannot be resumed."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2565,8 +2684,8 @@ paths:
         - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
-          description: "The deployment to follow"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+          description: "The rollout to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Rollout"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2574,11 +2693,11 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/deployments/{id}/abort:
+  /v1/rollouts/{id}/abort:
     post:
-      operationId: abortDeployment
+      operationId: abortRollout
       tags: ["apply"]
-      summary: "Abort a deployment"
+      summary: "Abort a rollout"
       description: "Every child keeps the spec that it has now."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
@@ -2588,8 +2707,8 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
       responses:
         "200":
-          description: "The deployment to follow"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+          description: "The rollout to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Rollout"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2597,11 +2716,11 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/deployments/{id}/promote:
+  /v1/rollouts/{id}/promote:
     post:
-      operationId: promoteDeployment
+      operationId: promoteRollout
       tags: ["apply"]
-      summary: "Promote the canaries of a deployment"
+      summary: "Promote the canaries of a rollout"
       description: "The remaining replicas get the new revision."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
@@ -2613,8 +2732,8 @@ paths:
         - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
-          description: "The deployment to follow"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+          description: "The rollout to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Rollout"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2622,12 +2741,12 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/deployments/{id}/rollback:
+  /v1/rollouts/{id}/rollback:
     post:
-      operationId: rollbackDeployment
+      operationId: rollbackRollout
       tags: ["apply"]
-      summary: "Roll back a deployment"
-      description: "A running or paused deployment is reversed, and ends as `rolled_back`. A finished deployment is rolled back by a new deployment, which the response describes."
+      summary: "Roll back a rollout"
+      description: "A running or paused rollout is reversed, and ends as `rolled_back`. A finished rollout is undone by a new one, in every application that it changed."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2636,6 +2755,7 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/wait"}
         - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
       requestBody:
         required: false
         content:
@@ -2644,23 +2764,24 @@ paths:
             example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
       responses:
         "200":
-          description: "The deployment to follow"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+          description: "The targets, the plan and the rollout to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RollbackPlan"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "A later release has changed the same service or child, or the deployment only created services or children, or only ran jobs"
+          description: "A later release has changed the same service or child, or the rollout only created services or children, or only ran jobs"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/rollback:
     post:
       operationId: rollbackRelease
       tags: ["apply"]
-      summary: "Roll back the releases of an owner or supervisor"
-      description: "Undoes the latest release, or with `to` all releases after that one. The request is accepted or rejected as a whole."
+      summary: "Roll back the latest rollout of an owner"
+      description: "Like the rollback of that rollout. A repeated request is refused, and does not go further back."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2668,6 +2789,7 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/wait"}
         - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
       requestBody:
         required: true
         content:
@@ -2676,14 +2798,50 @@ paths:
             example: {"owner": "git:shop", "pace": {"max_parallel": 2, "stable_ms": 0}}
       responses:
         "200":
-          description: "The deployment to follow"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+          description: "The targets, the plan and the rollout to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RollbackPlan"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/applications/{name}/rollback:
+    post:
+      operationId: rollbackApplication
+      tags: ["apply"]
+      summary: "Return an application to an earlier release"
+      description: "`name` is the application or one of its workloads. Makes a new release with the content, commit and message of the target. During a release, a request without `to` reverses that rollout. Values of secrets, scaled counts and one-off jobs are kept."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/RollbackRequest"}
+            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
+      responses:
+        "200":
+          description: "The targets, the plan and the rollout to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RollbackPlan"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "No earlier release worked, the latest release has already been rolled back, or the plan would not change the named workload"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/blobs:
     get:
@@ -2837,7 +2995,7 @@ paths:
         - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
         - {"name": "size_bytes", "in": "query", "description": "The size of the file", "schema": {"type": "integer", "format": "int64"}, "example": 21}
         - {"name": "from", "in": "query", "description": "The id of the server to try first", "schema": {"type": "integer", "format": "int64"}}
-        - {"name": "asked_index", "in": "query", "description": "The revision at which the push began", "schema": {"type": "integer", "format": "int64"}}
+        - {"name": "asked_index", "in": "query", "description": "The index at which the push began", "schema": {"type": "integer", "format": "int64"}}
       responses:
         "204":
           description: "The blob is on this server's disk"
@@ -3614,6 +3772,133 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/cluster/era:
+    get:
+      operationId: getEra
+      tags: ["cluster"]
+      summary: "Get the era that this server belongs to"
+      security: []
+      description: "A server sends this request to the other members when it has no Raft contact with one of them."
+      parameters:
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The cluster and the era"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/StoredServerEra"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        default: {"$ref": "#/components/responses/Other"}
+    put:
+      operationId: announceEra
+      tags: ["cluster"]
+      summary: "Announce an era to this server"
+      description: "Servers send this request after a recovery. A server of an earlier era exits, and does not start again. Returns 409 `conflict` if the server belongs to another cluster."
+      parameters:
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content: {"application/json": {"schema": {"$ref": "#/components/schemas/ServerEra"}, "example": {"cluster_id": "ff9f6c0cd238d148e114705222d19b4a", "era_id": 0}}}
+      responses:
+        "204":
+          description: "Received"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/machines:
+    get:
+      operationId: listMachines
+      tags: ["cluster"]
+      summary: "List machines"
+      description: "Returns every server and node, machines that have joined without registering, and former servers whose keys have not been replaced."
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
+      responses:
+        "200":
+          description: "Sorted by name"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ClusterMachineList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/machines/{name}:
+    get:
+      operationId: getMachine
+      tags: ["cluster"]
+      summary: "Show a machine"
+      description: "A machine is the server, the node and the credentials that share a name."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The machine"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ClusterMachine"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+    delete:
+      operationId: removeMachine
+      tags: ["cluster"]
+      summary: "Remove a machine"
+      description: "Removes its server, drains its node, revokes its certificate, and removes the node when its lease has expired. If it is or was a server, replaces the secrets key and the CA. Returns 409 `conflict` if its server cannot be removed now."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"name": "force", "in": "query", "description": "Revoke the certificate at once, without a drain", "allowEmptyValue": true, "schema": {"type": "boolean"}}
+        - {"name": "dead", "in": "query", "description": "Confirm that the machine is off. If it is not, a child may run twice", "allowEmptyValue": true, "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+      responses:
+        "200":
+          description: "With `wait`: the machine has been removed"
+          content: {"application/json": {"schema": {"type": "object", "properties": {"outcome": {"$ref": "#/components/schemas/Outcome"}, "detail": {"type": "string"}}}}}
+        "202":
+          description: "The removal has begun"
+        "204":
+          description: "With `dry_run`: the request is valid"
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/machines/{name}/outcome:
+    get:
+      operationId: getMachineOutcome
+      tags: ["cluster"]
+      summary: "Get the outcome of removing a machine"
+      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/since"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The verdict"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/servers:
     post:
       operationId: addServer
@@ -3655,7 +3940,7 @@ paths:
       summary: "Remove a server from the cluster"
       description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, while another server is joining or leaving, or until a majority of the other servers have copied its blobs."
       parameters:
-        - {"name": "name", "in": "path", "required": true, "description": "The server’s id", "schema": {"type": "string"}, "example": "4"}
+        - {"name": "name", "in": "path", "required": true, "description": "The server’s id, or the name of its machine", "schema": {"type": "string"}, "example": "4"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -3701,7 +3986,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/cluster/servers/{name}/release:
+  /v1/cluster/servers/{name}/report:
     put:
       operationId: reportRelease
       tags: ["cluster"]
@@ -3714,7 +3999,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: true
-        content: {"application/json": {"schema": {"$ref": "#/components/schemas/ServerRelease"}, "example": {"version": "0.1.0", "format": 3}}}
+        content: {"application/json": {"schema": {"$ref": "#/components/schemas/ServerReport"}, "example": {"version": "0.1.0", "format": 1}}}
       responses:
         "204":
           description: "Recorded"
@@ -3743,12 +4028,44 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/applications/{name}/secrets:
+    patch:
+      operationId: updateSecrets
+      tags: ["applications"]
+      summary: "Set or delete secrets of an application"
+      description: "`name` is the application or one of its workloads. No spec changes. One rollout restarts the workloads that use a changed value, within their availability budgets. The token must be allowed to deploy all of them."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/ServicePatch"}
+            example: {"secrets": {"DB_PASSWORD": "correct horse"}}
+      responses:
+        "200":
+          description: "`rollout` is the id of the rollout that performs the change; null if there is nothing to do, and in a dry run"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "A workload still uses a secret that is to be deleted"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/secrets/reseal:
     post:
       operationId: resealSecrets
       tags: ["cluster"]
       summary: "Seal all stored secrets with the servers’ first key"
-      description: "Covers the specs of children and services, their earlier revisions, and deployments. No revision changes, and no child is restarted. One request re-seals about 512 KiB; repeat it while `complete` is false and the counts fall. A secret that the leader cannot decrypt is left unchanged. Returns 409 `conflict` unless all servers have the same first key. `dry_run` only reports which keys are in use."
+      description: "Covers the specs of children and services, their earlier revisions, and rollouts. No revision changes, and no child is restarted. One request re-seals about 512 KiB; repeat it while `complete` is false and the counts fall. A secret that the leader cannot decrypt is left unchanged. Returns 409 `conflict` unless all servers have the same first key. `dry_run` only reports which keys are in use."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -3784,6 +4101,52 @@ paths:
           description: "No other voter is reachable"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/cluster/key/rotate:
+    post:
+      operationId: rotateSecretsKey
+      tags: ["cluster"]
+      summary: "Replace the secrets key"
+      description: "Every server adds a new key to its key file, and then all secrets are sealed with it. `key_rotation` in `GET /v1/cluster` shows the progress. Back up the key file afterwards."
+      parameters:
+        - name: ca
+          in: query
+          description: "Then replace the certificate authority too"
+          schema: {"type": "boolean"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "202":
+          description: "A rotation has started, or was already in progress"
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409":
+          description: "A server has no writable key file, or `ca` is set in a cluster without a CA of its own"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/cluster/key:
+    put:
+      operationId: deliverSecretsKey
+      tags: ["cluster"]
+      summary: "Pass a new secrets key to this server"
+      description: "Servers send this request to each other during a rotation."
+      parameters:
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content: {"application/json": {"schema": {"$ref": "#/components/schemas/SecretsKeyDelivery"}, "example": {"key": "a key of at least thirty-two characters"}}}
+      responses:
+        "202":
+          description: "The server will store the key"
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409":
+          description: "This is not the key that the leader has announced"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/ca/rotate:
     post:
       operationId: rotateAuthority
@@ -3815,6 +4178,10 @@ paths:
       security: []
       description: "Over a connection that you could not verify, trust only a certificate whose SHA-256 fingerprint you know."
       parameters:
+        - name: lineage
+          in: query
+          description: "Instead return the cross-certificates of the last 100 rotations, the oldest first, and then the current CA"
+          schema: {"type": "boolean"}
         - name: retired
           in: query
           description: "Append the previous CA, with which a client can still verify the servers"
@@ -3854,7 +4221,7 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         "504":
-          description: "This server did not catch up with the leader’s revision in time. The leader’s own state is not affected"
+          description: "This server did not catch up with the leader’s index in time. The leader’s own state is not affected"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/status:
@@ -3957,8 +4324,8 @@ paths:
           schema: {"type": "integer", "format": "int64", "minimum": 0}
         - name: topic
           in: query
-          description: "Comma-separated topics: child, service, node, cluster, supervisor, deployment, name, token, blob"
-          schema: {"type": "string", "example": "child,deployment"}
+          description: "Comma-separated topics: child, service, node, cluster, supervisor, rollout, name, token, blob"
+          schema: {"type": "string", "example": "child,rollout"}
         - name: name
           in: query
           description: "Only events of this child, service, node or supervisor"
@@ -4049,7 +4416,7 @@ paths:
       operationId: getMetrics
       tags: ["health"]
       summary: "Get metrics in the Prometheus text format"
-      description: "Only the leader has the metrics about problems, children, nodes, services, jobs and deployments; see docs/guides/monitoring.md. Each service has brood_service_replicas_wanted, brood_service_replicas_ready and brood_service_replicas_outdated. Each job with a schedule has the metrics brood_job_* of docs/guides/schedules.md."
+      description: "Only the leader has the metrics about problems, children, nodes, services, jobs and rollouts; see docs/guides/monitoring.md. Each service has brood_service_replicas_wanted, brood_service_replicas_ready and brood_service_replicas_outdated. Each job with a schedule has the metrics brood_job_* of docs/guides/schedules.md."
       parameters:
         - name: children
           in: query
@@ -4114,12 +4481,12 @@ components:
     min_index:
       name: min_index
       in: query
-      description: "Wait until the server has at least this revision, to read your own writes with `stale`; 504 if that takes longer than wait_ms"
+      description: "Wait until the server has at least this index, to read your own writes with `stale`; 504 if that takes longer than wait_ms"
       schema: {"type": "integer", "format": "int64", "minimum": 0}
     index:
       name: index
       in: query
-      description: "Block until the result has changed after this revision. 409 `conflict` if the revision was lost in a recovery from an older backup (see `era` in `GET /v1/cluster`). 409 `ahead` if it is above the current revision, and thus from another cluster. With `stale`, 503 `unavailable` from a follower that has not reached it"
+      description: "Block until the result has changed after this index. 409 `conflict` if the index was lost in a recovery from an older backup (see `era` in `GET /v1/cluster`). 409 `ahead` if it is above the current index, and thus from another cluster. With `stale`, 503 `unavailable` from a follower that has not reached it"
       schema: {"type": "integer", "format": "int64", "minimum": 0}
     wait:
       name: wait
@@ -4206,6 +4573,7 @@ components:
       in: query
       description: "Pretty-print the JSON"
       schema: {"type": "boolean"}
+    abort_release: {"name": "abort_release", "in": "query", "description": "Proceed even if this aborts an unfinished release that also changes other workloads. Otherwise the response is 409 `conflict`, with the field `/abort_release`", "schema": {"type": "boolean"}}
     dry_run:
       name: dry_run
       in: query
@@ -4281,7 +4649,7 @@ components:
       description: "With `redirect`, from a server that is not the leader"
       headers: {"Location": {"description": "The URL of the same request on the leader", "schema": {"type": "string"}}}
     NotModified:
-      description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, a supervisor's `counts`, a service's `deployment` and numbers of replicas"
+      description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, a supervisor's `counts`, a service's `rollout` and numbers of replicas"
   schemas:
     SearchResult:
       type: "object"
@@ -4322,10 +4690,10 @@ components:
     # The rest of this file is generated by `make update-api-docs`. Do not edit it.
     AgentRegistered:
       type: "object"
-      required: ["session", "index", "lease_ms", "kill_budget_ms", "servers", "adopt", "kill", "conflict", "cluster_id"]
+      required: ["session", "index", "lease_ms", "kill_budget_ms", "servers", "adopt", "kill", "conflict", "cluster_id", "era_id"]
       properties:
         session: {"type": "integer", "format": "int64"}
-        index: {"type": "integer", "format": "int64", "description": "Fetch assignments at this revision or a later one."}
+        index: {"type": "integer", "format": "int64", "description": "Fetch assignments at this index or a later one."}
         lease_ms: {"type": "integer", "format": "int64"}
         kill_budget_ms: {"type": "integer", "format": "int64"}
         servers: {"type": "array", "items": {"type": "string"}}
@@ -4333,6 +4701,7 @@ components:
         kill: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
         conflict: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}, "description": "Like kill, but the agent first requests the children's state."}
         cluster_id: {"type": "string", "description": "The agent stores it, and sends it as `X-Brood-Cluster` from then on."}
+        era_id: {"type": "integer", "format": "int64", "description": "The agent stores it, and sends it as `X-Brood-Era` from then on."}
     AgentRegistration:
       type: "object"
       required: ["id", "boot_id"]
@@ -4358,7 +4727,7 @@ components:
           properties:
             idle: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}, "description": "Children that the agent keeps, with no live process. Each either awaits a restart, and is in `children` too, or has exited without being reported yet."}
             newest_index: {"type": "integer", "format": "int64"}
-            terms: {"$ref": "#/components/schemas/LeaseTerms"}
+            parameters: {"$ref": "#/components/schemas/LeaseParameters"}
         http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent's port."}
         token_key: {"type": "string", "description": "With TLS: the Ed25519 public key, in base64, that verifies the tokens of its children."}
         witness: {"$ref": "#/components/schemas/Witness"}
@@ -4397,6 +4766,150 @@ components:
       properties:
         openapi: {"type": "string", "description": "The path of the OpenAPI description."}
         paths: {"type": "array", "items": {"type": "string"}, "description": "The paths that can be read without naming an object."}
+    Application:
+      type: "object"
+      description: "The workloads of a supervisor, or one workload of the default supervisor. It includes only what the token may read."
+      required: ["name", "removed", "release", "latest", "rollback_target", "running", "rollout", "workloads", "more_workloads_after", "jobs", "secrets"]
+      properties:
+        name: {"type": "string"}
+        removed: {"type": "boolean", "description": "It has no workloads, but its removal can still be rolled back."}
+        release: {"$ref": "#/components/schemas/ApplicationReleaseOrNull"}
+        latest: {"$ref": "#/components/schemas/ApplicationReleaseOrNull"}
+        rollback_target: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
+        running: {"type": "array", "items": {"$ref": "#/components/schemas/ReleaseLabel"}, "description": "The releases of the listed workloads other than jobs without a schedule, newest first."}
+        rollout: {"type": "string", "nullable": true, "description": "A running or paused rollout that changes it."}
+        workloads: {"type": "array", "items": {"$ref": "#/components/schemas/ApplicationWorkload"}, "description": "Sorted by name; at most 500."}
+        more_workloads_after: {"type": "string", "nullable": true, "description": "If there may be more workloads: pass this as `workloads_after` to read them."}
+        jobs:
+          type: "array"
+          items:
+            type: "object"
+            description: "What a job without a schedule, such as a migration, did in a release. A rollback does not change it."
+            required: ["name", "result", "release"]
+            properties:
+              name: {"type": "string"}
+              result: {"type": "string", "enum": ["pending", "ran", "failed", "not_run"]}
+              release: {"$ref": "#/components/schemas/ReleaseLabel"}
+          description: "The results of its jobs in the releases that are kept, newest first. Empty in a list."
+        secrets:
+          type: "array"
+          items:
+            type: "object"
+            description: "A secret of an application. No response contains its value."
+            required: ["name", "used_by", "changed_at", "sealed_with"]
+            properties:
+              name: {"type": "string"}
+              used_by: {"type": "array", "items": {"type": "string"}, "description": "The workloads whose specs name it."}
+              changed_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When its value last changed."}
+              sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null if it is stored unencrypted."}
+          description: "Empty in a list."
+    ApplicationList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Application"}}
+        next_cursor: {"type": "string", "nullable": true}
+    ApplicationRelease:
+      type: "object"
+      description: "A numbered version of an application."
+      required: ["number", "git_sha", "message", "by", "caller", "created_at", "rollout", "kind", "returns_to", "status", "worked", "current", "changes", "change_count", "jobs", "partial"]
+      properties:
+        number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each application."}
+        git_sha: {"type": "string", "nullable": true, "description": "The commit. A rollback has the commit and the message of the release to which it returns."}
+        message: {"type": "string", "nullable": true}
+        by: {"type": "string", "nullable": true, "description": "Who made the release, according to the request."}
+        caller: {"type": "string", "nullable": true, "description": "Who made the release, as authenticated by the server."}
+        created_at: {"type": "string", "format": "date-time", "nullable": true}
+        rollout: {"type": "string", "nullable": true, "description": "The rollout that carried it out, which may no longer be kept; null for a PUT."}
+        kind: {"type": "string", "enum": ["apply", "rollback", "remove", "put"]}
+        returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "For a rollback: the release to which it returns."}
+        status: {"type": "string", "enum": ["in_progress", "succeeded", "failed", "rolled_back", "aborted"], "description": "How its rollout ended."}
+        worked: {"type": "boolean", "description": "Its processes have worked, so a rollback may return to it."}
+        current: {"type": "boolean", "description": "It is the application's `release`."}
+        changes:
+          type: "array"
+          items:
+            type: "object"
+            description: "What a release did to one workload."
+            required: ["name", "action"]
+            properties:
+              name: {"type": "string"}
+              action: {"type": "string", "enum": ["create", "update", "delete"]}
+              diff: {"$ref": "#/components/schemas/SpecDiff"}
+          description: "The workloads that it changed. A list of releases has only the first 100 of each."
+        change_count: {"type": "integer", "format": "int64"}
+        jobs:
+          type: "array"
+          items:
+            type: "object"
+            description: "What a job without a schedule, such as a migration, did in a release. A rollback does not change it."
+            required: ["name", "result", "release"]
+            properties:
+              name: {"type": "string"}
+              result: {"type": "string", "enum": ["pending", "ran", "failed", "not_run"]}
+              release: {"$ref": "#/components/schemas/ReleaseLabel"}
+        partial: {"type": "boolean", "description": "It rolled back only some of the workloads."}
+    ApplicationReleaseList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/ApplicationRelease"}}
+        next_cursor: {"type": "string", "nullable": true}
+    ApplicationReleaseOrNull:
+      type: "object"
+      nullable: true
+      description: "A numbered version of an application."
+      required: ["number", "git_sha", "message", "by", "caller", "created_at", "rollout", "kind", "returns_to", "status", "worked", "current", "changes", "change_count", "jobs", "partial"]
+      properties:
+        number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each application."}
+        git_sha: {"type": "string", "nullable": true, "description": "The commit. A rollback has the commit and the message of the release to which it returns."}
+        message: {"type": "string", "nullable": true}
+        by: {"type": "string", "nullable": true, "description": "Who made the release, according to the request."}
+        caller: {"type": "string", "nullable": true, "description": "Who made the release, as authenticated by the server."}
+        created_at: {"type": "string", "format": "date-time", "nullable": true}
+        rollout: {"type": "string", "nullable": true, "description": "The rollout that carried it out, which may no longer be kept; null for a PUT."}
+        kind: {"type": "string", "enum": ["apply", "rollback", "remove", "put"]}
+        returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "For a rollback: the release to which it returns."}
+        status: {"type": "string", "enum": ["in_progress", "succeeded", "failed", "rolled_back", "aborted"], "description": "How its rollout ended."}
+        worked: {"type": "boolean", "description": "Its processes have worked, so a rollback may return to it."}
+        current: {"type": "boolean", "description": "It is the application's `release`."}
+        changes:
+          type: "array"
+          items:
+            type: "object"
+            description: "What a release did to one workload."
+            required: ["name", "action"]
+            properties:
+              name: {"type": "string"}
+              action: {"type": "string", "enum": ["create", "update", "delete"]}
+              diff: {"$ref": "#/components/schemas/SpecDiff"}
+          description: "The workloads that it changed. A list of releases has only the first 100 of each."
+        change_count: {"type": "integer", "format": "int64"}
+        jobs:
+          type: "array"
+          items:
+            type: "object"
+            description: "What a job without a schedule, such as a migration, did in a release. A rollback does not change it."
+            required: ["name", "result", "release"]
+            properties:
+              name: {"type": "string"}
+              result: {"type": "string", "enum": ["pending", "ran", "failed", "not_run"]}
+              release: {"$ref": "#/components/schemas/ReleaseLabel"}
+        partial: {"type": "boolean", "description": "It rolled back only some of the workloads."}
+    ApplicationWorkload:
+      type: "object"
+      description: "A service, or a child that is not a replica, as a part of its application."
+      required: ["name", "kind", "state", "ready", "count", "sleeping", "rollout", "owner", "releases"]
+      properties:
+        name: {"type": "string"}
+        kind: {"type": "string", "enum": ["service", "per_node", "on_demand", "child", "job", "scheduled_job"]}
+        state: {"type": "string", "description": "The `state` of the service, or of the child if the workload has no `count`."}
+        ready: {"type": "integer", "format": "int64", "description": "This and the next three fields are those of a service."}
+        count: {"type": "integer", "format": "int64"}
+        sleeping: {"type": "integer", "format": "int64"}
+        rollout: {"type": "string", "nullable": true}
+        owner: {"type": "string", "nullable": true}
+        releases: {"type": "array", "items": {"$ref": "#/components/schemas/ReleaseLabel"}, "description": "The releases that its children have, newest first. There are several while replicas are being replaced."}
     Artifact:
       type: "object"
       description: "A file that the node fetches before it starts the child: either url and sha256, or blob, or text."
@@ -4426,7 +4939,7 @@ components:
         incarnation: {"type": "integer", "format": "int64", "nullable": true, "description": "The newest known incarnation of this epoch. The next start has a higher one."}
         ordered: {"type": "boolean", "nullable": true, "description": "The servers restart the child together with its siblings."}
         streak: {"type": "integer", "format": "int64", "nullable": true, "description": "Consecutive crashes before this epoch. The back-off continues from there."}
-        ends: {"type": "integer", "format": "int64", "nullable": true}
+        failed_exits: {"type": "integer", "format": "int64", "nullable": true}
         fetch: {"type": "array", "items": {"$ref": "#/components/schemas/Artifact"}, "description": "The artifacts of the next revision. They are fetched while this one keeps running."}
         fetch_index: {"type": "integer", "format": "int64", "nullable": true}
         keep: {"type": "array", "items": {"type": "string"}, "description": "Artifact directories that the child may return to."}
@@ -4504,7 +5017,7 @@ components:
         pushed_at: {"type": "string", "format": "date-time"}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
-        used: {"type": "boolean", "description": "The blob is used by a revision that is running, or that a rollback may return to."}
+        used: {"type": "boolean", "description": "The blob is used by a spec that is running, or that a rollback may return to."}
     BrowserSession:
       type: "object"
       description: "The part of a browser's session that scripts may read. The other part is a cookie."
@@ -4519,10 +5032,10 @@ components:
         csr: {"type": "string", "description": "A PKCS #10 request in PEM format. Only its public key is used."}
     Child:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key"]
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key", "release"]
       properties:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-        revision: {"type": "integer", "format": "int64", "description": "The revision of its workload that the child has."}
+        revision: {"type": "integer", "format": "int64", "description": "Counts the specs of its workload, up to the child's. It is not a release number."}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         running_revision: {"type": "integer", "format": "int64", "nullable": true, "description": "An older revision that keeps running until its node has the new artifacts, or until the job has finished."}
         schedule:
@@ -4602,6 +5115,7 @@ components:
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
+        release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
     ChildList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -4633,7 +5147,7 @@ components:
         umask: {"type": "string", "x-default": "0022", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
-        secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`.", "example": {"DB_PASSWORD": "correct horse"}}
+        secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables that get their values from the application's secrets: a list of names, or a map. In the map, a string also sets the value, as do `{from_env: VARIABLE}` and `{from_file: PATH}` in a file for `brood apply`. `{name: OTHER}` selects a secret whose name differs from the variable's.", "example": {"DB_PASSWORD": "correct horse"}}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
         local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
@@ -4710,7 +5224,7 @@ components:
         failures: {"type": "integer", "format": "int64", "description": "The exits and failed starts of this epoch that count as failures and call for a restart."}
         streak: {"type": "integer", "format": "int64", "description": "The consecutive failures, including those of earlier epochs."}
         fetched: {"type": "integer", "format": "int64"}
-        fetch_trouble: {"type": "string"}
+        fetch_error: {"type": "string"}
         handoff:
           type: "object"
           description: "A child's response to the request for its state, before a planned stop."
@@ -4733,7 +5247,7 @@ components:
             unanswered: {"type": "boolean"}
             in_use: {"type": "boolean"}
         last_failure: {"type": "string", "nullable": true, "description": "While the child is starting again: how its previous process ended."}
-        stop_trouble: {"type": "string"}
+        stop_error: {"type": "string"}
         stop_failure: {"type": "string"}
         runner:
           type: "object"
@@ -4745,10 +5259,10 @@ components:
             failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook"]}
             reason: {"type": "string"}
             reloaded: {"type": "integer", "format": "int64"}
-            reload_trouble: {"type": "string"}
-            left: {"type": "string"}
+            reload_error: {"type": "string"}
+            leftover_processes: {"type": "string"}
             late: {"type": "boolean"}
-            hook_trouble: {"type": "string"}
+            hook_error: {"type": "string"}
             marks:
               type: "array"
               items:
@@ -4766,7 +5280,7 @@ components:
             storage_warning: {"type": "string"}
         leftovers: {"type": "string"}
         reloaded_index: {"type": "integer", "format": "int64"}
-        reload_trouble: {"type": "string"}
+        reload_error: {"type": "string"}
         reloading: {"type": "boolean"}
         marks:
           type: "array"
@@ -4804,11 +5318,12 @@ components:
     Cluster:
       type: "object"
       description: "The response to GET /v1/cluster."
-      required: ["cluster_id", "name", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "certificate_version", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
+      required: ["cluster_id", "name", "era", "era_id", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "key_rotation", "certificate_version", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "snapshot_dir", "snapshot_every_ms", "snapshot_keep", "backup_at", "api_names", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
         name: {"type": "string", "nullable": true, "description": "The name that its operator has given the cluster, or null."}
         era: {"type": "integer", "format": "int64", "description": "Starts at 1 and increases with each recovery from an older backup. An `index`, `min_index` or `after` issued between the backup and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response."}
+        era_id: {"type": "integer", "format": "int64", "description": "Identifies the era. It is 0 in the first era, and higher in each later one. If a request has it in the header `X-Brood-Era`, a server of an earlier era responds with 503 `no_leader`."}
         settling: {"type": "boolean", "description": "The cluster has just been recovered, and starts nothing until all earlier leases have expired."}
         leader:
           type: "object"
@@ -4829,31 +5344,38 @@ components:
         rebalancing: {"type": "boolean", "description": "A rebalance is in progress."}
         format: {"type": "integer", "format": "int64", "description": "The log format in use. Commands and fields of newer formats are not used yet."}
         known_format: {"type": "integer", "format": "int64", "description": "The newest format that all servers support; `brood cluster upgrade` enables it."}
-        version: {"type": "string", "description": "The responding server's release of brood."}
-        libraft: {"type": "string", "description": "The responding server's release of libraft."}
+        version: {"type": "string", "description": "The responding server's version of brood."}
+        libraft: {"type": "string", "description": "The responding server's version of libraft."}
         servers:
           type: "array"
           items:
             type: "object"
             description: "A server, with what the responding server knows about it from Raft."
-            required: ["id", "raft", "http", "role", "version", "format", "awaited", "leaving", "reachable"]
+            required: ["id", "machine", "raft", "http", "role", "version", "format", "awaited", "leaving", "reachable"]
             properties:
               id: {"type": "integer", "format": "int64"}
+              machine: {"type": "string", "nullable": true, "description": "The name of its machine; null if it has none."}
               raft: {"type": "string"}
               http: {"type": "string"}
               role: {"type": "string", "enum": ["voter", "standby", "spare"]}
-              version: {"type": "string", "description": "The server's release; empty until it has reported it."}
+              version: {"type": "string", "description": "The server's version; empty until it has reported it."}
               format: {"type": "integer", "format": "int64", "description": "The newest format that it supports."}
               awaited: {"type": "boolean", "description": "Announced, but not yet joined."}
               leaving: {"type": "boolean", "description": "The server is being removed."}
               reachable: {"type": "boolean", "nullable": true, "description": "null if unknown."}
         ca: {"$ref": "#/components/schemas/ClusterAuthority"}
+        key_rotation: {"$ref": "#/components/schemas/ClusterKeyRotation"}
         certificate_version: {"type": "integer", "format": "int64", "description": "Rises when the responding server has renewed its certificate after a change of `ca`. 0 if `ca` is null."}
         problems: {"type": "array", "items": {"$ref": "#/components/schemas/ClusterProblem"}, "description": "Only the problems of the responding server itself. GET /v1/status has those of the whole cluster."}
         flush_ms: {"type": "integer", "format": "int64", "description": "The median duration of the responding server's last nine writes to its Raft log."}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off."}
         retention_ms: {"type": "integer", "format": "int64", "description": "How long expired tokens and empty implicit supervisors are kept, and how long a removal can be undone."}
         node_retention_ms: {"type": "integer", "format": "int64", "description": "How long a node without children or data is kept after it was lost or has left."}
+        snapshot_dir: {"type": "string", "nullable": true, "description": "The directory for automatic backups; null if they are off."}
+        snapshot_every_ms: {"type": "integer", "format": "int64", "description": "The interval between automatic backups."}
+        snapshot_keep: {"type": "integer", "format": "int64", "description": "The number of automatic backups to keep."}
+        backup_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the newest complete automatic backup was taken; null if there has been none."}
+        api_names: {"type": "array", "items": {"type": "string"}, "description": "The other names by which clients reach the API."}
         maintenance:
           type: "object"
           required: ["duration_ms", "ends_at"]
@@ -4874,9 +5396,36 @@ components:
       properties:
         fingerprint: {"type": "string", "description": "The SHA-256 of the certificate of the CA that signs, in hexadecimal."}
         expires_at: {"type": "string", "format": "date-time"}
-        certificate_lifetime_ms: {"type": "integer", "format": "int64", "description": "The lifetime of the certificates that it issues."}
+        certificate_lifetime_ms: {"type": "integer", "format": "int64", "description": "The lifetime of the certificates that it issues to nodes."}
         rotating: {"type": "boolean", "description": "A rotation is in progress, so the previous CA is still trusted."}
         pending: {"type": "array", "maxItems": 20, "items": {"type": "string"}, "description": "The first machines that have yet to renew their certificates after a change, such as \"server 2\" or \"node n1\". A rotation is complete when it has ended and this is empty. Known only to the leader."}
+    ClusterKeyRotation:
+      type: "object"
+      nullable: true
+      description: "A rotation of the secrets key."
+      required: ["rotating", "key", "waiting_for"]
+      properties:
+        rotating: {"type": "boolean", "description": "It is still in progress."}
+        key: {"type": "string", "nullable": true, "description": "The id of the new key; null until the leader has created it."}
+        waiting_for: {"type": "string", "nullable": true, "description": "What it is waiting for, in words; null once it is complete."}
+    ClusterMachine:
+      type: "object"
+      description: "The server, the node and the credentials that share a name."
+      required: ["name", "server", "node", "address", "certificate", "has_keys", "removing"]
+      properties:
+        name: {"type": "string", "description": "`server-ID` for a server without a name."}
+        server: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of its server; null if it has none."}
+        node: {"type": "string", "nullable": true, "description": "The state of its node; null if no agent has registered."}
+        address: {"type": "string", "nullable": true, "description": "The address of its node."}
+        certificate: {"type": "string", "nullable": true, "description": "`accepted` or `revoked`; null if the cluster has not bound the name to a key."}
+        has_keys: {"type": "boolean", "description": "It is a server, or was one since the secrets key and the CA were last replaced."}
+        removing: {"type": "boolean"}
+    ClusterMachineList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/ClusterMachine"}}
+        next_cursor: {"type": "string", "nullable": true}
     ClusterPatch:
       type: "object"
       additionalProperties: false
@@ -4890,9 +5439,13 @@ components:
         node_retention_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 315360000000, "description": "How long a node without children or data is kept after it was lost or has left."}
         maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Starts a maintenance window of this length now, replacing any current window; 0 ends the window."}
         confirm_tokens: {"type": "boolean", "description": "true ends the warning `tokens_unconfirmed` until the next recovery. It changes no token."}
-        certificate_lifetime_ms: {"type": "integer", "format": "int64", "minimum": 10000, "maximum": 31536000000, "description": "The lifetime of the certificates that the cluster issues. A change renews all of them."}
+        certificate_lifetime_ms: {"type": "integer", "format": "int64", "minimum": 10000, "maximum": 31536000000, "description": "The lifetime of the nodes' certificates. A change renews all of them."}
         confirm_nodes: {"type": "boolean", "description": "After a recovery, true confirms that every machine that may run children is among the cluster's nodes."}
         stop_stray: {"type": "string", "description": "Stops the process of this name that an `unexpected_process` problem reports."}
+        snapshot_dir: {"type": "string", "maxLength": 1024, "description": "The absolute path of the directory in which the leader saves automatic backups. It must exist on every server. An empty string turns the backups off.", "example": "/mnt/backup/brood"}
+        snapshot_every_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 604800000, "description": "The interval between automatic backups."}
+        snapshot_keep: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "description": "The number of automatic backups to keep."}
+        api_names: {"type": "array", "maxItems": 8, "items": {"type": "string", "maxLength": 200}, "description": "Replaces the other names by which clients reach the API: `HOST`, `HOST:PORT` or `*.DOMAIN`. Servers accept them in the `Host` header. A cluster with its own CA also adds them to the servers' certificates and to new join tokens."}
     ClusterProblem:
       type: "object"
       description: "Something that an operator should know now. `Problem` is an error response."
@@ -4900,7 +5453,7 @@ components:
       properties:
         id: {"type": "string", "description": "Unique, and the same for as long as the problem lasts.", "example": "child/web"}
         code: {"type": "string", "description": "See docs/reference/problems.md."}
-        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "deployment", "token", "name"]}
+        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "rollout", "token", "name"]}
         subject: {"type": "string", "description": "Its name or id; empty for the cluster and for tokens."}
         detail: {"type": "string"}
         advice: {"type": "string"}
@@ -4935,81 +5488,6 @@ components:
       properties:
         by: {"type": "string", "maxLength": 1024}
         reason: {"type": "string", "maxLength": 1024}
-    Deployment:
-      type: "object"
-      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads"]
-      properties:
-        id: {"type": "string", "example": "d-17"}
-        state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
-        reason: {"type": "string", "description": "Why the deployment is waiting, is paused, or ended in this state."}
-        rolling_back: {"type": "boolean"}
-        done: {"type": "integer", "format": "int64"}
-        total: {"type": "integer", "format": "int64"}
-        supervisor: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
-        owner: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
-        message: {"type": "string", "nullable": true}
-        git_sha: {"type": "string", "nullable": true}
-        by: {"type": "string", "nullable": true, "description": "Who deployed, according to the manifest."}
-        caller: {"type": "string", "nullable": true, "description": "Who deployed, as authenticated by the server."}
-        superseded_by: {"type": "string", "nullable": true, "description": "With `aborted`: a deployment, or `request` for a write to one of its children."}
-        rollback_of: {"type": "string", "nullable": true}
-        pace: {"$ref": "#/components/schemas/StoredPace"}
-        created_at: {"type": "string", "format": "date-time"}
-        ended_at: {"type": "string", "format": "date-time", "nullable": true}
-        create_index: {"type": "integer", "format": "int64"}
-        modify_index: {"type": "integer", "format": "int64"}
-        failing:
-          type: "array"
-          items:
-            type: "object"
-            required: ["name", "reason", "node", "epoch", "unplaced", "log_tail"]
-            properties:
-              name: {"type": "string"}
-              reason: {"type": "string"}
-              node: {"type": "string", "nullable": true}
-              epoch: {"type": "integer", "format": "int64", "nullable": true}
-              unplaced: {"type": "boolean", "description": "No node fits the child."}
-              log_tail: {"type": "string", "description": "The child's last 20 lines of output, up to 4 KiB; empty if its node does not respond."}
-          description: "At most 10."
-        children:
-          type: "array"
-          items:
-            type: "object"
-            required: ["name", "action", "state", "reason", "revision", "unplaced", "service", "surge", "canary", "undo"]
-            properties:
-              name: {"type": "string"}
-              action: {"type": "string", "enum": ["none", "create", "update", "delete", "restart", "reload"]}
-              state: {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}
-              reason: {"type": "string"}
-              revision: {"type": "integer", "format": "int64", "nullable": true}
-              unplaced: {"type": "boolean", "description": "The step has begun, and its child cannot currently be placed."}
-              service: {"type": "string", "nullable": true, "description": "For a replica."}
-              surge: {"type": "string", "nullable": true, "description": "The name of the surge replica, while `state` and `reason` refer to it."}
-              canary: {"type": "boolean", "description": "The child was given the new spec ahead of the promotion."}
-              undo: {"type": "boolean", "description": "The step was added when the deployment was rolled back, and undoes a change."}
-          description: "A step for each child that the deployment changes or watches. If it is rolled back before it has ended, these steps keep the state that they had reached, and steps with `undo` are appended."
-        supersedes: {"type": "string", "nullable": true}
-        kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove", "reload"], "description": "What caused the deployment."}
-        release: {"type": "boolean", "description": "The deployment changes, adds or removes the spec of something other than a job, or its supervisor's settings."}
-        awaits_promotion: {"type": "boolean", "description": "The deployment is paused because its canaries have passed."}
-        halt: {"type": "string", "enum": ["none", "nodes_lost", "nothing_passed"], "description": "Why brood has paused the deployment to limit a new revision. nodes_lost: see `lost_nodes`; nothing_passed: the replicas that had the revision were removed before any of them passed."}
-        lost_nodes: {"type": "array", "items": {"type": "string"}, "description": "The nodes that went down while they ran one of the deployment's new revisions; at most 10."}
-        unplaced: {"type": "string", "nullable": true, "description": "The child that is not being replaced, because its replacement fits on no node."}
-        promoted: {"type": "boolean"}
-        outcome: {"allOf": [{"$ref": "#/components/schemas/Outcome"}], "description": "`pending` while it is running, or paused on request."}
-        status_text: {"type": "string", "description": "Its state for people, such as \"rolling back\"."}
-        killed: {"type": "string", "nullable": true, "description": "The first of its children that did not stop in time and was killed."}
-        stop_failure: {"type": "string", "nullable": true, "description": "Describes the first of its children that exited unsuccessfully when it was stopped."}
-        state_lost: {"type": "string", "nullable": true, "description": "The first of its children whose hand-off failed."}
-        discard_state: {"type": "boolean", "description": "Its children are stopped without a hand-off."}
-        workloads: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that it changes."}
-        plan: {"$ref": "#/components/schemas/PlanSteps"}
-    DeploymentList:
-      type: "object"
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Deployment"}}
-        next_cursor: {"type": "string", "nullable": true}
     DrainPlan:
       type: "object"
       description: "What a drain would do in the present state of the cluster."
@@ -5045,10 +5523,10 @@ components:
       type: "object"
       required: ["index", "at", "topic", "type", "name", "state", "previous_state", "node", "previous_node", "reason", "epoch", "incarnation", "supervisor", "pid", "by", "from", "request_id", "previous_supervisor"]
       properties:
-        index: {"type": "integer", "format": "int64", "description": "The revision of the command that caused it."}
+        index: {"type": "integer", "format": "int64", "description": "The index of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
-        topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "deployment", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "rollout", "name", "blob", "service"]}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), conflict_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -5186,10 +5664,10 @@ components:
         pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a given value must match."}
     LeaseGrant:
       type: "object"
-      required: ["duration_ms", "terms", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate"]
+      required: ["duration_ms", "parameters", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate"]
       properties:
         duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent."}
-        terms: {"$ref": "#/components/schemas/LeaseTerms"}
+        parameters: {"$ref": "#/components/schemas/LeaseParameters"}
         may_leave: {"type": "boolean", "nullable": true, "description": "The node is shutting down, and has no witness role left to hand over."}
         revoked_stragglers: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The tags of revoked nodes, for which the witness must stop vouching. Only if it has stragglers."}
         assignments_index: {"type": "integer", "format": "int64"}
@@ -5198,44 +5676,7 @@ components:
         term: {"type": "integer", "format": "int64", "description": "The leader's Raft term."}
         stamp_ms: {"type": "integer", "format": "int64", "description": "The leader's clock at the grant."}
         renew_certificate: {"type": "boolean", "nullable": true, "description": "The agent should now request a new certificate."}
-    LeaseRequest:
-      type: "object"
-      required: ["session"]
-      additionalProperties: true
-      properties:
-        session: {"type": "integer", "format": "int64"}
-        stalled_ms: {"type": "integer", "format": "int64", "description": "How long the agent's main loop has been stalled. From 3 s on, the node is `silent`."}
-        waits_for: {"type": "string", "description": "What the agent, or a part of it, has been blocked on the longest."}
-        waited_ms: {"type": "integer", "format": "int64"}
-        terms_version: {"type": "integer", "format": "int64", "description": "The version of the lease terms that the agent has."}
-        terms_applied: {"type": "boolean", "description": "The agent's warden also has these terms, so that no earlier version is in effect on the node."}
-        witness:
-          type: "object"
-          description: "When the agent last vouched for another node."
-          properties:
-            term: {"type": "integer", "format": "int64", "description": "From the last grant."}
-            stamp_ms: {"type": "integer", "format": "int64", "description": "From the last grant."}
-            since_stamp_ms: {"type": "integer", "format": "int64", "description": "Time since the agent received that grant."}
-            since_vouch_ms: {"type": "integer", "format": "int64", "description": "Time since it last vouched, or since it started."}
-            round_trip_ms: {"type": "integer", "format": "int64", "description": "Time between sending the request for that grant and receiving it."}
-        stragglers: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The exceptions to that report: tags of the nodes that have not regained the leader after an outage, and for which the agent still vouches."}
-        unreachable: {"type": "integer", "format": "int64", "description": "A bit for each witness that does not respond: bits 0 to 4 for `witnesses` of those terms, and 5 to 9 for `next_witnesses`."}
-        reports_pending: {"type": "boolean", "description": "The agent has statuses of children that no leader has acknowledged. A silent node stays silent until they have arrived."}
-        records_stale: {"type": "boolean", "description": "The agent cannot record the exit or the removal of a child on its disk."}
-        resources: {"$ref": "#/components/schemas/MachineResources"}
-        credentials_error: {"type": "string", "description": "Why the agent does not use the certificate files on its disk. The leader reports the problem `agent_credentials_refused`."}
-        renewal_error: {"type": "string", "description": "Why the agent's last attempt to renew its certificate failed."}
-        assignments_index: {"type": "integer", "format": "int64", "description": "The index of the last assignments that the agent has received in this session, or 0. If it is present, the leader checks that the node receives its assignments and its grants."}
-        clock_ms: {"type": "integer", "format": "int64", "description": "The node's time of day, in milliseconds since 1970. It is used only to report clock skew."}
-        since_fence_ms: {"type": "integer", "format": "int64", "description": "Time since the node last stopped a child because its lease was expiring."}
-        findings:
-          type: "object"
-          description: "Absent if there are none."
-          properties:
-            agent_replaced_file: {"type": "string", "description": "A program or library that the agent still runs, although the file has been replaced."}
-            warden_replaced_file: {"type": "string", "description": "The same for the warden."}
-            unkillable_child: {"type": "string", "description": "A child with a process that has survived SIGKILL. It may no longer be assigned to the node."}
-    LeaseTerms:
+    LeaseParameters:
       type: "object"
       nullable: true
       description: "The conditions under which nodes hold leases. A grant includes them unless the agent already has this version."
@@ -5269,6 +5710,43 @@ components:
         request_key: {"type": "string", "nullable": true, "description": "Authenticates requests to witnesses; only agents receive it."}
         unfenced_node: {"type": "string", "nullable": true, "description": "The node whose children with `partition: auto` may outlive its lease, because it is or was the only node."}
         fence_suspended: {"type": "boolean", "nullable": true, "description": "Whether that node is to keep them running. If not, it has yet to confirm that it fences them again."}
+    LeaseRequest:
+      type: "object"
+      required: ["session"]
+      additionalProperties: true
+      properties:
+        session: {"type": "integer", "format": "int64"}
+        stalled_ms: {"type": "integer", "format": "int64", "description": "How long the agent's main loop has been stalled. From 3 s on, the node is `silent`."}
+        waits_for: {"type": "string", "description": "What the agent, or a part of it, has been blocked on the longest."}
+        waited_ms: {"type": "integer", "format": "int64"}
+        parameters_version: {"type": "integer", "format": "int64", "description": "The version of the lease parameters that the agent has."}
+        parameters_applied: {"type": "boolean", "description": "The agent's warden also has these parameters, so that no earlier version is in effect on the node."}
+        witness:
+          type: "object"
+          description: "When the agent last vouched for another node."
+          properties:
+            term: {"type": "integer", "format": "int64", "description": "From the last grant."}
+            stamp_ms: {"type": "integer", "format": "int64", "description": "From the last grant."}
+            since_stamp_ms: {"type": "integer", "format": "int64", "description": "Time since the agent received that grant."}
+            since_vouch_ms: {"type": "integer", "format": "int64", "description": "Time since it last vouched, or since it started."}
+            round_trip_ms: {"type": "integer", "format": "int64", "description": "Time between sending the request for that grant and receiving it."}
+        stragglers: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The exceptions to that report: tags of the nodes that have not regained the leader after an outage, and for which the agent still vouches."}
+        unreachable: {"type": "integer", "format": "int64", "description": "A bit for each witness that does not respond: bits 0 to 4 for `witnesses` of those parameters, and 5 to 9 for `next_witnesses`."}
+        reports_pending: {"type": "boolean", "description": "The agent has statuses of children that no leader has acknowledged. A silent node stays silent until they have arrived."}
+        records_stale: {"type": "boolean", "description": "The agent cannot record the exit or the removal of a child on its disk."}
+        resources: {"$ref": "#/components/schemas/MachineResources"}
+        credentials_error: {"type": "string", "description": "Why the agent does not use the certificate files on its disk. The leader reports the problem `agent_credentials_refused`."}
+        renewal_error: {"type": "string", "description": "Why the agent's last attempt to renew its certificate failed."}
+        assignments_index: {"type": "integer", "format": "int64", "description": "The index of the last assignments that the agent has received in this session, or 0. If it is present, the leader checks that the node receives its assignments and its grants."}
+        clock_ms: {"type": "integer", "format": "int64", "description": "The node's time of day, in milliseconds since 1970. It is used only to report clock skew."}
+        since_fence_ms: {"type": "integer", "format": "int64", "description": "Time since the node last stopped a child because its lease was expiring."}
+        findings:
+          type: "object"
+          description: "Absent if there are none."
+          properties:
+            agent_replaced_file: {"type": "string", "description": "A program or library that the agent still runs, although the file has been replaced."}
+            warden_replaced_file: {"type": "string", "description": "The same for the warden."}
+            unkillable_child: {"type": "string", "description": "A child with a process that has survived SIGKILL. It may no longer be assigned to the node."}
     Limits:
       type: "object"
       nullable: true
@@ -5281,10 +5759,10 @@ components:
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
     ListedChild:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key"]
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key", "release"]
       properties:
         spec: {"$ref": "#/components/schemas/ListedSpec"}
-        revision: {"type": "integer", "format": "int64", "description": "The revision of its workload that the child has."}
+        revision: {"type": "integer", "format": "int64", "description": "Counts the specs of its workload, up to the child's. It is not a release number."}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         running_revision: {"type": "integer", "format": "int64", "nullable": true, "description": "An older revision that keeps running until its node has the new artifacts, or until the job has finished."}
         schedule:
@@ -5364,15 +5842,16 @@ components:
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
+        release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
     ListedService:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "revision", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index", "single", "deployed"]
+      required: ["state", "name", "spec", "revision", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
         spec: {"$ref": "#/components/schemas/ListedSpec"}
-        revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`."}
+        revision: {"type": "integer", "format": "int64", "description": "Counts the specs that the workload has had. It is not a release number."}
         count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match. With `on_demand`, the workers that are ready or cannot run."}
         per_node: {"type": "boolean"}
         on_demand: {"type": "boolean"}
@@ -5383,10 +5862,10 @@ components:
         desired: {"type": "string", "enum": ["running", "stopped"]}
         replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
         ready: {"type": "integer", "format": "int64", "description": "How many of those replicas are ready."}
-        outdated: {"type": "integer", "format": "int64", "description": "Replicas that have an earlier revision."}
+        outdated: {"type": "integer", "format": "int64", "description": "Replicas that have an earlier spec."}
         surplus: {"type": "integer", "format": "int64", "description": "Replicas in excess of `count`."}
-        mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no deployment is changing that."}
-        deployment: {"type": "string", "nullable": true, "description": "The running or paused deployment that changes it."}
+        mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no rollout is changing that."}
+        rollout: {"type": "string", "nullable": true, "description": "The running or paused rollout that changes it."}
         ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it."}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
@@ -5394,6 +5873,7 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         single: {"type": "boolean", "description": "The workload has no `count`, so its only instance has the same name."}
         deployed: {"type": "boolean", "description": "false for a child that no manifest has changed. Its removal cannot be undone."}
+        release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
     ListedSpec:
       type: "object"
       description: "A summary of the spec, or the whole spec if the request has `specs`."
@@ -5414,7 +5894,7 @@ components:
         umask: {"type": "string", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
-        secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`."}
+        secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables that get their values from the application's secrets: a list of names, or a map. In the map, a string also sets the value, as do `{from_env: VARIABLE}` and `{from_file: PATH}` in a file for `brood apply`. `{name: OTHER}` selects a secret whose name differs from the variable's."}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
         local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
@@ -5462,7 +5942,7 @@ components:
         partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "x-default": "auto"}
         bound: {"type": "boolean", "nullable": true, "description": "Its spec binds it to its data."}
         stopping: {"type": "boolean", "nullable": true, "description": "It has been told to stop."}
-        ends: {"type": "integer", "format": "int64", "nullable": true, "description": "How many processes of this epoch have failed."}
+        failed_exits: {"type": "integer", "format": "int64", "nullable": true, "description": "How many processes of this epoch have failed."}
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Its memory limit."}
         key: {"type": "string", "nullable": true, "description": "Of a worker: its key."}
         key_number: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker with a dynamic user: the serial number of its key."}
@@ -5691,11 +6171,11 @@ components:
         max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, including the replies to idempotent calls, new keys and larger states are refused."}
     Outcome:
       type: "string"
-      description: "`succeeded`, `killed` and `state_lost` mean that the requested state was reached. `pending` is not final."
+      description: "`succeeded`, `not_tried`, `killed` and `state_lost` mean that the requested state was reached. `pending` is not final."
       enum: ["pending", "succeeded", "killed", "failed", "job_interrupted", "not_found", "conflict", "superseded", "not_tried", "unplaced", "rollout_failed", "timed_out", "rolled_back", "awaits_promotion", "blocked", "state_lost"]
     Pace:
       type: "object"
-      description: "Overrides these fields of the update policy for one deployment."
+      description: "Overrides these fields of the update policy for one rollout."
       additionalProperties: false
       properties:
         max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "0: all at once, regardless of the availability budget."}
@@ -5705,7 +6185,7 @@ components:
       additionalProperties: false
       properties:
         pace: {"$ref": "#/components/schemas/Pace"}
-        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
         discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
     Placement:
       type: "object"
@@ -5741,9 +6221,9 @@ components:
         warnings: {"type": "array", "items": {"type": "string"}, "description": "As in PlanStep."}
     Plan:
       type: "object"
-      required: ["deployment", "changed", "plan_id", "cluster_name", "plan", "left_over", "supervisors", "index"]
+      required: ["rollout", "changed", "plan_id", "cluster_name", "plan", "left_over", "supervisors", "index"]
       properties:
-        deployment: {"type": "string", "nullable": true, "description": "null in a dry run. Applying the same manifest again returns the same id.", "example": "d-17"}
+        rollout: {"type": "string", "nullable": true, "description": "null in a dry run. Applying the same manifest again returns the same id.", "example": "d-17"}
         changed: {"type": "boolean", "description": "Whether there is something to do."}
         plan_id: {"type": "string", "description": "Pass this as `if_plan`."}
         cluster_name: {"type": "string", "nullable": true, "description": "The cluster that the plan is for; null if it has no name."}
@@ -5751,7 +6231,7 @@ components:
         left_over: {"type": "array", "items": {"type": "string"}, "description": "Without `prune`: the services and children that remain although the manifest omits them."}
         supervisors: {"type": "array", "items": {"$ref": "#/components/schemas/SupervisorStep"}, "description": "The supervisors that the manifests name."}
         index: {"type": "integer", "format": "int64"}
-        result: {"$ref": "#/components/schemas/Deployment"}
+        result: {"$ref": "#/components/schemas/Rollout"}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     PlanStep:
@@ -5771,7 +6251,7 @@ components:
         service: {"type": "boolean", "description": "The step is for a service and all its replicas."}
         count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: its replicas after the change."}
         previous_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: the replicas that exist now."}
-        returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "For a rollback: the revision whose spec is restored."}
+        returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "For a rollback: the release whose spec is restored."}
         diff: {"$ref": "#/components/schemas/SpecDiff"}
     Problem:
       type: "object"
@@ -5800,11 +6280,11 @@ components:
         supervisor: {"$ref": "#/components/schemas/Supervisor"}
         node: {"$ref": "#/components/schemas/Node"}
         name: {"$ref": "#/components/schemas/Name"}
-        result: {"$ref": "#/components/schemas/Deployment"}
+        result: {"$ref": "#/components/schemas/Rollout"}
         service: {"$ref": "#/components/schemas/Service"}
         oldest_index: {"type": "integer", "format": "int64"}
         outcome: {"$ref": "#/components/schemas/Outcome"}
-        deployment: {"type": "string", "description": "The id of `result`."}
+        rollout: {"type": "string", "description": "The id of `result`."}
         delivered: {"type": "string", "enum": ["no", "unknown"], "description": "Only for messages and calls. With `no`, the child has not received it, so it is safe to repeat."}
     ProcessSpec:
       type: "object"
@@ -5856,23 +6336,41 @@ components:
               from: {"type": "string"}
               to: {"type": "string"}
         complete: {"type": "boolean", "description": "false: there may be more moves than those listed."}
+    ReleaseLabel:
+      type: "object"
+      description: "Identifies a release."
+      required: ["application", "number", "git_sha", "message"]
+      properties:
+        application: {"type": "string"}
+        number: {"type": "integer", "format": "int64"}
+        git_sha: {"type": "string", "nullable": true, "description": "The commit; null if none was given, or the release is no longer kept."}
+        message: {"type": "string", "nullable": true}
+    ReleaseLabelOrNull:
+      type: "object"
+      nullable: true
+      description: "Identifies a release."
+      required: ["application", "number", "git_sha", "message"]
+      properties:
+        application: {"type": "string"}
+        number: {"type": "integer", "format": "int64"}
+        git_sha: {"type": "string", "nullable": true, "description": "The commit; null if none was given, or the release is no longer kept."}
+        message: {"type": "string", "nullable": true}
     ReleaseRollbackRequest:
       type: "object"
-      description: "The body of POST /v1/rollback. It needs `owner` or `supervisor`."
+      description: "The body of POST /v1/rollback."
+      required: ["owner"]
       additionalProperties: false
       properties:
-        owner: {"type": "string", "description": "Selects the releases that changed something of this owner.", "example": "git:shop"}
-        supervisor: {"type": "string", "description": "Selects the releases that changed something in this supervisor."}
-        to: {"type": "string", "description": "The release to return to. Default: only the latest release is undone.", "example": "d-17"}
+        owner: {"type": "string", "description": "Selects the latest rollout that changed a spec of this owner.", "example": "git:shop"}
         pace: {"$ref": "#/components/schemas/Pace"}
-        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
         discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
     ReloadRequest:
       type: "object"
       additionalProperties: false
       properties:
         pace: {"$ref": "#/components/schemas/Pace"}
-        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
     ReloadSpec:
       type: "object"
       nullable: true
@@ -5883,6 +6381,20 @@ components:
         signal: {"type": "string", "nullable": true, "description": "A signal that is then sent to the main process."}
         config_version: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Any text; changing it reloads the child. Requires `commands` or `signal`."}
         settle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "nullable": true, "description": "How long the program may take to begin its reload. Readiness is checked after this time, or after `RELOADING=1`. The default is 2 seconds, or 10 seconds with `ready: notify`."}
+    Removal:
+      type: "object"
+      required: ["workloads", "rollout"]
+      properties:
+        workloads: {"type": "array", "items": {"type": "string"}, "description": "The services and children that are removed."}
+        rollout: {"type": "string", "nullable": true, "description": "The rollout that records the removal; null in a dry run, and if it cannot be undone."}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+    RemovalRequest:
+      type: "object"
+      description: "The body of POST /v1/remove."
+      additionalProperties: false
+      properties:
+        names: {"type": "array", "maxItems": 1000, "items": {"type": "string"}, "description": "The services and children to remove; at least one."}
     Replies:
       type: "object"
       description: "The response to a call of a group."
@@ -5922,32 +6434,117 @@ components:
       properties:
         max: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 10000, "x-default": 5, "description": "The restarts allowed per period."}
         within_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "x-default": 60000, "description": "The period."}
-    Revision:
+    RollbackPlan:
       type: "object"
-      description: "A spec that a child has or had, or a revision of a service."
-      required: ["revision", "at", "deployment", "spec", "ran_well", "returns_to"]
+      required: ["rollout", "changed", "plan_id", "targets", "plan"]
       properties:
-        revision: {"type": "integer", "format": "int64"}
-        at: {"type": "string", "format": "date-time", "nullable": true}
-        deployment: {"type": "string", "nullable": true}
-        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-        ran_well: {"type": "boolean", "description": "It has run well, so that a rollback may choose it."}
-        returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "The earlier revision that a rollback created this revision from."}
-        diff: {"$ref": "#/components/schemas/SpecDiff"}
-    RevisionList:
-      type: "object"
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Revision"}}
-        next_cursor: {"type": "string", "nullable": true}
+        rollout: {"type": "string", "nullable": true, "description": "The rollout to follow; null in a dry run that has something to do.", "example": "d-17"}
+        changed: {"type": "boolean", "description": "Whether there is something to do."}
+        plan_id: {"type": "string", "description": "Pass this as `if_plan`."}
+        targets: {"type": "array", "items": {"$ref": "#/components/schemas/RollbackTarget"}}
+        plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
+        result: {"$ref": "#/components/schemas/Rollout"}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains the outcome."}
     RollbackRequest:
       type: "object"
       additionalProperties: false
       properties:
-        revision: {"type": "integer", "format": "int64", "minimum": 1, "description": "The revision to return to. Default: the previous one that ran well."}
         pace: {"$ref": "#/components/schemas/Pace"}
-        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
         discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/state.md)."}
+        to: {"type": "integer", "format": "int64", "minimum": 1, "description": "The release to return to. Default: the previous one that worked."}
+        only: {"type": "array", "maxItems": 100, "items": {"type": "string"}, "description": "Roll back only these workloads. The application then runs parts of two releases."}
+    RollbackTarget:
+      type: "object"
+      description: "What a rollback means for one application."
+      required: ["application", "from_release", "from_git_sha", "release", "git_sha", "message", "jobs", "kept", "settings", "aborts"]
+      properties:
+        application: {"type": "string"}
+        from_release: {"type": "integer", "format": "int64", "nullable": true, "description": "The release that is undone."}
+        from_git_sha: {"type": "string", "nullable": true}
+        release: {"type": "integer", "format": "int64", "nullable": true, "description": "The release to return to; null if the application had none before."}
+        git_sha: {"type": "string", "nullable": true}
+        message: {"type": "string", "nullable": true}
+        jobs: {"type": "array", "items": {"type": "string"}, "description": "One-off jobs that differ from that release. They are neither run again nor undone."}
+        kept: {"type": "array", "items": {"type": "string"}, "description": "Workloads that differ from that release, but that the request leaves out."}
+        settings: {"type": "boolean", "description": "The settings of the supervisor are restored too."}
+        aborts: {"type": "array", "items": {"type": "string"}, "description": "The rollouts of later releases that are still in progress, and are aborted."}
+    Rollout:
+      type: "object"
+      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases"]
+      properties:
+        id: {"type": "string", "example": "d-17"}
+        state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
+        reason: {"type": "string", "description": "Why the rollout is waiting, is paused, or ended in this state."}
+        rolling_back: {"type": "boolean"}
+        done: {"type": "integer", "format": "int64"}
+        total: {"type": "integer", "format": "int64"}
+        supervisor: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
+        owner: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
+        message: {"type": "string", "nullable": true}
+        git_sha: {"type": "string", "nullable": true}
+        by: {"type": "string", "nullable": true, "description": "Who deployed, according to the manifest."}
+        caller: {"type": "string", "nullable": true, "description": "Who deployed, as authenticated by the server."}
+        superseded_by: {"type": "string", "nullable": true, "description": "With `aborted`: a rollout, or `request` for a write to one of its children."}
+        rollback_of: {"type": "string", "nullable": true}
+        pace: {"$ref": "#/components/schemas/StoredPace"}
+        created_at: {"type": "string", "format": "date-time"}
+        ended_at: {"type": "string", "format": "date-time", "nullable": true}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
+        failing:
+          type: "array"
+          items:
+            type: "object"
+            required: ["name", "reason", "node", "epoch", "unplaced", "log_tail"]
+            properties:
+              name: {"type": "string"}
+              reason: {"type": "string"}
+              node: {"type": "string", "nullable": true}
+              epoch: {"type": "integer", "format": "int64", "nullable": true}
+              unplaced: {"type": "boolean", "description": "No node fits the child."}
+              log_tail: {"type": "string", "description": "The child's last 20 lines of output, up to 4 KiB; empty if its node does not respond."}
+          description: "At most 10."
+        children:
+          type: "array"
+          items:
+            type: "object"
+            required: ["name", "action", "state", "reason", "revision", "unplaced", "service", "surge", "canary", "undo"]
+            properties:
+              name: {"type": "string"}
+              action: {"type": "string", "enum": ["none", "create", "update", "delete", "restart", "reload"]}
+              state: {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}
+              reason: {"type": "string"}
+              revision: {"type": "integer", "format": "int64", "nullable": true}
+              unplaced: {"type": "boolean", "description": "The step has begun, and its child cannot currently be placed."}
+              service: {"type": "string", "nullable": true, "description": "For a replica."}
+              surge: {"type": "string", "nullable": true, "description": "The name of the surge replica, while `state` and `reason` refer to it."}
+              canary: {"type": "boolean", "description": "The child was given the new spec ahead of the promotion."}
+              undo: {"type": "boolean", "description": "The step was added when the rollout was rolled back, and undoes a change."}
+          description: "A step for each child that the rollout changes or watches. If it is rolled back before it has ended, these steps keep the state that they had reached, and steps with `undo` are appended."
+        supersedes: {"type": "string", "nullable": true}
+        kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove", "reload"], "description": "What caused the rollout."}
+        release: {"type": "boolean", "description": "The rollout changes, adds or removes the spec of something other than a job, or its supervisor's settings."}
+        awaits_promotion: {"type": "boolean", "description": "The rollout is paused because its canaries have passed."}
+        halt: {"type": "string", "enum": ["none", "nodes_lost", "nothing_passed"], "description": "Why brood has paused the rollout to limit a new release. nodes_lost: see `lost_nodes`; nothing_passed: the replicas that had the release were removed before any of them passed."}
+        lost_nodes: {"type": "array", "items": {"type": "string"}, "description": "The nodes that went down while they ran one of the rollout's new specs; at most 10."}
+        unplaced: {"type": "string", "nullable": true, "description": "The child that is not being replaced, because its replacement fits on no node."}
+        promoted: {"type": "boolean"}
+        outcome: {"allOf": [{"$ref": "#/components/schemas/Outcome"}], "description": "`pending` while it is running, or paused on request."}
+        status_text: {"type": "string", "description": "Its state for people, such as \"rolling back\"."}
+        killed: {"type": "string", "nullable": true, "description": "The first of its children that did not stop in time and was killed."}
+        stop_failure: {"type": "string", "nullable": true, "description": "Describes the first of its children that exited unsuccessfully when it was stopped."}
+        state_lost: {"type": "string", "nullable": true, "description": "The first of its children whose hand-off failed."}
+        discard_state: {"type": "boolean", "description": "Its children are stopped without a hand-off."}
+        workloads: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that it changes."}
+        releases: {"type": "array", "items": {"$ref": "#/components/schemas/ReleaseLabel"}, "description": "The releases that it carries out, one for each application; at most 10."}
+    RolloutList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Rollout"}}
+        next_cursor: {"type": "string", "nullable": true}
     Route:
       type: "object"
       description: "An item of GET /v1/routes."
@@ -5956,7 +6553,7 @@ components:
         method: {"type": "string"}
         path: {"type": "string"}
         right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call", "public", "known", "agent", "join", "server", "bootstrap"]}
-        scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "supervisor", "group", "deployment"]}
+        scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "supervisor", "group", "rollout"]}
         servers: {"type": "boolean", "description": "Any server may also call this route."}
     RouteList:
       type: "object"
@@ -6080,7 +6677,7 @@ components:
       properties:
         count: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}
         pace: {"$ref": "#/components/schemas/Pace"}
-        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
     Schedule:
       type: "object"
       nullable: true
@@ -6095,12 +6692,22 @@ components:
         missed_deadline_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "x-default": 86400000, "description": "A run is not started if more than this time has passed since it was due, including the wait for a node."}
     SecretState:
       type: "object"
-      description: "A variable whose value is never shown. In a request, the JSON is a string (the value), null (remove it) or this object (keep it)."
+      description: "A variable that gets its value from a secret of the application. In a request, the JSON is this object, a string (which also sets the value) or null (the variable is left out)."
       additionalProperties: false
       properties:
         set: {"type": "boolean", "x-default": true}
         set_at: {"type": "string", "format": "date-time", "nullable": true}
-        sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null: the secret is stored unencrypted."}
+        sealed_with: {"type": "string", "nullable": true, "description": "The id of its key. Only a node is told, when the value cannot be decrypted."}
+        name: {"type": "string", "description": "The name of the application's secret, if it differs from that of the variable."}
+        withheld: {"type": "boolean", "description": "Only in a dry run: the real request will have a value."}
+        value: {"type": "string", "description": "Sets the secret's value."}
+    SecretsKeyDelivery:
+      type: "object"
+      description: "What a server sends to another one that lacks the newest secrets key."
+      required: ["key"]
+      additionalProperties: false
+      properties:
+        key: {"type": "string", "description": "The key, as a line of a `--secrets-key-file`."}
     SecretsKeyUse:
       type: "object"
       description: "The stored secrets that one key has sealed."
@@ -6108,7 +6715,7 @@ components:
       properties:
         key: {"type": "string", "nullable": true, "description": "The id of a key; null for secrets that are unencrypted."}
         secrets: {"type": "integer", "format": "int64", "description": "Distinct pairs of a variable and a value."}
-        names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any revision or deployment."}
+        names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any revision or rollout."}
         name_count: {"type": "integer", "format": "int64", "description": "The total number of those services and children."}
     Selection:
       type: "object"
@@ -6132,7 +6739,7 @@ components:
     Self:
       type: "object"
       description: "A server's identity: stored in server.json, and sent to the other initial servers of its cluster."
-      required: ["id", "raft", "http", "phase", "members", "token", "cluster", "former_ids", "known", "cluster_id"]
+      required: ["id", "raft", "http", "phase", "members", "token", "cluster", "former_ids", "known", "cluster_id", "era_id"]
       properties:
         id: {"type": "integer", "format": "int64"}
         raft: {"type": "string"}
@@ -6144,6 +6751,7 @@ components:
         former_ids: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The ids that the server had before its files were lost."}
         known: {"type": "array", "items": {"type": "string"}, "description": "The HTTP addresses of all servers, as last seen."}
         cluster_id: {"type": "string", "nullable": true, "description": "As last seen."}
+        era_id: {"type": "integer", "format": "int64", "nullable": true, "description": "The era that the server belongs to."}
     SendResponse:
       type: "object"
       required: ["name"]
@@ -6158,15 +6766,28 @@ components:
         http: {"type": "string", "nullable": true, "description": "null whenever `raft` is."}
         role: {"type": "string", "enum": ["voter", "standby", "spare"]}
         reachable: {"type": "boolean", "nullable": true}
-    ServerRelease:
+    ServerEra:
+      type: "object"
+      description: "The cluster and the era that a server belongs to."
+      required: ["cluster_id", "era_id"]
+      additionalProperties: true
+      properties:
+        cluster_id: {"type": "string"}
+        era_id: {"type": "integer", "format": "int64", "description": "As in `GET /v1/cluster`."}
+    ServerReport:
       type: "object"
       description: "What a server reports of itself to the leader."
       required: ["version"]
       additionalProperties: true
       properties:
+        machine: {"type": "string", "description": "The name of its machine. Ignored if the server has a name, or another server has this one."}
         version: {"type": "string", "description": "Such as 0.1.0."}
         format: {"type": "integer", "format": "int64", "description": "The newest format that it supports."}
+        key_file_error: {"type": "string", "description": "Why it cannot add a key to its `--secrets-key-file`."}
         secrets_keys: {"type": "array", "items": {"type": "string"}, "description": "The ids of the keys in its `--secrets-key-file`, in that order."}
+        raft: {"type": "string", "description": "Its present Raft address, as host:port. Default: unchanged."}
+        http: {"type": "string", "description": "Its present API address, as host:port. Default: unchanged."}
+        admin_sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "The SHA-256 of the admin token that root on its machine uses."}
     ServerRequest:
       type: "object"
       description: "A request to add a server, from that server (with its token) or from another client (without)."
@@ -6181,12 +6802,12 @@ components:
     Service:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "revision", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index", "single", "deployed"]
+      required: ["state", "name", "spec", "revision", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-        revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`."}
+        revision: {"type": "integer", "format": "int64", "description": "Counts the specs that the workload has had. It is not a release number."}
         count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match. With `on_demand`, the workers that are ready or cannot run."}
         per_node: {"type": "boolean"}
         on_demand: {"type": "boolean"}
@@ -6197,10 +6818,10 @@ components:
         desired: {"type": "string", "enum": ["running", "stopped"]}
         replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
         ready: {"type": "integer", "format": "int64", "description": "How many of those replicas are ready."}
-        outdated: {"type": "integer", "format": "int64", "description": "Replicas that have an earlier revision."}
+        outdated: {"type": "integer", "format": "int64", "description": "Replicas that have an earlier spec."}
         surplus: {"type": "integer", "format": "int64", "description": "Replicas in excess of `count`."}
-        mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no deployment is changing that."}
-        deployment: {"type": "string", "nullable": true, "description": "The running or paused deployment that changes it."}
+        mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no rollout is changing that."}
+        rollout: {"type": "string", "nullable": true, "description": "The running or paused rollout that changes it."}
         ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it."}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
@@ -6208,6 +6829,7 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         single: {"type": "boolean", "description": "The workload has no `count`, so its only instance has the same name."}
         deployed: {"type": "boolean", "description": "false for a child that no manifest has changed. Its removal cannot be undone."}
+        release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
     ServiceList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -6216,11 +6838,11 @@ components:
         next_cursor: {"type": "string", "nullable": true}
     ServicePatch:
       type: "object"
-      description: "The body of PATCH /v1/services/{name}."
+      description: "The body of PATCH /v1/services/{name} and of PATCH /v1/applications/{name}/secrets."
       additionalProperties: false
       properties:
-        secrets: {"type": "object", "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables whose values never appear in a response (docs/guides/secrets.md). A string sets a secret, and null removes it. A secret is kept if it is omitted, or if it is given as the object that a GET returns.", "example": {"DB_PASSWORD": "correct horse"}}
-        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+        secrets: {"type": "object", "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "A string sets the value of a secret, and null removes the secret. Those that are omitted do not change (docs/guides/secrets.md).", "example": {"DB_PASSWORD": "correct horse"}}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
     SignalRequest:
       type: "object"
       required: ["signal"]
@@ -6249,14 +6871,14 @@ components:
     Step:
       type: "object"
       description: "What a write does, or would do, to the object in its path."
-      required: ["name", "action", "deployment"]
+      required: ["name", "action", "rollout"]
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
-        deployment: {"type": "string", "nullable": true, "description": "The deployment that carries it out, if any."}
+        rollout: {"type": "string", "nullable": true, "description": "The rollout that carries it out, if any."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
-        result: {"$ref": "#/components/schemas/Deployment"}
+        result: {"$ref": "#/components/schemas/Rollout"}
         plan: {"$ref": "#/components/schemas/PlanSteps"}
     StoredApiAccess:
       type: "object"
@@ -6309,7 +6931,7 @@ components:
         umask: {"type": "string", "description": "The file mode creation mask, in octal."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
-        secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`."}
+        secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables that get their values from the application's secrets: a list of names, or a map. In the map, a string also sets the value, as do `{from_env: VARIABLE}` and `{from_file: PATH}` in a file for `brood apply`. `{name: OTHER}` selects a secret whose name differs from the variable's."}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
         local_ports: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The labels of the ports that serve only their own machine. They are checked on loopback, and discovery does not publish them with the node's address."}
         expose: {"type": "string", "nullable": true, "description": "The label of the one port that `brood proxy` may reach. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. The workload's name must not contain a dot."}
@@ -6447,7 +7069,7 @@ components:
     StoredPace:
       type: "object"
       nullable: true
-      description: "Overrides these fields of the update policy for one deployment."
+      description: "Overrides these fields of the update policy for one rollout."
       required: ["max_parallel", "stable_ms"]
       properties:
         max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "0: all at once, regardless of the availability budget."}
@@ -6539,12 +7161,21 @@ components:
         missed_deadline_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "description": "A run is not started if more than this time has passed since it was due, including the wait for a node."}
     StoredSecretState:
       type: "object"
-      description: "A variable whose value is never shown. In a request, the JSON is a string (the value), null (remove it) or this object (keep it)."
-      required: ["set", "set_at", "sealed_with"]
+      description: "A variable that gets its value from a secret of the application. In a request, the JSON is this object, a string (which also sets the value) or null (the variable is left out)."
+      required: ["set"]
       properties:
         set: {"type": "boolean"}
         set_at: {"type": "string", "format": "date-time", "nullable": true}
-        sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null: the secret is stored unencrypted."}
+        sealed_with: {"type": "string", "nullable": true, "description": "The id of its key. Only a node is told, when the value cannot be decrypted."}
+        name: {"type": "string", "description": "The name of the application's secret, if it differs from that of the variable."}
+        withheld: {"type": "boolean", "description": "Only in a dry run: the real request will have a value."}
+    StoredServerEra:
+      type: "object"
+      description: "The cluster and the era that a server belongs to."
+      required: ["cluster_id", "era_id"]
+      properties:
+        cluster_id: {"type": "string"}
+        era_id: {"type": "integer", "format": "int64", "description": "As in `GET /v1/cluster`."}
     StoredState:
       type: "object"
       description: "What is stored for a child with a channel, or a change to that. In a change, an absent field stays as it is."
@@ -6581,7 +7212,7 @@ components:
       properties:
         max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "How many children are replaced at a time; 0 means all."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "How long a new process must stay ready."}
-        deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The longest time that the deployment waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
+        deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The longest time that the rollout waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
         max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "A new child fails after this many crashes or failed checks. A first release defaults to 3."}
         on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "description": "What follows when a child fails. A first release defaults to `continue`."}
         start_first: {"type": "boolean", "description": "A temporary copy with the new spec, `NAME.next`, serves while a child is replaced. Jobs are exempt."}
@@ -6660,7 +7291,7 @@ components:
     Token:
       type: "object"
       description: "An access token. Its secret is never stored."
-      required: ["id", "name", "kind", "rules", "expires_at", "created_at", "created_by", "revoked_at", "revoked_index", "key_sha256"]
+      required: ["id", "name", "kind", "rules", "expires_at", "created_at", "created_by", "revoked_at", "revoked_index", "key_sha256", "server"]
       properties:
         id: {"type": "string", "nullable": true}
         name: {"type": "string"}
@@ -6672,6 +7303,7 @@ components:
         revoked_at: {"type": "string", "format": "date-time", "nullable": true, "description": "For a node: certificates that were valid before this time are refused."}
         revoked_index: {"type": "integer", "format": "int64", "nullable": true}
         key_sha256: {"type": "string", "nullable": true}
+        server: {"type": "integer", "format": "int64", "nullable": true, "description": "The server whose machine holds this token. The token ends when that server is removed."}
         secret: {"type": "string", "nullable": true, "description": "Only when it is created, and only if the request had no `sha256`."}
         join_token: {"type": "string", "nullable": true, "description": "Only when a join token is created: the text for `brood join`. It ends with the secret; a client that has sent `sha256` appends the secret itself."}
         enforced: {"type": "boolean", "description": "Only from /v1/tokens/self: whether this server requires tokens."}
@@ -6722,7 +7354,7 @@ components:
       properties:
         max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 1, "description": "How many children are replaced at a time; 0 means all."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 2000, "description": "How long a new process must stay ready."}
-        deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 300000, "description": "The longest time that the deployment waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
+        deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 300000, "description": "The longest time that the rollout waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
         max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1, "description": "A new child fails after this many crashes or failed checks. A first release defaults to 3."}
         on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback", "description": "What follows when a child fails. A first release defaults to `continue`."}
         start_first: {"type": "boolean", "x-default": false, "description": "A temporary copy with the new spec, `NAME.next`, serves while a child is replaced. Jobs are exempt."}
@@ -6755,7 +7387,7 @@ components:
         bounded: {"type": "boolean", "description": "With `pending`: the current phase has a time limit of its own, so a default timeout should not run."}
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`: the epoch of its last attempt, which selects its output."}
         exit_status: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`, once it has ended: the exit code of its process, or 128 plus the number of the signal."}
-        failed_child: {"type": "string", "nullable": true, "description": "A child that has failed, and whose output may explain why. A deployment lists its own in `failing`."}
+        failed_child: {"type": "string", "nullable": true, "description": "A child that has failed, and whose output may explain why. A rollout lists its own in `failing`."}
     Witness:
       type: "object"
       description: "A node that can vouch for the leases of others. A registration without it comes from a node that cannot."

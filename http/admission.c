@@ -1,6 +1,8 @@
 #include "http/admission.h"
 
 #include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/base/clock.h"
 #include "lib/httpd/connections.h"
@@ -77,7 +79,7 @@ static void serve_queue(uv_idle_t *idle)
             continue;
         }
         share_step_dequeue(step);
-        if (request->streaming) resume_stream(request);
+        if (request->response.streaming) resume_stream(request);
         else run_step(request);
     }
 }
@@ -177,10 +179,10 @@ bool admission_drop(struct request *request)
 
 /* ------------------------------------------------------------------ holding resources */
 
-bool admission_has_room(const struct request *request, enum share_resource resource)
+bool admission_has_capacity(const struct request *request, enum share_resource resource)
 {
     const struct share_client *client = request->ticket.step.client;
-    return client == NULL || share_has_room(client, resource);
+    return client == NULL || share_has_capacity(client, resource);
 }
 
 void admission_hold(struct request *request, enum share_resource resource, uint64_t amount)
@@ -189,7 +191,7 @@ void admission_hold(struct request *request, enum share_resource resource, uint6
     if (ticket->step.client == NULL) return;
     uint64_t held = ticket->held[resource];
     if (amount > held) share_acquire(ticket->step.client, resource, amount - held);
-    if (amount < held) share_release(ticket->step.client, resource, held - amount);
+    if (amount < held) share_return(ticket->step.client, resource, held - amount);
     ticket->held[resource] = amount;
 }
 
@@ -222,7 +224,7 @@ void admission_refuse(struct request *request, const char *what)
     overloads_add(request->thread->server->overloads, name, what, clock_boot_ms());
     request_stop_waiting(request);
     request->caller.audited = true;                   /* a flood must not fill the audit log */
-    g_clear_pointer(&request->caller.denial, g_free); /* or it would skip the gate's delay */
+    g_clear_pointer(&request->caller.denial, g_free); /* or it would skip the delay of a denial */
     response_problem(request, FAULT_OVERLOADED, "",
                      "the request was not executed: the client %s has too many %s on this server",
                      name, what);
@@ -252,7 +254,7 @@ static uint64_t body_bytes(const struct request *request)
 {
     if (!request->caller.admitted || request->route->receive != NULL) return 0;
     if (request_header(request, MHD_HTTP_HEADER_TRANSFER_ENCODING) != NULL)
-        return request->body_max;
+        return request->upload.max_bytes;
     const char *length = request_header(request, MHD_HTTP_HEADER_CONTENT_LENGTH);
     return length != NULL ? g_ascii_strtoull(length, NULL, 10) : 0;
 }
@@ -264,7 +266,7 @@ void admission_enter(struct request *request)
                                         [SHARE_UNAUTHENTICATED] = "unauthenticated requests"};
     const struct caller *caller = &request->caller;
     struct http_connection *connection = connections_find(request->connection);
-    admission_leave(request); /* it was counted by its address if it has waited at the gate */
+    admission_leave(request); /* it was counted by its address if it has waited in auth_enter */
     connection->is_reserved = is_cluster_traffic(request);
     if (connection->is_reserved) return;
 
@@ -278,9 +280,9 @@ void admission_enter(struct request *request)
     uint64_t bytes = body_bytes(request);
     /* Health checks must work. These are bounded by the eviction of their connections instead. */
     bool is_public = caller->admitted && request->route->right == RIGHT_PUBLIC;
-    if (!is_public && !share_has_room(client, kind)) {
+    if (!is_public && !share_has_capacity(client, kind)) {
         admission_refuse(request, kinds[kind]);
-    } else if (bytes > 0 && !share_has_room(client, SHARE_BODY_BYTES)) {
+    } else if (bytes > 0 && !share_has_capacity(client, SHARE_BODY_BYTES)) {
         admission_refuse(request, "bytes in request bodies");
     } else {
         request->ticket.step = (struct share_step){.client = client, .data = request};
@@ -313,7 +315,7 @@ void admission_tick(struct http_thread *thread)
         const struct admission_ticket *ticket = &request->ticket;
         if (ticket->step.position == NULL || !may_refuse(&ticket->step)) continue;
         if (now_ms < ticket->queued_ms + QUEUE_TIMEOUT_MS) continue;
-        bool reads_responses = share_has_room(ticket->step.client, SHARE_RESPONSE_BYTES);
+        bool reads_responses = share_has_capacity(ticket->step.client, SHARE_RESPONSE_BYTES);
         admission_refuse(request, reads_responses ? "queued requests" : "unread responses");
     }
 }

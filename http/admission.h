@@ -39,13 +39,14 @@ void admission_clear(struct http_thread *thread);
  * current number of nodes. */
 void admission_tick(struct http_thread *thread);
 
-/* Counts a request towards its client, before the body is read. Call it when the gate has admitted
- * the request, and when the gate makes it wait. Responds with 429 if the client has no room. */
+/* Counts a request towards its client, before the body is read. Call it when auth_enter has
+ * admitted the request, and when auth_enter makes it wait. Responds with 429 if the client has no
+ * room. */
 void admission_enter(struct request *request);
 /* Releases all that the request holds. */
 void admission_leave(struct request *request);
 /* Whether the request's client may hold more of a resource. */
-bool admission_has_room(const struct request *request, enum share_resource resource);
+bool admission_has_capacity(const struct request *request, enum share_resource resource);
 /* Sets how much of a resource the request holds. */
 void admission_hold(struct request *request, enum share_resource resource, uint64_t amount);
 /* Holds the memory of a response until the request ends. */

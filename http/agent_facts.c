@@ -49,17 +49,38 @@ static struct process_facts copy_findings(const Brood__ProcessFindings *findings
     return copy;
 }
 
-void agent_facts_note(struct agent_facts *facts, const char *node, const struct tls_identity *shown,
-                      const Brood__LeaseRequest *request)
+/* With the mutex held. */
+static struct agent_fact *find_or_add(struct agent_facts *facts, const char *node)
 {
-    LOCK_SCOPE(&facts->mutex);
     struct agent_fact *fact = g_hash_table_lookup(facts->by_node, node);
     if (fact == NULL) {
         fact = g_new0(struct agent_fact, 1);
         fact->probe_due_ms = clock_boot_ms() + RETRY_MS;
         g_hash_table_insert(facts->by_node, g_strdup(node), fact);
     }
-    if (shown->issued_s > fact->validity.from_s) fact->attempts = (struct renewal_attempts){0};
+    return fact;
+}
+
+void agent_facts_record_refusal(struct agent_facts *facts, const char *node, const char *reason)
+{
+    LOCK_SCOPE(&facts->mutex);
+    struct agent_fact *fact = find_or_add(facts, node);
+    copy_text(fact->refusal, sizeof fact->refusal, reason);
+}
+
+const char *agent_fact_refusal(const struct agent_fact *fact, const struct node_record *node)
+{
+    bool is_absent = node_is_gone(node) || node->state == BROOD__NODE_STATE__NODE_SILENT;
+    return is_absent && fact->refusal[0] != '\0' ? fact->refusal : NULL;
+}
+
+void agent_facts_record(struct agent_facts *facts, const char *node,
+                        const struct tls_identity *shown, const Brood__LeaseRequest *request)
+{
+    LOCK_SCOPE(&facts->mutex);
+    struct agent_fact *fact = find_or_add(facts, node);
+    fact->refusal[0] = '\0';
+    if (shown->issued_s != fact->validity.from_s) fact->attempts = (struct renewal_attempts){0};
     fact->validity = (struct validity){shown->issued_s, shown->expires_s};
     copy_text(fact->error, sizeof fact->error, request->credentials_error);
     copy_text(fact->renewal_error, sizeof fact->renewal_error, request->renewal_error);
@@ -69,14 +90,15 @@ void agent_facts_note(struct agent_facts *facts, const char *node, const struct 
 }
 
 bool agent_facts_ask_renewal(struct agent_facts *facts, const char *node,
-                             uint64_t authority_version)
+                             uint64_t authority_version, uint64_t date_ms)
 {
     LOCK_SCOPE(&facts->mutex);
     struct agent_fact *fact = g_hash_table_lookup(facts->by_node, node);
     if (fact == NULL || fact->authority_version == 0) return false;
     bool is_due = fact->authority_version != authority_version ||
-                  renewal_is_due(fact->validity, node, (int64_t)(clock_wall_ms() / 1000));
-    return is_due && renewal_take_turn(&fact->attempts, &facts->next_turn_ms, clock_boot_ms());
+                  renewal_is_due(fact->validity, node, (int64_t)(date_ms / 1000));
+    if (!is_due) return false;
+    return renewal_take_turn(&fact->attempts, &facts->next_turn_ms, clock_boot_ms());
 }
 
 struct agent_fact agent_facts_get(struct agent_facts *facts, const char *node)
@@ -128,7 +150,8 @@ void agent_facts_tick(struct agent_facts *facts, struct http_thread *thread)
     }
     struct client_request call = {.body_size_max = 1024, .data = facts, .done = on_probed};
     call.connect_timeout_ms = call.timeout_ms = RETRY_MS;
-    if (first != NULL && send_to_agent(thread->client, first, "/livez", call) != NULL)
-        facts->probed = g_hash_table_lookup(facts->by_node, first->name);
+    struct client_call *sent = NULL;
+    if (first != NULL) sent = send_to_agent(thread->client, first, "/livez", call);
+    if (sent != NULL) facts->probed = g_hash_table_lookup(facts->by_node, first->name);
     shared_state_done(thread->plane->state);
 }

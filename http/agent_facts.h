@@ -17,6 +17,7 @@ struct agent_fact {
     uint64_t authority_version; /* of its certificate */
     struct renewal_attempts attempts;
     char renewal_error[TLS_ERROR_SIZE]; /* why the last of them failed, or "" */
+    char refusal[TLS_ERROR_SIZE];       /* the last one since its last lease request, or "" */
     unsigned failed_probes;             /* in a row */
     uint64_t probe_due_ms;
     uint64_t session; /* in which it has reported `processes` */
@@ -26,12 +27,16 @@ struct agent_facts *agent_facts_new(void);
 void agent_facts_free(struct agent_facts *facts);
 
 /* The agent of `node` has shown this certificate, or none, with this request. */
-void agent_facts_note(struct agent_facts *facts, const char *node, const struct tls_identity *shown,
-                      const Brood__LeaseRequest *request);
+void agent_facts_record(struct agent_facts *facts, const char *node,
+                        const struct tls_identity *shown, const Brood__LeaseRequest *request);
+/* A request was refused whose sender has proven to hold a key or a certificate of `node`. */
+void agent_facts_record_refusal(struct agent_facts *facts, const char *node, const char *reason);
+/* The refusal that explains why the node is absent, borrowed from `fact`; NULL if there is none. */
+const char *agent_fact_refusal(const struct agent_fact *fact, const struct node_record *node);
 /* Whether the grant for that request should ask the node to renew its certificate; if so, counts
- * the attempt. `authority_version` is that of the cluster's CA. */
+ * the attempt. `authority_version` is that of the cluster's CA, and `date_ms` the time of day. */
 bool agent_facts_ask_renewal(struct agent_facts *facts, const char *node,
-                             uint64_t authority_version);
+                             uint64_t authority_version, uint64_t date_ms);
 /* A copy; all zero if the node has not renewed its lease here. */
 struct agent_fact agent_facts_get(struct agent_facts *facts, const char *node);
 /* What the node has reported in its current session; empty if it is gone. */

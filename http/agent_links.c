@@ -57,7 +57,7 @@ static void finish(struct agent_message *message, const struct link_frame *resul
 static void end_link(struct agent_link *link, enum frame_kind result, const char *error)
 {
     g_hash_table_remove(g_steal_pointer(&link->links)->all, link);
-    link_close(link->link);
+    call_link_close(link->link);
     while (g_hash_table_size(link->messages) > 0) { /* a callback may cancel other messages */
         GHashTableIter iterator;
         void *message = NULL;
@@ -104,7 +104,7 @@ static void on_upgraded(void *data)
     g_autoptr(GList) messages = g_hash_table_get_values(link->messages);
     link->upgraded = true;
     for (GList *item = messages; item != NULL; item = item->next)
-        link_send(link->link, &((struct agent_message *)item->data)->frame);
+        call_link_send(link->link, &((struct agent_message *)item->data)->frame);
 }
 
 /* Returns NULL, or why it failed. */
@@ -116,8 +116,8 @@ static const char *connect_to(struct agent_link *link, const struct sockaddr_sto
     if (own != NULL)
         link->session = tls_pinned_session_new(fd, link->identity.key, own->loaded, own->priority);
     struct link_target target = {link->identity.address, LINK_PATH};
-    link->link = link_open(link->links->loop, fd, link->session, &target,
-                           &(struct link_hooks){link, on_upgraded, on_received, on_broken});
+    link->link = call_link_open(link->links->loop, fd, link->session, &target,
+                                &(struct link_hooks){link, on_upgraded, on_received, on_broken});
     if (link->link == NULL) return "cannot watch a socket";
     bool begun =
         connect(fd, (const struct sockaddr *)address, sizeof *address) == 0 || errno == EINPROGRESS;
@@ -131,8 +131,8 @@ static void resolve(uv_timer_t *timer)
     int code = resolver_pick(link->identity.address, &address);
     if (code == EAI_INPROGRESS && uv_now(timer->loop) < link->resolve_by_ms) return;
     uv_timer_start(timer, on_timer, CONNECT_MS, IDLE_MS);
-    const char *error =
-        code == 0 ? connect_to(link, &address) : "its HTTP address cannot be resolved";
+    const char *error = "its HTTP address cannot be resolved";
+    if (code == 0) error = connect_to(link, &address);
     if (error != NULL) on_broken(error, link);
 }
 
@@ -162,12 +162,12 @@ bool agent_links_send(struct agent_links *links, const char *address, const char
                       struct agent_message *message)
 {
     struct agent_link *link = link_to(links, address != NULL ? address : "", key);
-    if (link->upgraded && link_is_congested(link->link)) return false;
+    if (link->upgraded && call_link_is_congested(link->link)) return false;
     link->used = true;
     message->link = link;
     message->frame.id = ++links->last_id;
     g_hash_table_insert(link->messages, &message->frame.id, message);
-    if (link->upgraded) link_send(link->link, &message->frame);
+    if (link->upgraded) call_link_send(link->link, &message->frame);
     return true;
 }
 
@@ -176,7 +176,8 @@ bool agent_links_cancel(struct agent_message *message)
     struct agent_link *link = g_steal_pointer(&message->link);
     g_hash_table_remove(link->messages, &message->frame.id);
     if (link->upgraded && link->links != NULL)
-        link_send(link->link, &(struct link_frame){.kind = FRAME_CANCEL, .id = message->frame.id});
+        call_link_send(link->link,
+                       &(struct link_frame){.kind = FRAME_CANCEL, .id = message->frame.id});
     return link->upgraded;
 }
 

@@ -56,7 +56,7 @@ static void on_response(struct call_response *whole, void *data)
     for (unsigned i = 0; i < batch->count; i++) {
         struct request *request = batch->members[i].request;
         if (request == NULL) continue;
-        request->outgoing_batch = NULL;
+        request->batch.outgoing = NULL;
         const struct batch_item *item =
             is_complete ? &g_array_index(items, struct batch_item, i) : NULL;
         batch->members[i].done(request, item, whole);
@@ -83,7 +83,7 @@ static void transmit(uv_timer_t *timer)
     call_send(batch->thread->client, &call);
 }
 
-static bool has_room(const struct outgoing_batch *batch)
+static bool has_capacity(const struct outgoing_batch *batch)
 {
     return batch->body != NULL && batch->count < BATCH_ITEMS_MAX && batch->body->len < FULL_BYTES;
 }
@@ -96,7 +96,7 @@ static struct outgoing_batch *batch_for(const struct request *request)
         g_strjoin(" ", leader, request->caller.from, request->caller.hash,
                   http_method_name(request->method), request->route->pattern, NULL);
     struct outgoing_batch *newest = g_hash_table_lookup(thread->newest_batches, key);
-    if (newest != NULL && has_room(newest)) return newest;
+    if (newest != NULL && has_capacity(newest)) return newest;
 
     struct outgoing_batch *batch = g_new0(struct outgoing_batch, 1);
     batch->thread = thread;
@@ -118,13 +118,13 @@ void batch_send(struct request *request, const struct batch_item *item, batch_do
     batch->members[batch->count].done = done;
     batch->count++;
     batch->waiting_count++;
-    request->outgoing_batch = batch;
-    if (!has_room(batch)) uv_timer_start(&batch->timer, transmit, 0, 0);
+    request->batch.outgoing = batch;
+    if (!has_capacity(batch)) uv_timer_start(&batch->timer, transmit, 0, 0);
 }
 
 void batch_leave(struct request *request)
 {
-    struct outgoing_batch *batch = g_steal_pointer(&request->outgoing_batch);
+    struct outgoing_batch *batch = g_steal_pointer(&request->batch.outgoing);
     if (batch == NULL) return;
     for (unsigned i = 0; i < batch->count; i++)
         if (batch->members[i].request == request) batch->members[i].request = NULL;

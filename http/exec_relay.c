@@ -2,6 +2,8 @@
 
 #include "http/auth/audit.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/base/handles.h"
 #include "lib/base/threads/resolver.h"
@@ -33,7 +35,7 @@ static void audit(const struct relay *relay, const char *outcome)
     struct request *request = relay->request;
     if (request->caller.audited) return;
     request->caller.audited = true;
-    Brood__Caller caller = gate_caller(request);
+    Brood__Caller caller = auth_caller(request);
     audit_exec(request->thread->server->audit, &(struct audit_entry){&caller, "GET", request->raw},
                outcome, relay->child, request_parameter(request, "command"));
 }
@@ -109,8 +111,8 @@ static void on_client_ended(const char *error, void *data)
 
 /* ------------------------------------------------------------------ relaying */
 
-static void pass_on(const struct exec_message *message, struct exec_stream *from,
-                    struct exec_stream *to)
+static void relay_message(const struct exec_message *message, struct exec_stream *from,
+                          struct exec_stream *to)
 {
     exec_stream_send(to, message->channel, message->bytes, message->size);
     exec_stream_pause(from, exec_stream_is_congested(to));
@@ -119,14 +121,14 @@ static void pass_on(const struct exec_message *message, struct exec_stream *from
 static void on_client_message(const struct exec_message *message, void *data)
 {
     struct relay *relay = data;
-    pass_on(message, relay->client, relay->agent);
+    relay_message(message, relay->client, relay->agent);
 }
 
 static void on_agent_message(const struct exec_message *message, void *data)
 {
     struct relay *relay = data;
     if (message->channel == EXEC_STATUS) relay->has_sent_status = true;
-    pass_on(message, relay->agent, relay->client);
+    relay_message(message, relay->agent, relay->client);
 }
 
 static void on_client_drained(void *data)
@@ -228,6 +230,6 @@ void exec_relay_begin(struct request *request, const struct node_record *node, c
     relay->timer.data = relay;
     uv_timer_start(&relay->timer, resolve, 0, RESOLVER_POLL_MS);
     request_set_data(request, relay, relay_free);
-    request->cancel = cancel_relay;
+    request->wait.cancel = cancel_relay;
     request->waited = true;
 }

@@ -4,6 +4,8 @@
 #include "http/batch_sender.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/base/decimal.h"
 #include "lib/base/origin.h"
@@ -25,8 +27,8 @@ struct forwarded {
 };
 
 static const char *const request_headers[] = {
-    "Accept",        "Content-Type",        "If-Match", "If-None-Match", "Idempotency-Key",
-    "Authorization", FOREIGN_AGENTS_HEADER,
+    "Accept",        "Content-Type",        "If-Match",        "If-None-Match", "Idempotency-Key",
+    "Authorization", FOREIGN_AGENTS_HEADER, CLIENT_ERA_HEADER,
 };
 static const char *const response_headers[] = {
     "Content-Type",
@@ -66,7 +68,7 @@ static struct MHD_Response *relayed_response_new(struct request *request, const 
                                                  size_t size)
 {
     char *copy = g_memdup2(text, size + 1);
-    request->response_text = copy;
+    request->response.text = copy;
     admission_hold_response(request, size);
     return MHD_create_response_from_buffer_with_free_callback(size, copy, g_free);
 }
@@ -75,7 +77,7 @@ static void relay_response(struct request *request, const struct call_response *
 {
     struct share_client *client = request->ticket.step.client;
     if (request->method == HTTP_GET && client != NULL &&
-        !share_has_room(client, SHARE_RESPONSE_BYTES)) {
+        !share_has_capacity(client, SHARE_RESPONSE_BYTES)) {
         admission_refuse(request, "unread responses");
         return;
     }
@@ -111,12 +113,12 @@ static bool wait_for_leader(struct request *request)
     uint64_t now_ms = http_thread_now_ms(request->thread);
 
     if (request->forwarded || request->route->right == RIGHT_AGENT) return false;
-    if (request->leader_by_ms == 0) request->leader_by_ms = now_ms + LEADER_MS;
-    if (now_ms >= request->leader_by_ms) return false;
+    if (request->wait.leader_by_ms == 0) request->wait.leader_by_ms = now_ms + LEADER_MS;
+    if (now_ms >= request->wait.leader_by_ms) return false;
     request_clear_data(request);
-    request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    uint64_t waited_ms = now_ms + LEADER_MS - request->leader_by_ms;
-    request->waiter.deadline_ms = now_ms + CLAMP(waited_ms / 8, 1, LEADER_POLL_MS);
+    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
+    uint64_t waited_ms = now_ms + LEADER_MS - request->wait.leader_by_ms;
+    request->wait.waiter.deadline_ms = now_ms + CLAMP(waited_ms / 8, 1, LEADER_POLL_MS);
     request_wait(request, poll_leader);
     return true;
 }
@@ -150,8 +152,8 @@ static void forward_done(struct call_response *received, void *data)
 {
     struct request *request = data;
 
-    if (request->call == NULL) return; /* the request has ended before */
-    request->call = NULL;
+    if (request->wait.call == NULL) return; /* the request has ended before */
+    request->wait.call = NULL;
     switch (received->outcome) {
     case CLIENT_RESPONDED:
         /* With no_leader the receiver has done nothing, so any request may be repeated. */
@@ -249,14 +251,14 @@ static GPtrArray *headers_for_leader(struct request *request, bool as_server)
             headers, g_strdelimit(g_strconcat(request_headers[i], ": ", value, NULL), "\r\n", ' '));
     }
     g_ptr_array_add(headers, g_strconcat("X-Request-Id: ", request->id, NULL));
-    g_ptr_array_add(headers, g_strconcat(GATE_FROM_HEADER ": ", request->caller.from, NULL));
+    g_ptr_array_add(headers, g_strconcat(AUTH_FROM_HEADER ": ", request->caller.from, NULL));
     add_number(headers, "X-Brood-Forwarded", request->thread->server->options.server_id);
     add_number(headers, TERM_HEADER, http_thread_status(request->thread)->term);
     add_number(headers, FORWARD_WAITED_HEADER, request_age_ms(request));
-    if (request->stored_bytes > 0)
-        add_number(headers, FORWARD_STORED_HEADER, request->stored_bytes);
-    if (request->idempotency_key != NULL)
-        add_number(headers, FORWARD_TAKEN_HEADER, request->taken_revision);
+    if (request->upload.stored_bytes > 0)
+        add_number(headers, FORWARD_STORED_HEADER, request->upload.stored_bytes);
+    if (request->write.idempotency_key != NULL)
+        add_number(headers, FORWARD_TAKEN_HEADER, request->write.taken_index);
     if (sender.role != TLS_NOBODY) {
         g_autofree char *certificate = tls_identity_format(&sender);
         g_ptr_array_add(headers, g_strconcat(SENDER_CERTIFICATE_HEADER ": ", certificate, NULL));
@@ -292,20 +294,20 @@ static void send_to_leader(struct request *request, const char *leader)
     request_set_data(request, forwarded, free_forwarded);
     request->waited = true;
     request->caller.audited = true; /* by the leader */
-    request->call = call_send(request->thread->client,
-                              &(struct call_request){
-                                  .method = http_method_name(request->method),
-                                  .server = leader,
-                                  .path = request->raw,
-                                  .headers = (const char *const *)headers->pdata,
-                                  .body = request->body == NULL ? NULL : request->body->str,
-                                  .body_size = request->body == NULL ? 0 : request->body->len,
-                                  .timeout_ms = longest_ms(request),
-                                  .is_paced = request->route->right == RIGHT_AGENT,
-                                  .data = request,
-                                  .on_header = on_header,
-                                  .done = forward_done,
-                              });
+    request->wait.call = call_send(request->thread->client,
+                                   &(struct call_request){
+                                       .method = http_method_name(request->method),
+                                       .server = leader,
+                                       .path = request->raw,
+                                       .headers = (const char *const *)headers->pdata,
+                                       .body = request->body == NULL ? NULL : request->body->str,
+                                       .body_size = request->body == NULL ? 0 : request->body->len,
+                                       .timeout_ms = longest_ms(request),
+                                       .is_paced = request->route->right == RIGHT_AGENT,
+                                       .data = request,
+                                       .on_header = on_header,
+                                       .done = forward_done,
+                                   });
 }
 
 bool forward_verify_token(struct request *request, uint64_t timeout_ms,
@@ -321,7 +323,7 @@ bool forward_verify_token(struct request *request, uint64_t timeout_ms,
                                       .timeout_ms = timeout_ms,
                                       .data = request,
                                       .done = done};
-    request->call = call_send(request->thread->client, &call);
+    request->wait.call = call_send(request->thread->client, &call);
     return true;
 }
 
@@ -331,7 +333,8 @@ struct client_call *forward_side_request(struct request *request, struct call_re
         headers_for_leader(request, request->route->right == RIGHT_AGENT);
     call.server = http_thread_status(request->thread)->leader_http;
     call.headers = (const char *const *)headers->pdata;
-    return call.server[0] != '\0' ? call_send(request->thread->client, &call) : NULL;
+    if (call.server[0] == '\0') return NULL;
+    return call_send(request->thread->client, &call);
 }
 
 /* Any server may lead next, and the name server may fail together with the present leader. */
@@ -351,17 +354,17 @@ void forward_on_leader(struct http_thread *thread)
     if (leader_id == 0) return;
     for (struct request *request = thread->requests, *next = NULL; request != NULL;
          request = next) {
-        bool sent = request->call != NULL && request->data_free == free_forwarded;
+        bool sent = request->wait.call != NULL && request->data_free == free_forwarded;
         next = request->next;
         if (!sent || ((struct forwarded *)request->data)->leader_id == leader_id) continue;
         if (!is_repeatable(request)) {
             /* An agent repeats its request as soon as it has the error from forward_done. */
-            if (request->route->right == RIGHT_AGENT) client_cancel(request->call);
+            if (request->route->right == RIGHT_AGENT) client_cancel(request->wait.call);
             continue;
         }
         request_cancel_call(request);
         request_clear_data(request);
-        request->leader_by_ms = 0;
+        request->wait.leader_by_ms = 0;
         request_dispatch(request);
     }
 }

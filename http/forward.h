@@ -8,7 +8,7 @@
 #define FORWARD_MS 15000 /* the timeout, besides what the request itself may wait for */
 
 #define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"    /* by the client, before it was forwarded */
-#define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index"   /* request.taken_revision */
+#define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index"   /* request.taken_index */
 #define FORWARD_STORED_HEADER "X-Brood-Stored-Bytes" /* request.stored_bytes */
 
 /* For every request that needs the leader. False: this server leads, and the caller handles
@@ -22,7 +22,7 @@ void forward_unconfirmed_read(struct request *request);
  * fails the pending writes of agents. A leader that lost power or is cut off would never respond to
  * them, and many of them wait for just that failover. */
 void forward_on_leader(struct http_thread *thread);
-/* Sends the leader GET /v1/tokens/self with the request's token, as request->call. False: no
+/* Sends the leader GET /v1/tokens/self with the request's token, as request->wait.call. False: no
  * other server is known to lead. */
 bool forward_verify_token(struct request *request, uint64_t timeout_ms,
                           void (*done)(struct call_response *response, void *request));

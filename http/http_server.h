@@ -26,6 +26,7 @@ struct http_options {
     const char *const *hosts;              /* its DNS names, for origin_host_is_known */
     const char *const *trusted_proxies;    /* for proxy_find_client */
     const struct secret_keys *secret_keys; /* borrowed; NULL: secrets are stored plain */
+    struct key_file *key_file;             /* borrowed; the file of `secret_keys`, or NULL */
     /* What GET /v1/cluster/self returns: JSON text for g_free, called in an HTTP thread. NULL: the
      * route returns 503. */
     char *(*self_json)(void *data);
@@ -36,7 +37,7 @@ struct http_options {
     void *transfer_data;
     /* See controlplane/server/token_files.h; borrowed until it is closed; NULL or "": there is
      * none. */
-    const char *local_token_hash, *admin_token_hash;
+    const char *local_token_hash, *admin_token_hash, *own_token_hash;
     bool audit; /* logs the lines of audit.h */
 };
 

@@ -5,6 +5,7 @@
 #include "http/agent_links.h"
 #include "http/forward.h"
 #include "http/reading.h"
+#include "http/request_wait.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/threads/background.h"
@@ -86,7 +87,7 @@ static struct waiter_groups groups_of(struct http_thread *thread, const struct e
 /* What has changed since the waiters were last notified. */
 struct changes {
     GPtrArray *events;
-    uint64_t revision, cluster_index, tokens_index, routes_index;
+    uint64_t index, cluster_index, tokens_index, routes_index;
     bool missed; /* some events left the ring before they were read */
 };
 
@@ -97,7 +98,7 @@ static bool read_changes(struct http_thread *thread, struct changes *changes)
     const struct events *ring = state_events(state);
     uint64_t first = events_first_position(ring), end = events_end_position(ring);
 
-    changes->revision = state_revision(state);
+    changes->index = state_index(state);
     changes->tokens_index = state_tokens_index(state);
     changes->cluster_index = state_cluster_index(state);
     changes->routes_index = state_routes_index(state);
@@ -145,9 +146,9 @@ static void notify_waiters(struct http_thread *thread)
     if (thread->notified_routes_index != changes.routes_index)
         waiters_wake_kind(thread->waiters, WAITER_ROUTES, woken);
     thread->notified_routes_index = changes.routes_index;
-    waiters_wake_revision(thread->waiters, changes.revision, woken);
+    waiters_wake_index(thread->waiters, changes.index, woken);
     wake(woken, WAKE_EVENT);
-    if (thread->notified_tokens_index != changes.tokens_index) gate_review(thread);
+    if (thread->notified_tokens_index != changes.tokens_index) auth_review(thread);
     thread->notified_tokens_index = changes.tokens_index;
     http_thread_arm_waiters(thread);
 }
@@ -157,7 +158,7 @@ static void on_tick(void *data)
     struct http_thread *thread = data;
     metrics_set_waiting(&thread->metrics, thread->suspended_count);
     admission_tick(thread);
-    gate_review(thread); /* tokens expire, and children leave scopes */
+    auth_review(thread); /* tokens expire, and children leave scopes */
     reading_tick(thread);
     if (thread == thread->server->threads) {
         agent_facts_tick(thread->server->agent_facts, thread);

@@ -1,5 +1,6 @@
 #include "http/list.h"
 
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
@@ -34,7 +35,7 @@ void list_set_key(struct list *list, const char *key, const char *name)
     g_string_printf(list->text, "{\"name\":\"%s\",\"%s\":[", name, key);
 }
 
-bool list_has_room(struct list *list)
+bool list_has_capacity(struct list *list)
 {
     list->more = list->count == list->limit || list->text->len >= LIST_PAGE_BYTES;
     return !list->more;
@@ -103,6 +104,6 @@ void list_run(struct request *request, slices_step *step)
     struct list list;
     if (!list_open(&list, request)) return;
     request_set_data(request, g_memdup2(&list, sizeof list), list_free);
-    request->shown_index = request_revision(request);
+    request->response.shown_index = request_state_index(request);
     slices_run(request, step, respond_data);
 }

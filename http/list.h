@@ -22,7 +22,7 @@ bool list_open(struct list *list, struct request *request);
 /* Puts the items under `key` instead of "items", after a member "name". Before the first item. */
 void list_set_key(struct list *list, const char *key, const char *name);
 /* Is there room for one more? False also notes that there is more to come. */
-bool list_has_room(struct list *list);
+bool list_has_capacity(struct list *list);
 /* Adds the JSON text of the item called `name`, and frees that text. */
 void list_add(struct list *list, const char *name, char *text);
 void list_add_message(struct list *list, const char *name, const ProtobufCMessage *message);

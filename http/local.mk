@@ -5,6 +5,7 @@ http_libhttp_a_SOURCES = \
 	http/agent_links.c http/agent_links.h \
 	http/batch_format.c http/batch_format.h \
 	http/batch_sender.c http/batch_sender.h \
+	http/call_retry.c http/call_retry.h \
 	http/exec_relay.c http/exec_relay.h \
 	http/forward.c http/forward.h \
 	http/http_server.c http/http_server.h \
@@ -18,21 +19,27 @@ http_libhttp_a_SOURCES = \
 	http/refusal_counts.c http/refusal_counts.h \
 	http/render.c http/render.h \
 	http/request.c http/request.h \
+	http/request_input.c http/request_input.h \
+	http/request_wait.c http/request_wait.h \
+	http/request_write.c http/request_write.h \
 	http/response.c http/response.h \
 	http/routes.c http/routes.h \
 	http/target.c http/target.h \
 	http/waiting.c http/waiting.h \
-	http/api/about.c http/api/about.h \
+	http/api/name_filter.c http/api/name_filter.h \
 	http/api/agents.c \
+	http/api/applications.c \
 	http/api/authority.c http/api/authority.h \
 	http/api/blobs.c \
 	http/api/certificates.c \
 	http/api/children.c http/api/children.h \
 	http/api/cluster.c http/api/cluster.h \
+	http/api/cluster_era.c \
 	http/api/cluster_leases.c http/api/cluster_leases.h \
 	http/api/dashboard.c \
 	http/api/data.c \
-	http/api/deployments.c http/api/deployments.h \
+	http/api/rollback.c \
+	http/api/rollouts.c http/api/rollouts.h \
 	http/api/events.c \
 	http/api/exec.c \
 	http/api/export.c \
@@ -46,13 +53,14 @@ http_libhttp_a_SOURCES = \
 	http/api/log_places.c http/api/log_places.h \
 	http/api/log_source.c http/api/log_source.h \
 	http/api/logs.c \
+	http/api/machines.c \
 	http/api/manifests.c \
 	http/api/messages.c http/api/messages.h \
 	http/api/names.c \
-	http/api/nodes.c \
+	http/api/nodes.c http/api/nodes.h \
 	http/api/peer_limits.h \
+	http/api/removals.c \
 	http/api/problems.c http/api/problems.h \
-	http/api/revisions.c \
 	http/api/runs.c \
 	http/api/search.c \
 	http/api/secrets.c \
@@ -73,6 +81,6 @@ http_libhttp_a_SOURCES = \
 	http/api/blobs/server_removal.c http/api/blobs/server_removal.h \
 	http/auth/audit.c http/auth/audit.h \
 	http/auth/foreign_agents.c http/auth/foreign_agents.h \
-	http/auth/gate.c http/auth/gate.h \
+	http/auth/auth.c http/auth/auth.h \
 	http/auth/sender.c http/auth/sender.h
 HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(HTTPD_LIBS) $(BLOBS_LIBS)

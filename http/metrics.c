@@ -9,11 +9,12 @@
 #include "http/auth/audit.h"
 #include "http/http_thread.h"
 #include "http/render.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 
@@ -114,11 +115,15 @@ static void append_overview(GString *out, struct request *request)
     struct http_thread *thread = request->thread;
     const struct state *state = request_read_lock(request);
     uint64_t kills = state_kill_count(state);
+    uint64_t backup_at = state_settings(state).backup_at;
+    if (backup_at != 0)
+        append_value(out, "brood_snapshot_copy_timestamp_seconds", "gauge",
+                     "When the newest complete automatic backup was taken.", backup_at / 1000);
     message_autofree Brood__Tolerance *tolerance = cluster_leases_tolerance(thread, state);
     if (thread->status.leads) append_round_trip(out, thread, state);
     request_read_unlock(request);
-    append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
-                 request->shown_index);
+    append_value(out, "brood_state_index", "gauge", "Index of this server's state.",
+                 request->response.shown_index);
     append_value(
         out, "brood_stops_killed_total", "counter",
         "Times that a stopping child was killed because it did not exit within shutdown_ms.",
@@ -205,7 +210,7 @@ static void append_interventions(GString *out, const struct server_status *statu
                                                             [RAFT_GUARD_H8] = true,
                                                             [RAFT_GUARD_H9] = true};
     append_head(out, "brood_raft_guard_interventions_total", "counter",
-                "Times that a known libraft fault was prevented, by hazard (docs/decisions/0002).");
+                "Known libraft faults that were prevented, by hazard (docs/design/consensus.md).");
     for (int i = 0; i < RAFT_GUARD_HAZARD_COUNT; i++) {
         if (uncounted[i]) continue;
         g_string_append_printf(
@@ -251,11 +256,6 @@ static void append_raft(GString *out, const struct server_status *status)
         append_seconds(out, "brood_snapshot_age_seconds",
                        "Time since the newest snapshot was written.",
                        status->snapshot_age_ms * 1000);
-    }
-    if (status->backups.found.newest_ms != 0) {
-        append_value(out, "brood_snapshot_copy_timestamp_seconds", "gauge",
-                     "When the newest snapshot in --snapshot-dir was saved (leader only).",
-                     status->backups.found.newest_ms / 1000);
     }
     append_seconds(out, "brood_raft_flush_seconds",
                    "The median duration of this server's last nine writes to the Raft log.",
@@ -340,7 +340,7 @@ static const struct {
      "Replicas that a service should run; 0 while it is stopped.", false},
     {"brood_service_replicas_ready", "gauge", "Replicas of a service that are ready.", false},
     {"brood_service_replicas_outdated", "gauge",
-     "Replicas that have an earlier revision of their service.", false},
+     "Replicas that have an earlier spec of their service.", false},
     {"brood_service_workers", "gauge", "Keys of an on-demand service.", true},
     {"brood_service_max_workers", "gauge", "The limit on keys.", true},
     {"brood_service_running", "gauge", "Workers of an on-demand service that are awake.", true},
@@ -389,37 +389,35 @@ static void append_services(GString *out, const struct service_writer *writer)
     }
 }
 
-/* ------------------------------------------------------------------ deployments */
+/* ------------------------------------------------------------------ rollouts */
 
-static void append_deployments(GString *out, struct request *request)
+static void append_rollouts(GString *out, struct request *request)
 {
     /* A metric's lines must be contiguous. */
     g_autoptr(GString) steps = g_string_new(NULL), done = g_string_new(NULL);
     unsigned running = 0, paused = 0, awaiting_promotion = 0;
-    EACH_ACTIVE_DEPLOYMENT (deployment, request_read_lock(request)) {
-        const Brood__Deployment *head = deployment->head;
-        if (head->state == DEPLOYMENT(RUNNING)) running++;
+    EACH_ACTIVE_ROLLOUT (rollout, request_read_lock(request)) {
+        const Brood__Rollout *head = rollout->head;
+        if (head->state == ROLLOUT(RUNNING)) running++;
         else if (head->awaits_promotion) awaiting_promotion++;
         else paused++;
         g_autofree char *labels = g_strdup_printf("{id=\"%s\",supervisor=\"%s\"}", head->id,
                                                   head->supervisor != NULL ? head->supervisor : "");
-        g_string_append_printf(steps, "brood_deployment_steps%s %zu\n", labels,
-                               deployment->step_count);
-        g_string_append_printf(done, "brood_deployment_steps_done%s %zu\n", labels,
-                               deployment->by_state[STEP(DONE)]);
+        g_string_append_printf(steps, "brood_rollout_steps%s %zu\n", labels, rollout->step_count);
+        g_string_append_printf(done, "brood_rollout_steps_done%s %zu\n", labels,
+                               rollout->by_state[STEP(DONE)]);
     }
     request_read_unlock(request);
-    append_head(out, "brood_deployments", "gauge", "Deployments that have not ended, by state.");
+    append_head(out, "brood_rollouts", "gauge", "Rollouts that have not ended, by state.");
     g_string_append_printf(out,
-                           "brood_deployments{state=\"running\"} %u\n"
-                           "brood_deployments{state=\"paused\"} %u\n"
-                           "brood_deployments{state=\"awaiting_promotion\"} %u\n",
+                           "brood_rollouts{state=\"running\"} %u\n"
+                           "brood_rollouts{state=\"paused\"} %u\n"
+                           "brood_rollouts{state=\"awaiting_promotion\"} %u\n",
                            running, paused, awaiting_promotion);
-    append_head(out, "brood_deployment_steps", "gauge",
-                "Steps of a deployment that has not ended.");
+    append_head(out, "brood_rollout_steps", "gauge", "Steps of a rollout that has not ended.");
     g_string_append(out, steps->str);
-    append_head(out, "brood_deployment_steps_done", "gauge",
-                "Completed steps of a deployment that has not ended.");
+    append_head(out, "brood_rollout_steps_done", "gauge",
+                "Completed steps of a rollout that has not ended.");
     g_string_append(out, done->str);
 }
 
@@ -600,7 +598,7 @@ static void begin_scrape(struct request *request, const Brood__ClusterProblems *
     }
     append_problems(out, problems);
     append_counts(out, request);
-    append_deployments(out, request);
+    append_rollouts(out, request);
     append_tokens(out, request);
 
     struct scrape *scrape = g_new0(struct scrape, 1);

@@ -2,6 +2,8 @@
 
 #include "http/forward.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
@@ -35,7 +37,7 @@ static bool refuses_empty(struct request *request)
 {
     const struct route *route = request->route;
     bool empty = request->stale && route->where != HERE && !route->describes_server &&
-                 request_revision(request) == 0;
+                 request_state_index(request) == 0;
     if (empty) response_problem(request, FAULT_UNAVAILABLE, "", "this server has no state yet");
     return empty;
 }
@@ -70,9 +72,9 @@ static void on_confirmed(struct request *request, struct operation *operation)
     const struct fault *fault = &operation->result.fault;
     request->thread->read_probe.is_behind = fault->code != FAULT_NONE;
     if (fault->code == FAULT_NONE) {
-        request->confirmed = true;
-        request->leader_by_ms = 0;
-        request->continue_read(request, WAKE_EVENT);
+        request->read.confirmed = true;
+        request->wait.leader_by_ms = 0;
+        request->read.proceed(request, WAKE_EVENT);
     } else if (fault->code != FAULT_NO_LEADER && http_thread_status(request->thread)->leads) {
         response_fault(request, fault);
     } else {
@@ -89,7 +91,7 @@ void reading_confirm(struct request *request,
     }
     const struct server_status *status = http_thread_status(request->thread);
     bool follows = status->leader_id != 0 && status->leader_id != status->id;
-    request->continue_read = then;
+    request->read.proceed = then;
     /* Otherwise each read at a follower with a stalled disk would wait for a timeout. */
     bool skips_barrier = request->thread->read_probe.is_behind && !request->route->cannot_forward;
     if (status->leads || (follows && !skips_barrier)) {
@@ -103,7 +105,7 @@ void reading_confirm(struct request *request,
 /* reading_tick recognizes the reads that wait for a change by this callback. */
 static void on_wait_over(struct request *request, enum wake_reason reason)
 {
-    request->continue_read(request, reason);
+    request->read.proceed(request, reason);
 }
 
 void reading_wait(struct request *request,
@@ -113,8 +115,8 @@ void reading_wait(struct request *request,
         request_wait(request, woken);
         return;
     }
-    request->confirmed = false;
-    request->continue_read = woken;
+    request->read.confirmed = false;
+    request->read.proceed = woken;
     request_wait(request, on_wait_over);
 }
 
@@ -125,7 +127,7 @@ void reading_tick(struct http_thread *thread)
     bool is_behind = thread->read_probe.is_behind || status->leader_id == 0;
     bool has_waiting_reads = false;
     for (struct request *request = thread->requests; request != NULL; request = request->next) {
-        if (request->woken != on_wait_over) continue;
+        if (request->wait.woken != on_wait_over) continue;
         has_waiting_reads = true;
         if (!is_behind) break;
         request_stop_waiting(request);
@@ -142,8 +144,8 @@ void reading_tick(struct http_thread *thread)
  */
 static uint64_t deadline_ms_of(struct request *request)
 {
-    uint64_t spread_ms = request->wait_ms / 16;
-    uint64_t end_ms = http_thread_now_ms(request->thread) + request->wait_ms;
+    uint64_t spread_ms = request->read.wait_ms / 16;
+    uint64_t end_ms = http_thread_now_ms(request->thread) + request->read.wait_ms;
     uint64_t share = g_str_hash(request->id) % 256;
     if (spread_ms < 2 * GRID_MS) return end_ms + spread_ms * share / 256;
     end_ms += (spread_ms - GRID_MS) * share / 256;
@@ -153,10 +155,10 @@ static uint64_t deadline_ms_of(struct request *request)
 void reading_pause(struct request *request, uint64_t pause_ms,
                    void (*then)(struct request *request, enum wake_reason reason))
 {
-    request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + pause_ms;
+    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
+    request->wait.waiter.deadline_ms = http_thread_now_ms(request->thread) + pause_ms;
     if (pause_ms >= 2 * GRID_MS)
-        request->waiter.deadline_ms -= request->waiter.deadline_ms % GRID_MS;
+        request->wait.waiter.deadline_ms -= request->wait.waiter.deadline_ms % GRID_MS;
     request_wait(request, then);
 }
 
@@ -185,7 +187,7 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
     const struct events *ring = state_events(state);
     uint64_t end = events_end_position(ring);
 
-    if (index >= state_revision(state)) return false;
+    if (index >= state_index(state)) return false;
     switch (interest->kind) { /* some responses are known without looking at events */
     case WAITER_ASSIGNMENTS: return state_node_wanted_index(state, interest->name) > index;
     case WAITER_ROUTES: return state_routes_index(state) > index;
@@ -222,12 +224,12 @@ static void settle_index(struct request *request)
 {
     struct index_check check = *(struct index_check *)request->data;
     request_clear_data(request);
-    uint64_t revision = request_revision(request);
-    if (check.index <= revision) {
+    uint64_t applied_index = request_state_index(request);
+    if (check.index <= applied_index) {
         check.then(request);
         return;
     }
-    if (!request->confirmed && !http_thread_status(request->thread)->leads) {
+    if (!request->read.confirmed && !http_thread_status(request->thread)->leads) {
         response_problem(request, FAULT_UNAVAILABLE, check.field,
                          "this server has not reached index %" G_GUINT64_FORMAT " yet",
                          check.index);
@@ -237,7 +239,7 @@ static void settle_index(struct request *request)
                      "index %" G_GUINT64_FORMAT
                      " is higher than the current index %" G_GUINT64_FORMAT
                      ", so it belongs to another cluster; retry without an index",
-                     check.index, revision);
+                     check.index, applied_index);
 }
 
 /* A leader that was just elected may still be applying what was committed before. */
@@ -251,9 +253,9 @@ static void index_applied(struct request *request, struct operation *operation)
 static void index_heard(struct request *request, enum wake_reason reason)
 {
     const struct index_check *check = request->data;
-    uint64_t revision = request_revision(request);
-    if (reason != WAKE_TIME && revision < check->index) request_wait(request, index_heard);
-    else if (revision < check->index && http_thread_status(request->thread)->leads)
+    uint64_t applied_index = request_state_index(request);
+    if (reason != WAKE_TIME && applied_index < check->index) request_wait(request, index_heard);
+    else if (applied_index < check->index && http_thread_status(request->thread)->leads)
         request_barrier(request, index_applied); /* elected meanwhile */
     else settle_index(request);
 }
@@ -261,14 +263,14 @@ static void index_heard(struct request *request, enum wake_reason reason)
 void reading_check_index(struct request *request, uint64_t index, const char *field,
                          void (*then)(struct request *request))
 {
-    if (index <= request_revision(request)) {
+    if (index <= request_state_index(request)) {
         then(request);
         return;
     }
     struct index_check *check = g_new(struct index_check, 1);
     *check = (struct index_check){index, field, then};
     request_set_data(request, check, g_free);
-    if (request->confirmed) {
+    if (request->read.confirmed) {
         settle_index(request);
         return;
     }
@@ -276,9 +278,9 @@ void reading_check_index(struct request *request, uint64_t index, const char *fi
         request_barrier(request, index_applied);
         return;
     }
-    request->waiter.interest = (struct waiter_interest){.kind = WAITER_REVISION, .state = -1};
-    request->waiter.after = index;
-    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + BEHIND_MS;
+    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_INDEX, .state = -1};
+    request->wait.waiter.after = index;
+    request->wait.waiter.deadline_ms = http_thread_now_ms(request->thread) + BEHIND_MS;
     request_wait(request, index_heard);
 }
 
@@ -286,74 +288,74 @@ void reading_check_index(struct request *request, uint64_t index, const char *fi
 
 static void block_after_index(struct request *request)
 {
-    struct waiter_interest *interest = &request->waiter.interest;
+    struct waiter_interest *interest = &request->wait.waiter.interest;
     bool changed = true;
 
     interest->state = -1;
-    if (request->has_index && !request->route->interest(request, interest)) return;
-    if (request->index > 0 && request->wait_ms > 0) {
-        changed = has_changed(request_read_lock(request), interest, request->index);
+    if (request->read.has_index && !request->route->interest(request, interest)) return;
+    if (request->read.index > 0 && request->read.wait_ms > 0) {
+        changed = has_changed(request_read_lock(request), interest, request->read.index);
         request_read_unlock(request);
     }
     if (changed) {
         sharing_handle(request);
         return;
     }
-    request->waiter.after = request->index;
-    request->waiter.deadline_ms = deadline_ms_of(request);
+    request->wait.waiter.after = request->read.index;
+    request->wait.waiter.deadline_ms = deadline_ms_of(request);
     reading_wait(request, show);
 }
 
 /* An agent's index is validated by its session instead. */
 static void block(struct request *request)
 {
-    if (request->has_index && request->route->where != HERE)
-        reading_check_index(request, request->index, "/index", block_after_index);
+    if (request->read.has_index && request->route->where != HERE)
+        reading_check_index(request, request->read.index, "/index", block_after_index);
     else block_after_index(request);
 }
 
-/* ------------------------------------------------------------------ at least a revision */
+/* ------------------------------------------------------------------ at least an index */
 
-static void check_revision(struct request *request);
+static void check_min_index(struct request *request);
 
 /* The wake-up may be spurious here too. */
-static void on_revision_wake(struct request *request, enum wake_reason reason)
+static void on_min_index_wake(struct request *request, enum wake_reason reason)
 {
     if (reason == WAKE_TIME) {
         response_problem(request, FAULT_TIMEOUT, "/min_index",
-                         "this server has not reached revision %" G_GUINT64_FORMAT " yet",
-                         request->min_index);
+                         "this server has not reached index %" G_GUINT64_FORMAT " yet",
+                         request->read.min_index);
         return;
     }
-    check_revision(request);
+    check_min_index(request);
 }
 
 /* Until waiter.deadline_ms. */
-static void check_revision(struct request *request)
+static void check_min_index(struct request *request)
 {
-    if (request->min_index == 0 || request_revision(request) >= request->min_index) {
+    if (request->read.min_index == 0 || request_state_index(request) >= request->read.min_index) {
         if (!refuses_empty(request)) block(request);
         return;
     }
-    request->waiter.interest = (struct waiter_interest){.kind = WAITER_REVISION, .state = -1};
-    request->waiter.after = request->min_index;
-    reading_wait(request, on_revision_wake);
+    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_INDEX, .state = -1};
+    request->wait.waiter.after = request->read.min_index;
+    reading_wait(request, on_min_index_wake);
 }
 
 /* An agent learns of a recovery from its session instead. */
 static bool refuses_lost(struct request *request)
 {
-    return request->route->where != HERE &&
-           (reading_refuses_lost(request, request->index, "/index") ||
-            reading_refuses_lost(request, request->min_index, "/min_index"));
+    if (request->route->where == HERE) return false;
+    if (reading_refuses_lost(request, request->read.index, "/index")) return true;
+    return reading_refuses_lost(request, request->read.min_index, "/min_index");
 }
 
-static void wait_for_revision(struct request *request, enum wake_reason reason)
+static void wait_for_min_index(struct request *request, enum wake_reason reason)
 {
     (void)reason;
     if (refuses_lost(request)) return;
-    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + request->wait_ms;
-    check_revision(request);
+    request->wait.waiter.deadline_ms = http_thread_now_ms(request->thread) + request->read.wait_ms;
+    check_min_index(request);
 }
 
 /* ------------------------------------------------------------------ which server responds */
@@ -369,17 +371,17 @@ static bool parse(struct request *request, struct fault *fault)
 {
     const struct target *target = &request->target;
 
-    request->wait_ms = WAIT_DEFAULT_MS;
-    request->has_index = request_parameter(request, "index") != NULL;
-    if (!target_flag(target, "stale", &request->stale, fault) ||
-        !target_flag(target, "redirect", &request->redirect, fault) ||
-        !target_number(target, "index", 0, UINT64_MAX, &request->index, fault) ||
-        !target_number(target, "min_index", 0, UINT64_MAX, &request->min_index, fault) ||
-        !target_number(target, "wait_ms", 0, UINT64_MAX, &request->wait_ms, fault)) {
+    request->read.wait_ms = WAIT_DEFAULT_MS;
+    request->read.has_index = request_parameter(request, "index") != NULL;
+    if (!target_flag(target, "stale", &request->stale, fault)) return false;
+    if (!target_flag(target, "redirect", &request->redirect, fault)) return false;
+    if (!target_number(target, "index", 0, UINT64_MAX, &request->read.index, fault)) return false;
+    if (!target_number(target, "min_index", 0, UINT64_MAX, &request->read.min_index, fault))
         return false;
-    }
-    request->wait_ms = MIN(request->wait_ms, LIMIT_WAIT_MS);
-    request->wait_ms -= MIN(request->wait_ms, waited_ms(request));
+    if (!target_number(target, "wait_ms", 0, UINT64_MAX, &request->read.wait_ms, fault))
+        return false;
+    request->read.wait_ms = MIN(request->read.wait_ms, LIMIT_WAIT_MS);
+    request->read.wait_ms -= MIN(request->read.wait_ms, waited_ms(request));
     return true;
 }
 
@@ -397,5 +399,5 @@ void reading_begin(struct request *request)
     if (needs_leader && !request->stale) {
         if (forward_unless_leader(request)) return;
     }
-    reading_confirm(request, wait_for_revision);
+    reading_confirm(request, wait_for_min_index);
 }

@@ -2,7 +2,7 @@
  * thread only.
  *
  * Unless a read has ?stale, the server first has a quorum confirm that its state is current, which
- * makes the read linearizable. See docs/decisions/0088-one-read-path.md. */
+ * makes the read linearizable. See docs/design/consensus.md#reads. */
 #ifndef BROOD_HTTP_READING_H
 #define BROOD_HTTP_READING_H
 

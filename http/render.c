@@ -10,6 +10,7 @@
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/release_views.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 
@@ -22,13 +23,24 @@
 
 struct child_view child_view_acquire(const struct state *state, const struct child_record *child)
 {
-    if (child == NULL) return (struct child_view){NULL, NULL};
+    if (child == NULL) return (struct child_view){0};
     const struct node_record *node = child->node == NULL ? NULL : state_node(state, child->node);
-    return (struct child_view){child_ref(child), node == NULL ? NULL : node_ref(node)};
+    return (struct child_view){.child = child_ref(child),
+                               .node = node == NULL ? NULL : node_ref(node)};
+}
+
+struct child_view child_view_acquire_listed(const struct state *state,
+                                            const struct child_record *child)
+{
+    struct child_view view = child_view_acquire(state, child);
+    view.release = label_of_child(state, child);
+    if (view.release != NULL) g_clear_pointer(&view.release->message, g_free);
+    return view;
 }
 
 void child_view_clear(struct child_view *view)
 {
+    g_clear_pointer(&view->release, message_free);
     g_clear_pointer(&view->child, child_unref);
     g_clear_pointer(&view->node, node_unref);
 }
@@ -152,7 +164,8 @@ static Brood__ReloadStatus reload_of(const struct child_record *child)
     bool pending = child_is_reloading(child);
     bool failed = child_reload_error(child) != NULL;
     MESSAGE_SET(&reload, index, child->assigned->reload_index);
-    reload.state = (char *)(pending ? "pending" : failed ? "failed" : "done");
+    if (pending) reload.state = (char *)"pending";
+    else reload.state = (char *)(failed ? "failed" : "done");
     if (failed) reload.reason = child->assigned->reload_error;
     return reload;
 }
@@ -206,6 +219,7 @@ static const char *effective_user(const struct child_record *child, const struct
 }
 
 static char *encode_child(const struct child_record *child, const struct node_record *node,
+                          Brood__ReleaseLabel *release,
                           char *(*encode)(const ProtobufCMessage *message, size_t *size))
 {
     Brood__Child message = BROOD__CHILD__INIT;
@@ -224,6 +238,7 @@ static char *encode_child(const struct child_record *child, const struct node_re
     fill_ports(child, ports, pointers);
     message.spec = spec;
     message.name = spec->name;
+    message.release = release;
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;
     MESSAGE_SET(&message, revision, child_revision(child));
@@ -275,12 +290,12 @@ static char *encode_child(const struct child_record *child, const struct node_re
 
 char *render_child_text(const struct child_record *child, const struct node_record *node)
 {
-    return encode_child(child, node, json_encode_text);
+    return encode_child(child, node, NULL, json_encode_text);
 }
 
 char *render_listed_child(const struct child_view *view, bool with_spec)
 {
-    return encode_child(view->child, view->node,
+    return encode_child(view->child, view->node, view->release,
                         with_spec ? json_encode_text : json_encode_summary);
 }
 
@@ -373,7 +388,8 @@ const char *render_name(const struct child_record *child, const struct node_reco
 /* ------------------------------------------------------------------ the others */
 
 char *render_node(const struct state *state, const struct node_record *node, const char *stall,
-                  const Brood__MachineResources *resources, int64_t lease_remaining_ms)
+                  const char *refusal, const Brood__MachineResources *resources,
+                  int64_t lease_remaining_ms)
 {
     struct node_memory memory = state_node_memory(state, node);
     Brood__Node message = BROOD__NODE__INIT;
@@ -384,6 +400,12 @@ char *render_node(const struct state *state, const struct node_record *node, con
     message.reason =
         node->reason[0] != '\0' ? node->reason : (char *)machine_describe(node->condition);
     if (stall != NULL && message.reason[0] == '\0') message.reason = (char *)stall;
+    g_autofree char *refused = NULL;
+    if (refusal != NULL) {
+        const char *separator = message.reason[0] != '\0' ? "; " : "";
+        refused = g_strconcat(message.reason, separator, "its agent was refused: ", refusal, NULL);
+        message.reason = refused;
+    }
     MESSAGE_SET(&message, eligible,
                 node->eligible && !machine_is_broken(node->condition) && !node->draining &&
                     !node->leaving);

@@ -8,10 +8,14 @@
 /* References to a child and its node, which can be rendered after the read lock is released. */
 struct child_view {
     struct child_record *child;
-    struct node_record *node; /* NULL: it has none */
+    struct node_record *node;     /* NULL: it has none */
+    Brood__ReleaseLabel *release; /* or NULL */
 };
 /* With the read lock held. A NULL child gives an empty view. */
 struct child_view child_view_acquire(const struct state *state, const struct child_record *child);
+/* The same with the child's release, for render_listed_child. */
+struct child_view child_view_acquire_listed(const struct state *state,
+                                            const struct child_record *child);
 void child_view_clear(struct child_view *view);
 /* An empty array of views, which clears them when they are removed. */
 GArray *child_views_new(void);
@@ -32,9 +36,11 @@ char *render_worker(const struct state *state, const struct child_record *child)
 char *render_external_name(const struct name_record *record);
 
 /* With the read lock held. `stall` is the reason where the state has none, or NULL;
- * `resources` NULL and `lease_remaining_ms` -1: not known. */
+ * `refusal` is appended to the reason, or NULL; `resources` NULL and `lease_remaining_ms` -1: not
+ * known. */
 char *render_node(const struct state *state, const struct node_record *node, const char *stall,
-                  const Brood__MachineResources *resources, int64_t lease_remaining_ms);
+                  const char *refusal, const Brood__MachineResources *resources,
+                  int64_t lease_remaining_ms);
 /* With the read lock held, because `counts` points into the state. `order` may be NULL. */
 char *render_supervisor(const struct supervisor_record *supervisor,
                         const struct supervisor_counts *counts, char **order);

@@ -1,6 +1,8 @@
 #include "http/response.h"
 
+#include "http/auth/sender.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
 #include "lib/base/decimal.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
@@ -31,21 +33,22 @@ static void add_number(struct MHD_Response *response, const char *name, uint64_t
 
 void response_add_headers(struct request *request, struct MHD_Response *response)
 {
-    if (request->shown_index == 0) request->shown_index = request_revision(request);
+    if (request->response.shown_index == 0)
+        request->response.shown_index = request_state_index(request);
     const struct server_status *status = http_thread_status(request->thread);
-    add_number(response, "X-Brood-Index", request->shown_index);
-    if (request->original_index != 0)
-        add_number(response, "X-Brood-Original-Index", request->original_index);
+    add_number(response, "X-Brood-Index", request->response.shown_index);
+    if (request->response.original_index != 0)
+        add_number(response, "X-Brood-Original-Index", request->response.original_index);
     /* libmicrohttpd refuses an empty value; a space is read as one. */
     MHD_add_response_header(response, "X-Brood-Leader",
                             status->leader_http[0] == '\0' ? " " : status->leader_http);
     add_number(response, "X-Brood-Last-Contact-Ms",
-               request->confirmed ? 0 : MIN(status->last_contact_ms, (uint64_t)INT64_MAX));
+               request->read.confirmed ? 0 : MIN(status->last_contact_ms, (uint64_t)INT64_MAX));
     MHD_add_response_header(response, "X-Request-Id", request->id);
     MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
-    if (request->etag != 0) {
+    if (request->response.etag != 0) {
         char etag[ETAG_SIZE];
-        format_etag(etag, request->etag);
+        format_etag(etag, request->response.etag);
         MHD_add_response_header(response, MHD_HTTP_HEADER_ETAG, etag);
     }
 }
@@ -55,10 +58,10 @@ static bool is_known(const struct request *request)
 {
     char etag[ETAG_SIZE];
 
-    if (request->etag == 0 || request->method != HTTP_GET) return false;
+    if (request->response.etag == 0 || request->method != HTTP_GET) return false;
     const char *known = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
     if (known == NULL) return false;
-    format_etag(etag, request->etag);
+    format_etag(etag, request->response.etag);
     return strcmp(known, "*") == 0 || strstr(known, etag) != NULL;
 }
 
@@ -95,10 +98,10 @@ void response_omit_stream(struct request *request)
 {
     struct MHD_Response *empty =
         MHD_create_response_from_buffer(0, (void *)"", MHD_RESPMEM_PERSISTENT);
-    MHD_get_response_headers(request->response, copy_header, empty);
-    MHD_destroy_response(request->response);
-    request->response = empty;
-    request->streaming = false;
+    MHD_get_response_headers(request->response.handle, copy_header, empty);
+    MHD_destroy_response(request->response.handle);
+    request->response.handle = empty;
+    request->response.streaming = false;
 }
 
 /* ------------------------------------------------------------------ bodies */
@@ -113,7 +116,7 @@ void response_text(struct request *request, unsigned status, const char *type, c
 {
     size_t size = strlen(text);
     admission_hold_response(request, size);
-    request->response_text = text;
+    request->response.text = text;
     finish(request, status, type,
            MHD_create_response_from_buffer_with_free_callback(size, text, g_free));
 }
@@ -136,7 +139,7 @@ void response_json(struct request *request, unsigned status, char *text)
         return;
     }
     text = indent_if_pretty(request, text);
-    if (status != MHD_HTTP_OK || !request->has_index) {
+    if (status != MHD_HTTP_OK || !request->read.has_index) {
         response_text(request, status, "application/json", text);
         return;
     }
@@ -156,10 +159,10 @@ void response_child(struct request *request, unsigned status, struct child_view 
     g_assert(view.child != NULL);
     bool cached;
     char *text = (char *)render(view.child, view.node, &cached);
-    request->etag = view.child->modify_index;
+    request->response.etag = view.child->modify_index;
     if (cached && !request->pretty &&
         !is_known(request)) { /* sent from the record, without a copy */
-        request->response_text = text;
+        request->response.text = text;
         finish(request, status, "application/json",
                MHD_create_response_from_buffer_with_free_callback_cls(
                    strlen(text), text, (GDestroyNotify)child_unref, g_steal_pointer(&view.child)));
@@ -180,10 +183,10 @@ void response_action(struct request *request, unsigned status, const char *actio
 void response_put_action(struct request *request, unsigned status,
                          const struct apply_result *result)
 {
-    response_action(request, status,
-                    result->created   ? "create"
-                    : result->changed ? "update"
-                                      : "none");
+    const char *action = "none";
+    if (result->created) action = "create";
+    else if (result->changed) action = "update";
+    response_action(request, status, action);
 }
 
 void response_written(struct request *request, struct apply_result *result)
@@ -201,7 +204,7 @@ void response_deleted(struct request *request, struct apply_result *result)
 void response_stream(struct request *request, const char *type, size_t block_size,
                      MHD_ContentReaderCallback reader)
 {
-    request->streaming = request->waited = true;
+    request->response.streaming = request->waited = true;
     request->ticket.reader = reader;
     struct MHD_Response *response = MHD_create_response_from_callback(
         MHD_SIZE_UNKNOWN, block_size, admission_read_stream, request, NULL);
@@ -225,17 +228,20 @@ void response_problem_document(struct request *request, Brood__Problem problem)
 
 bool response_fault(struct request *request, const struct fault *fault)
 {
+    sender_record_refusal(request, fault);
     response_problem_document(request, problem_from_fault(fault));
     return false;
 }
 
-bool response_mistakes(struct request *request, const GArray *mistakes)
+bool response_diagnostics(struct request *request, const GArray *diagnostics)
 {
     g_autoptr(cJSON) errors = cJSON_CreateArray();
-    for (guint i = 0; i < mistakes->len; i++)
-        cJSON_AddItemToArray(errors, mistake_to_json(&g_array_index(mistakes, struct mistake, i)));
+    for (guint i = 0; i < diagnostics->len; i++)
+        cJSON_AddItemToArray(errors,
+                             diagnostic_to_json(&g_array_index(diagnostics, struct diagnostic, i)));
     g_autofree char *text = cJSON_PrintUnformatted(errors);
-    Brood__Problem problem = problem_from_fault(&g_array_index(mistakes, struct mistake, 0).fault);
+    Brood__Problem problem =
+        problem_from_fault(&g_array_index(diagnostics, struct diagnostic, 0).fault);
     problem.errors = JSON_VALUE(text, strlen(text));
     response_problem_document(request, problem);
     return false;
@@ -270,6 +276,7 @@ void response_refusal(struct request *request, const struct apply_result *result
     Brood__Problem problem = problem_from_fault(&result->fault);
     Brood__JsonValue object = BROOD__JSON_VALUE__INIT;
 
+    sender_record_refusal(request, &result->fault);
     if (result->fault.code == FAULT_THROTTLED) count_throttled(request);
     if (result->child != NULL) {
         struct child_view view = child_view_acquire(request_read_lock(request), result->child);
@@ -277,32 +284,32 @@ void response_refusal(struct request *request, const struct apply_result *result
         text = render_child_text(view.child, view.node);
         child_view_clear(&view);
         problem.child = &object;
-        request->etag = result->child->modify_index;
+        request->response.etag = result->child->modify_index;
     } else if (result->service != NULL) {
         message_autofree Brood__Service *service =
             service_describe(request_read_lock(request), result->service);
         request_read_unlock(request);
         text = json_encode_text(&service->base, NULL);
         problem.service = &object;
-        request->etag = result->service->modify_index;
+        request->response.etag = result->service->modify_index;
     } else if (result->supervisor != NULL) {
         struct supervisor_counts counts =
             state_supervisor_counts(request_read_lock(request), result->supervisor->name);
         text = render_supervisor(result->supervisor, &counts, NULL);
         request_read_unlock(request); /* not sooner: `counts` points into the state */
         problem.supervisor = &object;
-        request->etag = result->supervisor->modify_index;
+        request->response.etag = result->supervisor->modify_index;
     } else if (result->node != NULL) {
-        text = render_node(request_read_lock(request), result->node, NULL, NULL, -1);
+        text = render_node(request_read_lock(request), result->node, NULL, NULL, NULL, -1);
         request_read_unlock(request);
         problem.node = &object;
-        request->etag = result->node->modify_index;
+        request->response.etag = result->node->modify_index;
     } else if (result->name != NULL) {
         text = render_external_name(result->name);
         problem.name = &object;
-        request->etag = result->name->modify_index;
+        request->response.etag = result->name->modify_index;
     }
-    request->shown_index = result->revision; /* the reads above saw a newer one */
+    request->response.shown_index = result->index; /* the reads above saw a newer one */
     object = *JSON_VALUE(text, text != NULL ? strlen(text) : 0);
     response_problem_document(request, problem);
 }

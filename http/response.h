@@ -8,8 +8,8 @@
 #include "lib/httpd/problem.h"
 #include "raft_fsm/store/state.h"
 
-/* JSON text; takes ownership of it (g_free). With request->etag set it carries an ETag, and a read
- * whose If-None-Match names it is 304. */
+/* JSON text; takes ownership of it (g_free). With request->response.etag set it carries an ETag,
+ * and a read whose If-None-Match names it is 304. */
 void response_json(struct request *request, unsigned status, char *text);
 /* 200 with a JSON body that several responses share. Takes its own reference. */
 void response_shared_json(struct request *request, GBytes *body);
@@ -27,7 +27,7 @@ void response_deleted(struct request *request, struct apply_result *result);
 void response_child(struct request *request, unsigned status, struct child_view view,
                     child_renderer *render);
 /* 200 with a body of unknown length: `reader` gets the request, and is called for up to
- * `block_size` bytes at a time. The caller may still add headers to request->response. */
+ * `block_size` bytes at a time. The caller may still add headers to request->response.handle. */
 void response_stream(struct request *request, const char *type, size_t block_size,
                      MHD_ContentReaderCallback reader);
 /* No body: 204, or 304. */
@@ -44,8 +44,9 @@ void response_problem_document(struct request *request, Brood__Problem problem);
 /* fault_set and response_fault in one. */
 bool response_problem(struct request *request, enum fault_code code, const char *field,
                       const char *format, ...) __attribute__((format(printf, 4, 5)));
-/* Responds with the first of `mistakes` (mistakes.h), lists all in "errors", and returns false. */
-bool response_mistakes(struct request *request, const GArray *mistakes);
+/* Responds with the first of `diagnostics` (diagnostics.h), lists all in "errors", and returns
+ * false. */
+bool response_diagnostics(struct request *request, const GArray *diagnostics);
 
 /* Adds the headers that every response has; for callers of request_respond. */
 void response_add_headers(struct request *request, struct MHD_Response *response);

@@ -19,6 +19,8 @@
 
 #define WAIT "wait", "timeout_ms"
 #define WAITS(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT}
+#define MAY_ABORT(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT, "abort_release"}
+#define ROLLS_BACK .goal = GOAL_ROLLED_BACK, .parameters = {WAIT, "if_plan"}
 #define POLICY "max_parallel", "stable_ms", "deadline_ms", "max_failures", "on_failure", "canary"
 #define WAITS_STABLE(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT, "stable_ms"}
 /* A full node may list each child twice. Packed, that still fits a log entry. */
@@ -28,7 +30,7 @@
 #define WATCHES_TOPIC(TOPIC) WATCHES(EVENTS), .topics = 1u << BROOD__EVENT__TOPIC__##TOPIC
 #define ON_CHILD(KIND) children_act, .action = BROOD__CHILD_REQUEST__KIND__##KIND
 #define ON_SERVICE(KIND) services_act, .action = BROOD__SERVICE_REQUEST__KIND__##KIND
-#define ON_DEPLOYMENT(KIND) deployments_act, .action = BROOD__DEPLOYMENT_REQUEST__KIND__##KIND
+#define ON_ROLLOUT(KIND) rollouts_act, .action = BROOD__ROLLOUT_REQUEST__KIND__##KIND
 #define ON_NODE(KIND) nodes_act, .action = BROOD__NODE_CHANGE__KIND__##KIND
 #define MIN_INDEX "min_index", "wait_ms"
 #define PAGES "limit", "cursor"
@@ -73,11 +75,12 @@ const struct route routes[] = {
                          "descending", "offset", "limit", "specs"}),
     ROUTE(GET, CHILD, READ, CHILD, children_get, WATCHES(CHILD), .parameters = {"explain"}),
     ROUTE(PUT, CHILD, DEPLOY, CHILD, children_put, .goal = GOAL_RUNNING,
-          .parameters = {"replace", "adopt", WAIT, "stable_ms"}, .takes_yaml = true),
-    ROUTE(DELETE, CHILD, DEPLOY, CHILD, ON_CHILD(REMOVE), WAITS(REMOVED)),
+          .parameters = {"replace", "adopt", "abort_release", WAIT, "stable_ms"},
+          .takes_yaml = true),
+    ROUTE(DELETE, CHILD, DEPLOY, CHILD, ON_CHILD(REMOVE), MAY_ABORT(REMOVED)),
     ROUTE(POST, CHILD "/start", OPERATE, CHILD, ON_CHILD(START), WAITS_STABLE(RUNNING)),
     ROUTE(POST, CHILD "/stop", OPERATE, CHILD, ON_CHILD(STOP), .goal = GOAL_STOPPED,
-          .parameters = {WAIT, "stable_ms", "force"}),
+          .parameters = {WAIT, "stable_ms", "force", "abort_release"}),
     ROUTE(POST, CHILD "/restart", OPERATE, CHILD, children_restart, .goal = GOAL_RUNNING,
           .parameters = {WAIT, "stable_ms", "force"}),
     ROUTE(POST, CHILD "/move", OPERATE, CHILD, children_move, WAITS_STABLE(MOVED)),
@@ -87,7 +90,8 @@ const struct route routes[] = {
     ROUTE(POST, CHILD "/pause", OPERATE, CHILD, ON_CHILD(PAUSE)),
     ROUTE(POST, CHILD "/resume", OPERATE, CHILD, ON_CHILD(RESUME)),
     ROUTE(POST, CHILD "/runs", DEPLOY, CHILD, children_put, .goal = GOAL_COMPLETED,
-          .parameters = {"like", "replace", "adopt", WAIT, "stable_ms"}, .takes_yaml = true),
+          .parameters = {"like", "replace", "adopt", "abort_release", WAIT, "stable_ms"},
+          .takes_yaml = true),
     ROUTE(GET, CHILD "/runs", READ, CHILD, runs_get, WATCHES(CHILD), .parameters = {"run"}),
     ROUTE(POST, CHILD "/dismiss", OPERATE, CHILD, ON_CHILD(DISMISS)),
     ROUTE(GET, CHILD "/state", OPERATE, CHILD, states_get, .parameters = {MIN_INDEX}),
@@ -102,24 +106,30 @@ const struct route routes[] = {
 
     ROUTE(GET, "/v1/proxy/routes", CALL, EACH, exposed_get, WATCHES(ROUTES)),
 
+    ROUTE(GET, "/v1/applications", READ, EACH, applications_list, .interest = applications_interest,
+          .parameters = {"supervisor", "owner", "jobs", "removed", PAGES}),
+    ROUTE(GET, "/v1/applications/{name}", READ, EACH, applications_get,
+          .interest = applications_interest, .parameters = {"owner", "workloads_after"}),
+    ROUTE(GET, "/v1/applications/{name}/releases", READ, EACH, releases_list,
+          .interest = applications_interest),
+    ROUTE(GET, "/v1/applications/{name}/releases/{number}", READ, EACH, releases_get,
+          .interest = applications_interest),
+
     ROUTE(GET, "/v1/services", READ, EACH, services_list, .interest = services_interest,
           .parameters = {"supervisor", "owner", "specs", PAGES}),
     ROUTE(GET, SERVICE, READ, CHILD, services_get, .interest = service_interest),
     ROUTE(PUT, SERVICE, DEPLOY, CHILD, manifests_apply, .goal = GOAL_DEPLOYED,
-          .parameters = {"adopt", WAIT, POLICY, "force"}, .takes_yaml = true),
+          .parameters = {"adopt", "abort_release", WAIT, POLICY, "force"}, .takes_yaml = true),
     ROUTE(PATCH, SERVICE, DEPLOY, CHILD, services_patch, WAITS(DEPLOYED)),
     ROUTE(DELETE, SERVICE, DEPLOY, CHILD, services_delete, .goal = GOAL_REMOVED,
-          .parameters = {WAIT, "purge"}),
-    ROUTE(GET, SERVICE "/revisions", READ, CHILD, revisions_get, .interest = service_interest,
-          .parameters = {"revision"}),
+          .parameters = {WAIT, "purge", "abort_release"}),
     ROUTE_AT(HERE, GET, SERVICE "/logs", READ, CHILD, logs_get_merged, .parameters = {LOGS}),
     ROUTE(POST, SERVICE "/start", OPERATE, CHILD, ON_SERVICE(START), WAITS_STABLE(RUNNING)),
-    ROUTE(POST, SERVICE "/stop", OPERATE, CHILD, ON_SERVICE(STOP), WAITS(STOPPED)),
+    ROUTE(POST, SERVICE "/stop", OPERATE, CHILD, ON_SERVICE(STOP), MAY_ABORT(STOPPED)),
     ROUTE(POST, SERVICE "/restart", OPERATE, CHILD, services_restart, WAITS(DEPLOYED)),
     ROUTE(POST, SERVICE "/signal", OPERATE, CHILD, services_signal),
     ROUTE(POST, SERVICE "/reload", OPERATE, CHILD, services_reload, WAITS(DEPLOYED)),
     ROUTE(POST, SERVICE "/scale", DEPLOY, CHILD, services_scale, WAITS(DEPLOYED)),
-    ROUTE(POST, SERVICE "/rollback", DEPLOY, CHILD, services_rollback, WAITS(ROLLED_BACK)),
 
     ROUTE(GET, SERVICE "/workers", READ, CHILD, keys_list, .interest = service_interest,
           .parameters = {PAGES}),
@@ -154,32 +164,32 @@ const struct route routes[] = {
     ROUTE_AT(HERE, POST, GROUP "/call", CALL, GROUP, groups_call, DELIVERS,
              .parameters = {"timeout_ms"}),
 
+    ROUTE(DELETE, "/v1/applications/{name}", DEPLOY, EACH, removals_delete_application,
+          MAY_ABORT(REMOVED)),
+    ROUTE(POST, "/v1/remove", DEPLOY, EACH, removals_remove_workloads, MAY_ABORT(REMOVED)),
     ROUTE(POST, "/v1/apply", DEPLOY, EACH, manifests_apply, .readers_may_try = true,
           .body_max = LIMIT_MANIFEST_BYTES, .goal = GOAL_DEPLOYED,
           .parameters = {"if_index", "if_plan", WAIT, POLICY, "force"}, .takes_yaml = true),
     ROUTE(GET, "/v1/export", READ, EACH, export_get,
-          .parameters = {"supervisor", "name", "revision", "format", MIN_INDEX},
+          .parameters = {"supervisor", "name", "release", "format", MIN_INDEX},
           .cannot_forward = true),
-    ROUTE(GET, "/v1/deployments", READ, EACH, deployments_list, WATCHES_TOPIC(DEPLOYMENT),
+    ROUTE(GET, "/v1/rollouts", READ, EACH, rollouts_list, WATCHES_TOPIC(ROLLOUT),
           .parameters = {PAGES, "owner", "supervisor", "state", "about"}),
-    ROUTE(GET, "/v1/deployments/{id}", READ, DEPLOYMENT, deployments_get,
-          WATCHES_TOPIC(DEPLOYMENT)),
-    ROUTE(GET, "/v1/deployments/{id}/outcome", READ, DEPLOYMENT, outcome_of_deployment,
+    ROUTE(GET, "/v1/rollouts/{id}", READ, ROLLOUT, rollouts_get, WATCHES_TOPIC(ROLLOUT)),
+    ROUTE(GET, "/v1/rollouts/{id}/outcome", READ, ROLLOUT, outcome_of_rollout,
           .goal = GOAL_DEPLOYED, .parameters = {WAIT, "since"}),
-    ROUTE(POST, "/v1/deployments/{id}/pause", DEPLOY, DEPLOYMENT, ON_DEPLOYMENT(PAUSE)),
-    ROUTE(POST, "/v1/deployments/{id}/resume", DEPLOY, DEPLOYMENT, ON_DEPLOYMENT(RESUME),
-          WAITS(DEPLOYED)),
-    ROUTE(POST, "/v1/deployments/{id}/abort", DEPLOY, DEPLOYMENT, ON_DEPLOYMENT(ABORT)),
-    ROUTE(POST, "/v1/deployments/{id}/rollback", DEPLOY, DEPLOYMENT, deployments_rollback,
-          WAITS(ROLLED_BACK)),
-    ROUTE(POST, "/v1/deployments/{id}/promote", DEPLOY, DEPLOYMENT, ON_DEPLOYMENT(PROMOTE),
-          WAITS(DEPLOYED)),
-    ROUTE(POST, "/v1/rollback", DEPLOY, EACH, deployments_rollback_release, WAITS(ROLLED_BACK)),
+    ROUTE(POST, "/v1/rollouts/{id}/pause", DEPLOY, ROLLOUT, ON_ROLLOUT(PAUSE)),
+    ROUTE(POST, "/v1/rollouts/{id}/resume", DEPLOY, ROLLOUT, ON_ROLLOUT(RESUME), WAITS(DEPLOYED)),
+    ROUTE(POST, "/v1/rollouts/{id}/abort", DEPLOY, ROLLOUT, ON_ROLLOUT(ABORT)),
+    ROUTE(POST, "/v1/rollouts/{id}/rollback", DEPLOY, ROLLOUT, rollback_rollout, ROLLS_BACK),
+    ROUTE(POST, "/v1/rollouts/{id}/promote", DEPLOY, ROLLOUT, ON_ROLLOUT(PROMOTE), WAITS(DEPLOYED)),
+    ROUTE(POST, "/v1/rollback", DEPLOY, EACH, rollback_owner, ROLLS_BACK),
+    ROUTE(POST, "/v1/applications/{name}/rollback", DEPLOY, EACH, rollback_application, ROLLS_BACK),
 
     ROUTE_AT(HERE, GET, "/v1/usage", READ, EACH, usage_get,
              .parameters = {"node", "name", "service", "about", "history", "timeout_ms"}),
     ROUTE_AT(HERE, GET, "/v1/logs", READ, EACH, logs_get_merged, .parameters = {LOGS, "about"}),
-    ROUTE(GET, "/v1/resolve", READ, EACH, about_resolve, .parameters = {"about"}),
+    ROUTE(GET, "/v1/resolve", READ, EACH, name_filter_resolve, .parameters = {"about"}),
 
     ROUTE_AT(ON_LEADER, GET, "/v1/nodes", READ, ANY, nodes_list, WATCHES(NODES),
              .parameters = {PAGES}),
@@ -195,6 +205,13 @@ const struct route routes[] = {
     ROUTE(POST, NODE "/confirm-dead", ADMIN, ALL, nodes_confirm_dead),
     ROUTE_AT(HERE, GET, NODE "/data", READ, ALL, data_list),
     ROUTE(DELETE, NODE "/data/{child}", ADMIN, ALL, data_delete, .parameters = {"force"}),
+
+    ROUTE(GET, "/v1/machines", READ, ALL, machines_list, .parameters = {PAGES}),
+    ROUTE(GET, "/v1/machines/{name}", READ, ALL, machines_get),
+    ROUTE(DELETE, "/v1/machines/{name}", ADMIN, ALL, machines_remove, .goal = GOAL_MACHINE_REMOVED,
+          .parameters = {WAIT, "force", "dead"}),
+    ROUTE_AT(ON_LEADER, GET, "/v1/machines/{name}/outcome", READ, ALL, outcome_of_name,
+             .goal = GOAL_MACHINE_REMOVED, .parameters = {WAIT, "since"}),
 
     ROUTE_AT(ON_LEADER, GET, "/v1/blobs", READ, ALL, blobs_list, .servers_too = true,
              WATCHES_TOPIC(BLOB), .parameters = {"missing", PAGES}),
@@ -214,9 +231,11 @@ const struct route routes[] = {
     ROUTE(PATCH, "/v1/cluster", ADMIN, ALL, cluster_patch),
     ROUTE_AT(HERE, GET, "/v1/cluster/trace", ADMIN, ALL, cluster_trace),
     ROUTE_AT(HERE, GET, "/v1/cluster/self", ADMIN, ALL, cluster_self, .servers_too = true),
+    ROUTE_AT(HERE, GET, "/v1/cluster/era", PUBLIC, NONE, cluster_get_era),
+    ROUTE_AT(HERE, PUT, "/v1/cluster/era", SERVER, NONE, cluster_put_era),
     ROUTE(POST, "/v1/cluster/servers", ADMIN, ALL, cluster_add_server, .servers_too = true,
           WAITS(SERVER_JOINED)),
-    ROUTE(PUT, "/v1/cluster/servers/{name}/release", SERVER, NONE, cluster_put_release),
+    ROUTE(PUT, "/v1/cluster/servers/{name}/report", SERVER, NONE, cluster_put_report),
     ROUTE(DELETE, "/v1/cluster/servers/{name}", ADMIN, ALL, cluster_remove_server,
           WAITS(SERVER_REMOVED)),
     ROUTE_AT(ON_LEADER, GET, "/v1/cluster/servers/{name}/outcome", READ, ALL, outcome_of_server,
@@ -224,12 +243,17 @@ const struct route routes[] = {
     ROUTE_AT(HERE, POST, "/v1/cluster/forwarded", SERVER, NONE, forwarded_post,
              .takes_bytes = true),
     ROUTE(POST, "/v1/cluster/transfer", ADMIN, ALL, cluster_transfer),
+    ROUTE(POST, "/v1/cluster/key/rotate", ADMIN, ALL, secrets_rotate_key, .parameters = {"ca"}),
+    ROUTE_AT(HERE, PUT, "/v1/cluster/key", SERVER, NONE, secrets_receive_key),
     ROUTE(POST, "/v1/cluster/ca/rotate", ADMIN, ALL, authority_rotate),
-    ROUTE_AT(HERE, GET, "/v1/ca", PUBLIC, NONE, authority_get, .parameters = {"retired"}),
+    ROUTE_AT(HERE, GET, "/v1/ca", PUBLIC, NONE, authority_get,
+             .parameters = {"retired", "lineage"}),
 
     ROUTE(GET, "/v1/cluster/snapshot", BACKUP, ALL, snapshot_get,
           .parameters = {"plain_secrets", MIN_INDEX}, .cannot_forward = true),
 
+    ROUTE(PATCH, "/v1/applications/{name}/secrets", DEPLOY, EACH, application_secrets_patch,
+          WAITS(DEPLOYED)),
     ROUTE(POST, "/v1/secrets/reseal", ADMIN, ALL, secrets_reseal),
 
     ROUTE_AT(ON_LEADER, GET, "/v1/problems", READ, EACH, problems_list, .describes_server = true,
@@ -314,10 +338,10 @@ const char *route_right_name(enum route_right right)
 
 const char *route_scope_name(enum route_scope scope)
 {
-    static const char *const names[] = {[SCOPE_NONE] = "none",   [SCOPE_ALL] = "all",
-                                        [SCOPE_ANY] = "any",     [SCOPE_EACH] = "each",
-                                        [SCOPE_CHILD] = "child", [SCOPE_SUPERVISOR] = "supervisor",
-                                        [SCOPE_GROUP] = "group", [SCOPE_DEPLOYMENT] = "deployment"};
+    static const char *const names[] = {
+        [SCOPE_NONE] = "none",   [SCOPE_ALL] = "all",        [SCOPE_ANY] = "any",
+        [SCOPE_EACH] = "each",   [SCOPE_CHILD] = "child",    [SCOPE_SUPERVISOR] = "supervisor",
+        [SCOPE_GROUP] = "group", [SCOPE_ROLLOUT] = "rollout"};
     return names[scope];
 }
 

@@ -50,7 +50,7 @@ enum route_scope {
     SCOPE_CHILD,      /* the service, child or registered name in the path */
     SCOPE_SUPERVISOR, /* the supervisor in the path */
     SCOPE_GROUP,      /* the group in the path, or all of its members */
-    SCOPE_DEPLOYMENT, /* all that the deployment in the path changes */
+    SCOPE_ROLLOUT,    /* all that the rollout in the path changes */
 };
 
 /* In lower case, without the prefix; static. */
@@ -80,7 +80,7 @@ struct route {
     enum waiter_kind waiter; /* for reading_interest, as is the next */
     unsigned topics;
     /* For a body that is not JSON and not kept in memory: called once the headers are accepted, it
-     * sets request->sink if there is a body. False with a fault. May be NULL. */
+     * sets request->upload.sink if there is a body. False with a fault. May be NULL. */
     bool (*receive)(struct request *request, struct fault *fault);
     enum goal goal;  /* what ?wait means (waiting.h); GOAL_NONE: the route has no ?wait */
     size_t body_max; /* 0: LIMIT_BODY_BYTES */
@@ -90,7 +90,7 @@ struct route {
 extern const struct route routes[];
 extern const size_t route_count;
 /* More than route_count: the metrics have a row for each route, and one for unknown paths. */
-#define ROUTES_MAX 160
+#define ROUTES_MAX 192
 
 /* Ends the error for an unknown path. */
 #define ROUTES_ADVICE "GET /v1 lists the main paths, and /openapi.json describes all of them"

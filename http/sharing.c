@@ -2,6 +2,7 @@
 
 #include "http/http_thread.h"
 #include "http/reading.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
@@ -9,7 +10,7 @@
 #include <string.h>
 
 #define KEPT_BYTES ((size_t)8 * 1024 * 1024)
-#define KEPT_MS 2000 /* a deployment includes log tails, which change without the state */
+#define KEPT_MS 2000 /* a rollout includes log tails, which change without the state */
 #define RETRY_MS 10  /* while another request is rendering */
 
 struct rendering {
@@ -31,7 +32,7 @@ static void rendering_free(void *data)
 static bool may_share(const struct request *request)
 {
     const struct route *route = request->route;
-    return request->has_index && route->interest != NULL && route->right == RIGHT_READ &&
+    return request->read.has_index && route->interest != NULL && route->right == RIGHT_READ &&
            route->where == ANY_SERVER && route->waiter != WAITER_CHILD &&
            request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH) == NULL;
 }
@@ -83,14 +84,15 @@ static void share_or_render(struct request *request, enum wake_reason reason)
     if (rendering != NULL && rendering->body != NULL &&
         rendering->index >= request->sharing.index &&
         http_thread_now_ms(request->thread) < rendering->rendered_ms + KEPT_MS) {
-        request_revision(request); /* checks the token and its scope again */
-        request->shown_index = rendering->index;
-        request->etag = rendering->etag;
+        request_state_index(request); /* checks the token and its scope again */
+        request->response.shown_index = rendering->index;
+        request->response.etag = rendering->etag;
         response_shared_json(request, rendering->body);
         return;
     }
     /* A renderer that has responded without offering a body has failed. */
-    if (rendering != NULL && rendering->renderer != NULL && rendering->renderer->status == 0) {
+    if (rendering != NULL && rendering->renderer != NULL &&
+        rendering->renderer->response.status == 0) {
         /* Another client's request may be far back in its queue. */
         bool is_own = rendering->renderer->ticket.step.client == request->ticket.step.client;
         if (is_own) reading_pause(request, RETRY_MS, share_or_render);
@@ -117,7 +119,7 @@ void sharing_handle(struct request *request)
         renderings->by_key = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, rendering_free);
     sharing_leave(request);
     request->sharing.key = key_of(request);
-    request->sharing.index = request_revision(request);
+    request->sharing.index = request_state_index(request);
     share_or_render(request, WAKE_EVENT);
 }
 
@@ -142,8 +144,8 @@ void sharing_offer(struct request *request, GBytes *body)
     renderings->bytes += g_bytes_get_size(body) + strlen(request->sharing.key) + sizeof *rendering;
     g_bytes_unref(rendering->body);
     *rendering = (struct rendering){.body = g_bytes_ref(body),
-                                    .index = request->shown_index,
-                                    .etag = request->etag,
+                                    .index = request->response.shown_index,
+                                    .etag = request->response.etag,
                                     .rendered_ms = http_thread_now_ms(request->thread)};
 }
 

@@ -21,7 +21,7 @@ struct renderings {
 /* A member of each request, private to sharing.c. */
 struct sharing {
     char *key;      /* NULL: the request does not share */
-    uint64_t index; /* the oldest revision that it accepts */
+    uint64_t index; /* the oldest index that it accepts */
 };
 
 /* Responds to a read with another request's rendering, or else calls the route's handler. */

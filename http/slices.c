@@ -27,7 +27,7 @@ static void run_slice(struct request *request)
         request->waited = waited; /* this pause counts towards its duration in the metrics */
         return;
     }
-    if (request->status == 0) request->slices.then(request);
+    if (request->response.status == 0) request->slices.then(request);
 }
 
 static void resume(struct request *request, enum wake_reason reason)

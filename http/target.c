@@ -108,7 +108,9 @@ bool target_parse(char *text, struct target *target, struct fault *fault)
     target->segment_count = 0;
     target->parameter_count = 0;
     if (query != NULL) *query++ = '\0';
-    return parse_path(text, target, fault) && (query == NULL || parse_query(query, target, fault));
+    if (!parse_path(text, target, fault)) return false;
+    if (query == NULL) return true;
+    return parse_query(query, target, fault);
 }
 
 const char *target_parameter(const struct target *target, const char *name)

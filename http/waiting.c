@@ -4,10 +4,12 @@
 #include "controlplane/decide/verdict/verdict.h"
 #include "http/api/blobs/blob_probe.h"
 #include "http/api/cluster.h"
-#include "http/api/deployments.h"
 #include "http/api/handlers.h"
+#include "http/api/rollouts.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
@@ -49,6 +51,7 @@ static void wait_free(void *data)
     blob_probe_clear(&wait->probe);
     if (wait->renewal.free_data != NULL) wait->renewal.free_data(wait->renewal.data);
     g_free(wait->body);
+    g_clear_pointer(&wait->expected.removed, g_ptr_array_unref);
     g_free(wait);
 }
 
@@ -63,9 +66,9 @@ static bool is_of_process(enum goal goal)
 /* Whether ?wait may name `goal` instead of the route's own. */
 static bool is_alternative(const struct route *route, enum goal goal)
 {
-    if (route->handle == outcome_of_name) return route->goal != GOAL_DRAINED && goal < GOAL_DRAINED;
+    if (route->handle == outcome_of_name) return route->goal < GOAL_DRAINED && goal < GOAL_DRAINED;
     if (route->handle == outcome_of_server) return goal_is_of_server(goal);
-    if (route->handle == outcome_of_deployment && goal == GOAL_ROLLED_BACK) return true;
+    if (route->handle == outcome_of_rollout && goal == GOAL_ROLLED_BACK) return true;
     if (route->goal == GOAL_DEPLOYED) return goal == GOAL_COMPLETED && route->scope != SCOPE_CHILD;
     return is_of_process(route->goal) && is_of_process(goal);
 }
@@ -77,8 +80,7 @@ static enum goal parse_goal(const struct route *route, const char *value)
     if (value == NULL || *value == '\0' || strcmp(value, "true") == 0 ||
         strcmp(value, goal_name(own)) == 0)
         return own;
-    if (strcmp(value, "running") == 0 && (own == GOAL_MOVED || goal_is_of_deployment(own)))
-        return own;
+    if (strcmp(value, "running") == 0 && (own == GOAL_MOVED || goal_is_of_rollout(own))) return own;
     if (strcmp(value, "stopped") == 0 && route->method == HTTP_DELETE) return own;
     for (enum goal goal = GOAL_RUNNING; goal < GOALS; goal++)
         if (strcmp(value, goal_name(goal)) == 0 && is_alternative(route, goal)) return goal;
@@ -97,12 +99,12 @@ static bool parse(struct request *request, struct wait *wait)
                                 "query parameter 'wait' has an invalid value; omit the value, or "
                                 "use '%s'",
                                 goal_name(request->route->goal));
-    if (goal_is_of_server(goal)) wait->expected.server = request->number;
+    if (goal_is_of_server(goal)) wait->expected.server = request->server_id;
     if (goal != GOAL_READY) wait->expected.stable_ms = STABLE_DEFAULT_MS;
-    /* The stable_ms of a deployment is part of its policy. */
-    return request_number(request, "timeout_ms", 0, LIMIT_WAIT_MS, &wait->timeout_ms) &&
-           (goal_is_of_deployment(request->route->goal) ||
-            request_number(request, "stable_ms", 0, LIMIT_WAIT_MS, &wait->expected.stable_ms));
+    /* The stable_ms of a rollout is part of its policy. */
+    if (!request_number(request, "timeout_ms", 0, LIMIT_WAIT_MS, &wait->timeout_ms)) return false;
+    if (goal_is_of_rollout(request->route->goal)) return true;
+    return request_number(request, "stable_ms", 0, LIMIT_WAIT_MS, &wait->expected.stable_ms);
 }
 
 bool wait_check(struct request *request)
@@ -118,10 +120,10 @@ bool wait_check(struct request *request)
 struct awaited {
     const char *member; /* its name in a problem document */
     char *json;         /* NULL: it no longer exists */
-    const char *id;     /* only of a deployment */
+    const char *id;     /* only of a rollout */
 };
 
-/* With the read lock held, so that the response shows the state that was judged. */
+/* With the read lock held, so that the response shows the state that was evaluated. */
 static struct awaited render_awaited(struct request *request, const struct state *state,
                                      const struct wait *wait)
 {
@@ -129,19 +131,21 @@ static struct awaited render_awaited(struct request *request, const struct state
     if (expected->goal == GOAL_DRAINED) {
         const struct node_record *node = state_node(state, expected->name);
         return (struct awaited){
-            "node", .json = node != NULL ? render_node(state, node, NULL, NULL, -1) : NULL};
+            "node", .json = node != NULL ? render_node(state, node, NULL, NULL, NULL, -1) : NULL};
     }
     if (expected->server != 0 && outcome_is_reached(wait->verdict->outcome))
         return (struct awaited){
             .json = cluster_render_server(request->thread, state, expected->server)};
-    if (expected->server != 0 || expected->goal == GOAL_REBALANCED ||
+    if (expected->server != 0 || expected->removed != NULL || expected->goal == GOAL_REBALANCED ||
         expected->goal == GOAL_SUPERVISOR_REMOVED || wait->verdict->outcome == OUTCOME(NOT_FOUND))
+        return (struct awaited){0};
+    if (expected->name == NULL || expected->goal == GOAL_MACHINE_REMOVED)
         return (struct awaited){0};
     struct workload workload;
     if (state_workload(state, expected->name, &workload) &&
         (workload.service != NULL || g_str_has_prefix(request->route->pattern, "/v1/services/"))) {
         message_autofree Brood__Service *service = workload_describe(state, &workload);
-        request->etag = service->modify_index;
+        request->response.etag = service->modify_index;
         return (struct awaited){"service", .json = json_encode_text(&service->base, NULL)};
     }
     g_autoptr(child_scope) child = state_child_or_sleeper(state, expected->name);
@@ -150,19 +154,19 @@ static struct awaited render_awaited(struct request *request, const struct state
     bool is_name = expected->goal == GOAL_READY && outcome_is_reached(wait->verdict->outcome);
     if (!is_name && request->route->right == RIGHT_CALL)
         return (struct awaited){0}; /* that right does not reveal a spec */
-    request->etag = child->modify_index;
-    return (struct awaited){"child",
-                            .json = (is_name ? render_name_text : render_child_text)(child, node)};
+    request->response.etag = child->modify_index;
+    if (is_name) return (struct awaited){"child", .json = render_name_text(child, node)};
+    return (struct awaited){"child", .json = render_child_text(child, node)};
 }
 
-/* `curl --retry` repeats a 504, which must not begin another deployment or run. */
+/* `curl --retry` repeats a 504, which must not begin another rollout or run. */
 static enum fault_code fault_code_of(const struct request *request, Brood__Verdict__Outcome outcome)
 {
     enum goal goal = request->route->goal;
     if (outcome == OUTCOME(NOT_FOUND)) return FAULT_NOT_FOUND;
     if (outcome == OUTCOME(FAILED) && request->route->handle == workers_put)
         return FAULT_UNAVAILABLE; /* the next request tries again */
-    bool may_repeat = !goal_is_of_deployment(goal) && goal != GOAL_COMPLETED;
+    bool may_repeat = !goal_is_of_rollout(goal) && goal != GOAL_COMPLETED;
     return outcome == OUTCOME(TIMED_OUT) && may_repeat ? FAULT_TIMEOUT : FAULT_CONFLICT;
 }
 
@@ -188,7 +192,7 @@ static void respond_failure(struct request *request, const Brood__Verdict *verdi
     else if (g_strcmp0(awaited.member, "node") == 0) problem.node = value;
     else problem.result = value;
     g_autofree char *id = awaited.id != NULL ? g_strdup_printf("\"%s\"", awaited.id) : NULL;
-    problem.deployment = id != NULL ? JSON_VALUE(id, strlen(id)) : NULL;
+    problem.rollout = id != NULL ? JSON_VALUE(id, strlen(id)) : NULL;
     response_problem_document(request, problem);
 }
 
@@ -211,19 +215,19 @@ static void respond_success(struct request *request, const struct wait *wait, co
     response_json(request, wait->status, text);
 }
 
-static void respond_with_deployment(struct request *request, Brood__Deployment *deployment,
-                                    void *data)
+static void respond_with_rollout(struct request *request, Brood__Rollout *rollout, void *data)
 {
     const struct wait *wait = data;
     bool is_reached = outcome_is_reached(wait->verdict->outcome);
+    if (is_reached && wait->expected.goal == GOAL_ROLLED_BACK)
+        rollout->outcome = wait->verdict->outcome; /* a requested rollback has succeeded */
     if (is_reached && wait->body == NULL) {
-        deployment->outcome = wait->verdict->outcome; /* a requested rollback has succeeded */
-        response_message(request, wait->status, &deployment->base);
+        response_message(request, wait->status, &rollout->base);
         return;
     }
-    g_autofree char *json = json_encode_text(&deployment->base, NULL);
+    g_autofree char *json = json_encode_text(&rollout->base, NULL);
     if (is_reached) respond_success(request, wait, wait->body, json);
-    else respond_failure(request, wait->verdict, (struct awaited){"result", json, deployment->id});
+    else respond_failure(request, wait->verdict, (struct awaited){"result", json, rollout->id});
 }
 
 /* Releases the read lock. */
@@ -232,12 +236,14 @@ static void respond(struct request *request, const struct state *state, struct w
     const struct expectation *expected = &wait->expected;
     Brood__Verdict *verdict = wait->verdict;
     if (verdict->outcome == OUTCOME(PENDING)) verdict->outcome = verdict->on_timeout;
-    if (expected->deployment != 0 &&
-        (expected->name == NULL ||
-         access_deployment(state, expected->token, BROOD__RULE__RIGHT__READ, expected->deployment,
-                           NULL))) {
+    /* These requests can join a rollout that also changes workloads outside the token's scope. */
+    bool may_have_joined =
+        expected->name != NULL || request->route->handle == application_secrets_patch;
+    if (expected->rollout != 0 &&
+        (!may_have_joined || access_rollout(state, expected->token, BROOD__RULE__RIGHT__READ,
+                                            expected->rollout, NULL))) {
         request_read_unlock(request);
-        deployment_show(request, expected->deployment, respond_with_deployment);
+        rollout_show(request, expected->rollout, respond_with_rollout);
         return;
     }
     struct awaited awaited = render_awaited(request, state, wait);
@@ -253,6 +259,7 @@ static void respond(struct request *request, const struct state *state, struct w
  * the outcome, so the client has to ask again. */
 static bool is_being_removed(struct request *request, const struct expectation *expected)
 {
+    if (expected->goal == GOAL_MACHINE_REMOVED) return !http_thread_status(request->thread)->leads;
     if (expected->goal != GOAL_SERVER_REMOVED) return false;
     const struct server_status *status = http_thread_status(request->thread);
     return expected->server == status->id && !status->leads;
@@ -312,8 +319,8 @@ static void check(struct request *request, enum wake_reason reason)
     const struct state *state = request_read_lock(request);
     expected->server_has_blobs = probes && probe_blobs(request, state, wait, is_self);
     const Brood__Verdict *verdict = wait->verdict =
-        verdict_judge(state, expected, &wait->seen, now_ms,
-                      shared_state_steady_ms(request->thread->plane->state));
+        verdict_evaluate(state, expected, &wait->seen, now_ms,
+                         shared_state_steady_ms(request->thread->plane->state));
     if (was_bounded || verdict->bounded)
         wait->deadline_ms = MIN(now_ms + wait->timeout_ms, wait->limit_ms);
     /* A request that does not wait still needs the probe's first result. */
@@ -323,7 +330,8 @@ static void check(struct request *request, enum wake_reason reason)
     bool is_over = verdict->outcome != OUTCOME(PENDING) || now_ms >= wait->deadline_ms ||
                    verdict->epoch > wait->after_epoch;
     /* To a server that is cut off, every process seems stable. */
-    if (is_over && reason == WAKE_TIME && request->method == HTTP_GET && expected->server == 0) {
+    if (is_over && reason == WAKE_TIME && request->method == HTTP_GET && expected->server == 0 &&
+        expected->goal != GOAL_MACHINE_REMOVED) {
         request_read_unlock(request);
         reading_confirm(request, check);
         return;
@@ -332,18 +340,18 @@ static void check(struct request *request, enum wake_reason reason)
         respond(request, state, wait);
         return;
     }
-    bool is_one_child = expected->deployment == 0 && expected->goal < GOAL_DRAINED &&
-                        state_revision(state) >= expected->since &&
+    bool is_one_child = expected->rollout == 0 && expected->name != NULL &&
+                        expected->goal < GOAL_DRAINED && state_index(state) >= expected->since &&
                         state_child(state, expected->name) != NULL;
     request_read_unlock(request);
     if (is_over) {
         response_message(request, MHD_HTTP_OK, &verdict->base);
         return;
     }
-    struct waiter *waiter = &request->waiter;
+    struct waiter *waiter = &request->wait.waiter;
     waiter->interest = (struct waiter_interest){
         .kind = is_one_child ? WAITER_NAME : WAITER_TIME, .name = expected->name, .state = -1};
-    waiter->after = request->shown_index;
+    waiter->after = request->response.shown_index;
     /* The time at which a delayed verdict became final has passed. */
     waiter->deadline_ms = MIN(wait->deadline_ms, is_delayed ? UINT64_MAX : wait->seen.due_ms);
     if (!is_one_child || is_delayed)
@@ -355,9 +363,9 @@ static void check(struct request *request, enum wake_reason reason)
     reading_wait(request, check);
 }
 
-void wait_judge_again(struct request *request)
+void wait_evaluate_again(struct request *request)
 {
-    if (request->woken != check) return;
+    if (request->wait.woken != check) return;
     request_stop_waiting(request);
     check(request, WAKE_EVENT);
 }
@@ -392,19 +400,22 @@ bool wait_begin(struct request *request, const struct apply_result *result, unsi
     if (!parse(request, &wait)) return true;
     struct expectation *expected = &wait.expected;
     /* The verdict on a resent request must include all that the original has caused. */
-    expected->since = result->original_revision != 0 ? result->original_revision : result->revision;
-    if (!goal_is_of_deployment(request->route->goal)) {
+    expected->since = result->original_index != 0 ? result->original_index : result->index;
+    if (result->removed != NULL) {
+        expected->removed = g_ptr_array_ref(result->removed);
+        expected->name = NULL;
+    } else if (!goal_is_of_rollout(request->route->goal)) {
         if (result->child != NULL) expect_child(request->route, result->child, expected);
     } else if (request->route->scope != SCOPE_CHILD) {
-        if (result->deployment == 0) return false;
-        expected->deployment = result->deployment;
+        if (result->rollout == 0) return false;
+        expected->rollout = result->rollout;
         expected->name = NULL;
     } else {
         /* What is asked for may be in progress already, for example if a request is repeated. */
         const struct change *change = state_change(request_read_lock(request), expected->name);
-        expected->deployment = result->deployment != 0 || change == NULL
-                                   ? result->deployment
-                                   : change->deployment->head->create_index;
+        expected->rollout = result->rollout != 0 || change == NULL
+                                ? result->rollout
+                                : change->rollout->head->create_index;
         request_read_unlock(request);
     }
     wait.status = status;
@@ -418,7 +429,7 @@ void wait_for_removal(struct request *request, struct apply_result *result)
     Brood__ActionResponse response = BROOD__ACTION_RESPONSE__INIT;
     response.name = (char *)request->arguments[0];
     response.action = (char *)"delete";
-    request->shown_index = result->revision;
+    request->response.shown_index = result->index;
     if (!wait_begin(request, result, MHD_HTTP_OK, &response.base))
         response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED,
                          &response.base);
@@ -428,7 +439,7 @@ void wait_for_name(struct request *request)
 {
     struct wait wait;
     if (!parse(request, &wait)) return;
-    wait.expected.since = request_revision(request);
+    wait.expected.since = request_state_index(request);
     start(request, &wait);
 }
 
@@ -439,29 +450,29 @@ void wait_for_worker(struct request *request, const struct wait_renewal *renewal
         renewal->free_data(renewal->data);
         return;
     }
-    wait.expected.since = request_revision(request);
+    wait.expected.since = request_state_index(request);
     wait.renewal = *renewal;
     start(request, &wait);
 }
 
 /* ------------------------------------------------------------------ GET …/outcome */
 
-static void query(struct request *request, uint64_t deployment)
+static void query(struct request *request, uint64_t rollout)
 {
     struct wait wait;
     if (!parse(request, &wait)) return;
     struct expectation *expected = &wait.expected;
     wait.is_query = true;
-    expected->deployment = deployment;
-    if (deployment != 0) expected->name = NULL;
-    expected->since = deployment != 0 ? 0 : request_revision(request);
+    expected->rollout = rollout;
+    if (rollout != 0) expected->name = NULL;
+    expected->since = rollout != 0 ? 0 : request_state_index(request);
     if (request_parameter(request, "wait") == NULL) wait.timeout_ms = 0;
-    if (request_number(request, "since", 0, UINT64_MAX, &expected->since) &&
-        request_number(request, "revision", 0, UINT64_MAX, &expected->revision) &&
-        request_number(request, "run", 0, UINT64_MAX, &expected->run) &&
-        request_number(request, "after_epoch", 0, UINT64_MAX, &wait.after_epoch) &&
-        !reading_refuses_lost(request, expected->since, "/since"))
-        start(request, &wait);
+    if (!request_number(request, "since", 0, UINT64_MAX, &expected->since)) return;
+    if (!request_number(request, "revision", 0, UINT64_MAX, &expected->revision)) return;
+    if (!request_number(request, "run", 0, UINT64_MAX, &expected->run)) return;
+    if (!request_number(request, "after_epoch", 0, UINT64_MAX, &wait.after_epoch)) return;
+    if (reading_refuses_lost(request, expected->since, "/since")) return;
+    start(request, &wait);
 }
 
 void outcome_of_name(struct request *request)
@@ -481,13 +492,13 @@ void outcome_of_rebalance(struct request *request)
     query(request, 0);
 }
 
-void outcome_of_deployment(struct request *request)
+void outcome_of_rollout(struct request *request)
 {
-    uint64_t number = deployment_number(request->arguments[0]);
-    bool exists = state_deployment(request_read_lock(request), number) != NULL;
+    uint64_t number = rollout_number(request->arguments[0]);
+    bool exists = state_rollout(request_read_lock(request), number) != NULL;
     request_read_unlock(request);
     if (exists) query(request, number);
     else
-        response_problem(request, FAULT_NOT_FOUND, "", "deployment '%s' not found",
+        response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found",
                          request->arguments[0]);
 }

@@ -12,7 +12,7 @@ bool wait_check(struct request *request);
 /* For a write_done callback. Returns false if the request does not wait, or is a dry run; the
  * caller then responds. Otherwise it replaces request->data, and responds later: with `status`, a
  * copy of `body` and the outcome, or with a problem. A NULL `body` stands for the object that was
- * waited for, as it is by then. A server is identified by request->number. */
+ * waited for, as it is by then. A server is identified by request->server_id. */
 bool wait_begin(struct request *request, const struct apply_result *result, unsigned status,
                 const ProtobufCMessage *body);
 
@@ -36,7 +36,7 @@ struct wait_renewal {
 /* The same as wait_for_name for a worker that has been requested, except that its failure is a 503.
  * Takes ownership of `renewal->data`. */
 void wait_for_worker(struct request *request, const struct wait_renewal *renewal);
-/* Judges the outcome again now, if the request is still waiting. Not from a wait_renewal. */
-void wait_judge_again(struct request *request);
+/* Evaluates the outcome again now, if the request is still waiting. Not from a wait_renewal. */
+void wait_evaluate_again(struct request *request);
 
 #endif

@@ -8,10 +8,13 @@
 #include "raft_fsm/child/due_runs.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/commands/secrets.h"
 #include "raft_fsm/rollout/engines.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/snapshot/snapshot.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/defect.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/format.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/schedules.h"
@@ -27,7 +30,7 @@
 static uint64_t command_digest(const Brood__Command *command)
 {
     Brood__Command bare = *command;
-    bare.has_at_ms = bare.has_steady_ms = bare.has_received_revision = false;
+    bare.has_at_ms = bare.has_steady_ms = bare.has_received_index = false;
     bare.caller = NULL;
     size_t size;
     g_autofree uint8_t *packed = message_pack(&bare.base, &size);
@@ -35,11 +38,11 @@ static uint64_t command_digest(const Brood__Command *command)
 }
 
 /* A paused server or a partition can deliver a request long after the client has retried it
- * elsewhere, and perhaps undone it. That retry came after `received_revision`. So an unknown key is
+ * elsewhere, and perhaps undone it. That retry came after `received_index`. So an unknown key is
  * certainly new only if no key used since then has been evicted. */
 static bool is_timely(const struct state *state, const Brood__Command *command, struct fault *fault)
 {
-    if (!command->has_received_revision || command->received_revision >= state->forgotten_revision)
+    if (!command->has_received_index || command->received_index >= state->forgotten_index)
         return true;
     return fault_set(fault, FAULT_UNAVAILABLE, "",
                      "this request was not applied: it took so long to reach the leader that the "
@@ -61,16 +64,16 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
     const struct child_record *child =
         record->name != NULL ? state_child(state, record->name) : NULL;
     result->child = child != NULL ? child_ref(child) : NULL;
-    result->original_revision = record->first_revision;
+    result->original_index = record->first_index;
     result->created = record->created;
-    result->deployment = record->deployment;
+    result->rollout = record->rollout;
     result->changed = true;
     if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
         /* Plan the remaining work for each child. There is none unless the children have changed
          * since. */
         struct apply_result now = {0};
         message_autofree Brood__Command *merged = NULL;
-        if (command_merge_secrets(state, command, &merged, &now.fault))
+        if (command_merge_secrets(state, command, &merged, &now))
             check_apply_manifest(state, (merged != NULL ? merged : command)->apply_manifest, &now);
         result->plan = g_steal_pointer(&now.plan);
         result->supervisors = g_steal_pointer(&now.supervisors);
@@ -81,6 +84,8 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
         const struct service_record *service = state_service(state, command->service_request->name);
         result->service = service != NULL ? service_ref(service) : NULL;
     }
+    if (command->kind_case == KIND(REMOVE_WORKLOADS))
+        result->removed = removal_names(state, command->remove_workloads);
     if (command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE) {
         const struct node_record *node = state_node(state, command->node_change->name);
         result->node = node != NULL ? node_ref(node) : NULL;
@@ -91,7 +96,7 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
             state_token_by_hash(state, command->create_token->token->sha256);
         result->token = token != NULL ? token_ref(token) : NULL;
     }
-    record->revision = state->revision;
+    record->index = state->index;
     record->at_ms = state->steady_ms;
     state_remember_key(state, record);
     return true;
@@ -104,9 +109,9 @@ static void remember(struct state *state, const Brood__Command *command, uint64_
     record->key = g_strdup(command->idempotency_key);
     record->name = g_strdup(result->child != NULL ? result->child->name : NULL);
     record->created = result->created;
-    record->deployment = result->deployment;
+    record->rollout = result->rollout;
     record->digest = digest;
-    record->first_revision = record->revision = state->revision;
+    record->first_index = record->index = state->index;
     record->at_ms = state->steady_ms;
     state_remember_key(state, record);
 }
@@ -130,11 +135,11 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
 {
     uint64_t digest = 0;
     memset(result, 0, sizeof *result);
-    state->revision += 1;
+    state->index += 1;
     state->made = 0;
     state->begun_steps = 0;
     advance_time(state, command);
-    result->revision = state->revision;
+    result->index = state->index;
     if (!message_check(&command->base, &result->fault)) return;
     if (!access_command(state, command, &result->fault)) return;
     if (command->idempotency_key != NULL) {
@@ -143,15 +148,17 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     }
     state->caller = command->caller;
     message_autofree Brood__Command *merged = NULL;
-    if (command_merge_secrets(state, command, &merged, &result->fault))
+    if (command_merge_secrets(state, command, &merged, result))
         command_apply(state, merged != NULL ? merged : command, result);
-    if (result->fault.code == FAULT_NONE) command_note_secrets_keys(state, command);
     /* Indirect effects of an agent's report are not attributed to that node. */
-    if (command->kind_case != KIND(DEPLOYMENT_REQUEST) &&
-        command->kind_case != KIND(SERVICE_REQUEST))
+    if (command->kind_case != KIND(ROLLOUT_REQUEST) && command->kind_case != KIND(SERVICE_REQUEST))
         state->caller = NULL;
     engines_run(state);
-    difference_prune(state);
+    bool removed_node = machines_advance(state);
+    if (removed_node) engines_run(state);
+    /* Pending work is not part of a snapshot, so a restored server would not do it. */
+    assert_rule(!changes_are_pending(state));
+    drift_prune(state);
     state->caller = NULL;
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
         remember(state, command, digest, result);
@@ -209,14 +216,14 @@ static bool proposer_advance(struct state *state, const struct entry_header *hea
         if (known->session == header->proposer) {
             if (header->sequence <= known->sequence) return false;
             known->sequence = header->sequence;
-            known->revision = state->revision;
+            known->index = state->index;
             return true;
         }
-        if (known->revision < state->proposers[oldest].revision) oldest = i;
+        if (known->index < state->proposers[oldest].index) oldest = i;
     }
     if (state->proposer_count < PROPOSERS_MAX) oldest = state->proposer_count++;
     state->proposers[oldest] = (struct proposer){
-        .session = header->proposer, .sequence = header->sequence, .revision = state->revision};
+        .session = header->proposer, .sequence = header->sequence, .index = state->index};
     return true;
 }
 
@@ -237,8 +244,8 @@ bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
     if (proposer_advance(state, &header)) {
         state_apply(state, command, result);
     } else {
-        state->revision += 1;
-        result->revision = state->revision;
+        state->index += 1;
+        result->index = state->index;
         fault_set(&result->fault, FAULT_CONFLICT, "", "this command has already been applied");
     }
     arena_end(&arena); /* the state has copied what it keeps */
@@ -268,10 +275,10 @@ static void fsm_unlock(const struct fsm *fsm)
     if (fsm->hooks.unlock != NULL) fsm->hooks.unlock(fsm->hooks.data);
 }
 
-static void fsm_dispose(const struct fsm *fsm, void *garbage, GDestroyNotify release)
+static void fsm_dispose(const struct fsm *fsm, void *garbage, GDestroyNotify destroy)
 {
-    if (fsm->hooks.dispose != NULL) fsm->hooks.dispose(fsm->hooks.data, garbage, release);
-    else release(garbage);
+    if (fsm->hooks.dispose != NULL) fsm->hooks.dispose(fsm->hooks.data, garbage, destroy);
+    else destroy(garbage);
 }
 
 /* Fails only for a malformed entry or a newer format; a refused command is a normal result. An
@@ -311,7 +318,7 @@ static int on_snapshot(struct raft_fsm *raft, struct raft_buffer *buffers[], uns
     return 0;
 }
 
-/* In a worker thread, while entries are applied. Records that only the snapshot still holds are
+/* In a pool thread, while entries are applied. Records that only the snapshot still holds are
  * freed here too, because there can be very many. */
 static int on_snapshot_async(struct raft_fsm *raft, struct raft_buffer *buffers[], unsigned *count)
 {

@@ -8,7 +8,7 @@
 #include "raft_fsm/commands/command_table.h"
 #include "raft_fsm/store/state.h"
 
-/* Applies one command. The revision grows by one whether the command is refused or not.
+/* Applies one command. The index grows by one whether the command is refused or not.
  * `result` is filled in any case; the caller clears it. */
 void state_apply(struct state *state, const Brood__Command *command, struct apply_result *result);
 
@@ -31,7 +31,7 @@ bool entry_read_header(const uint8_t *entry, size_t size, struct entry_header *h
 
 /* Applies one log entry. False: the entry is malformed and nothing has changed; the caller's
  * process must stop, because its state would differ from the others'. A repeated entry changes
- * nothing but the revision, and its result has the fault FAULT_CONFLICT. */
+ * nothing but the index, and its result has the fault FAULT_CONFLICT. */
 bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
                        struct apply_result *result);
 
@@ -47,7 +47,7 @@ struct fsm_hooks {
     void (*restored)(void *data);
     /* Takes ownership of something large, such as the state that a restore has replaced, to free it
      * off the loop thread. */
-    void (*dispose)(void *data, void *garbage, GDestroyNotify release);
+    void (*dispose)(void *data, void *garbage, GDestroyNotify destroy);
     bool (*snapshot_allowed)(void *data); /* false: not now; called again at the next entry */
     void (*snapshot_taken)(void *data);   /* another thread serialises it from here on */
 };
@@ -55,8 +55,8 @@ struct fsm_hooks {
 /* The error for an entry or a snapshot of a newer format (format.h). It does not mean damage. */
 #define FSM_TOO_NEW RAFT_INVALID
 #define FSM_TOO_NEW_TEXT                                                                           \
-    "it was written by a newer release of brood, in a format that this release cannot read: "      \
-    "install the newer release"
+    "it was written by a newer version of brood, in a format that this version cannot read: "      \
+    "install the newer version"
 
 struct fsm;
 struct raft_fsm;

@@ -28,6 +28,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/sleep_wait.c raft_fsm/child/sleep_wait.h \
 	raft_fsm/child/worker_demand.c raft_fsm/child/worker_demand.h \
 	raft_fsm/child/workers.c raft_fsm/child/workers.h \
+	raft_fsm/commands/aborts.c \
 	raft_fsm/commands/assignments.c \
 	raft_fsm/commands/blobs.c \
 	raft_fsm/commands/capacity.c raft_fsm/commands/capacity.h \
@@ -36,26 +37,31 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/command_table.c raft_fsm/commands/command_table.h \
 	raft_fsm/commands/conditions.c \
 	raft_fsm/commands/data.c \
-	raft_fsm/commands/deployments.c \
+	raft_fsm/commands/rollback_request.c raft_fsm/commands/rollback_request.h \
+	raft_fsm/commands/rollouts.c \
 	raft_fsm/commands/directory_rights.c raft_fsm/commands/directory_rights.h \
+	raft_fsm/commands/secret_rights.c raft_fsm/commands/secret_rights.h \
 	raft_fsm/commands/era.c \
 	raft_fsm/commands/groups.c \
 	raft_fsm/commands/handlers.h \
 	raft_fsm/commands/join.c \
 	raft_fsm/commands/key_timers.c raft_fsm/commands/key_timers.h \
 	raft_fsm/commands/lease_settings.c \
+	raft_fsm/commands/machines.c \
 	raft_fsm/commands/manifest.c \
 	raft_fsm/commands/names.c \
 	raft_fsm/commands/nodes.c \
 	raft_fsm/commands/exec_target.c raft_fsm/commands/exec_target.h \
 	raft_fsm/commands/permissions.c raft_fsm/commands/permissions.h \
 	raft_fsm/commands/rebalance.c \
+	raft_fsm/commands/removals.c \
 	raft_fsm/commands/reseal.c \
+	raft_fsm/commands/rotate_keys.c \
 	raft_fsm/commands/result.c raft_fsm/commands/result.h \
 	raft_fsm/commands/retention.c \
 	raft_fsm/commands/same_node_as.c \
 	raft_fsm/commands/schedules.c \
-	raft_fsm/commands/secrets.c \
+	raft_fsm/commands/secrets.c raft_fsm/commands/secrets.h \
 	raft_fsm/commands/services.c \
 	raft_fsm/commands/supervisors.c \
 	raft_fsm/commands/tokens.c \
@@ -66,21 +72,25 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/per_node.c raft_fsm/rollout/per_node.h \
 	raft_fsm/rollout/preview.c \
 	raft_fsm/rollout/removal.c raft_fsm/rollout/removal.h \
-	raft_fsm/rollout/rollback.c \
+	raft_fsm/rollout/rollback.c raft_fsm/rollout/rollback.h \
 	raft_fsm/rollout/rollout.c raft_fsm/rollout/rollout.h \
 	raft_fsm/rollout/rollout_pacer.c raft_fsm/rollout/rollout_pacer.h \
+	raft_fsm/rollout/secret_rotation.c raft_fsm/rollout/secret_rotation.h \
 	raft_fsm/rollout/service_changes.c raft_fsm/rollout/service_changes.h \
 	raft_fsm/rollout/steps.c \
 	raft_fsm/rollout/suspension.c raft_fsm/rollout/suspension.h \
-	raft_fsm/rollout/trial.c raft_fsm/rollout/trial.h \
+	raft_fsm/rollout/canary.c raft_fsm/rollout/canary.h \
 	raft_fsm/rollout/wake.c raft_fsm/rollout/wake.h \
 	raft_fsm/rollout/worker_trial.c raft_fsm/rollout/worker_trial.h \
-	raft_fsm/snapshot/deployment_snapshot.c raft_fsm/snapshot/deployment_snapshot.h \
+	raft_fsm/snapshot/application_snapshot.c raft_fsm/snapshot/application_snapshot.h \
+	raft_fsm/snapshot/rollout_snapshot.c raft_fsm/snapshot/rollout_snapshot.h \
 	raft_fsm/snapshot/key_snapshot.c raft_fsm/snapshot/key_snapshot.h \
 	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
 	raft_fsm/snapshot/snapshot_restore.c \
 	raft_fsm/store/access.c raft_fsm/store/access.h \
+	raft_fsm/store/application_views.c raft_fsm/store/application_views.h \
+	raft_fsm/store/applications.c raft_fsm/store/applications.h raft_fsm/store/applications_internal.h \
 	raft_fsm/store/availability.c raft_fsm/store/availability.h \
 	raft_fsm/store/blobs.c raft_fsm/store/blobs.h \
 	raft_fsm/store/changes.c raft_fsm/store/changes.h \
@@ -88,23 +98,23 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/data_claims.c raft_fsm/store/data_claims.h \
 	raft_fsm/store/data_locations.c raft_fsm/store/data_locations.h \
 	raft_fsm/store/defect.h \
-	raft_fsm/store/deployments.c raft_fsm/store/deployments.h \
-	raft_fsm/store/deployments_internal.h \
+	raft_fsm/store/rollouts.c raft_fsm/store/rollouts.h \
+	raft_fsm/store/rollouts_internal.h \
 	raft_fsm/store/dependents.c raft_fsm/store/dependents.h \
-	raft_fsm/store/difference.c raft_fsm/store/difference.h \
+	raft_fsm/store/drift.c raft_fsm/store/drift.h \
 	raft_fsm/store/dynamic_users.c raft_fsm/store/dynamic_users.h \
 	raft_fsm/store/era.c raft_fsm/store/era.h \
 	raft_fsm/store/events.c raft_fsm/store/events.h \
 	raft_fsm/store/exposed.c raft_fsm/store/exposed.h \
 	raft_fsm/store/external_names.c \
 	raft_fsm/store/fit.c raft_fsm/store/fit.h \
-	raft_fsm/store/followers.c raft_fsm/store/followers.h \
+	raft_fsm/store/affinity.c raft_fsm/store/affinity.h \
 	raft_fsm/store/format.h \
 	raft_fsm/store/groups.c \
-	raft_fsm/store/history.c raft_fsm/store/history.h \
 	raft_fsm/store/invariants.c \
 	raft_fsm/store/key_table.c raft_fsm/store/key_table.h \
 	raft_fsm/store/keys.c raft_fsm/store/keys.h raft_fsm/store/keys_internal.h \
+	raft_fsm/store/machines.c raft_fsm/store/machines.h \
 	raft_fsm/store/memory.c raft_fsm/store/memory.h \
 	raft_fsm/store/name_set.c raft_fsm/store/name_set.h \
 	raft_fsm/store/penalties.c raft_fsm/store/penalties.h \
@@ -112,13 +122,18 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/record_ref.h \
 	raft_fsm/store/records.c raft_fsm/store/records.h \
 	raft_fsm/store/reloads.h \
+	raft_fsm/store/release_views.c raft_fsm/store/release_views.h \
+	raft_fsm/store/releases.c raft_fsm/store/releases.h \
 	raft_fsm/store/removed_states.c \
 	raft_fsm/store/runs.c raft_fsm/store/runs.h \
 	raft_fsm/store/schedules.c raft_fsm/store/schedules.h \
+	raft_fsm/store/key_rotation.c raft_fsm/store/key_rotation.h \
 	raft_fsm/store/sealed_secrets.c raft_fsm/store/sealed_secrets.h \
+	raft_fsm/store/secret_store.c raft_fsm/store/secret_store.h \
 	raft_fsm/store/selection.c raft_fsm/store/selection.h \
 	raft_fsm/store/services.c raft_fsm/store/services.h \
 	raft_fsm/store/services_internal.h \
+	raft_fsm/store/serving.c raft_fsm/store/serving.h \
 	raft_fsm/store/state.c raft_fsm/store/state.h \
 	raft_fsm/store/state_internal.h \
 	raft_fsm/store/state_servers.c \

@@ -15,9 +15,14 @@ import threading
 
 import pytest
 
-from tests.lib import forked, harness
-from tests.lib.closed import ClosedCluster
-from tests.lib.cluster import DevCluster
+# pytest rewrites assertions so that they show their operands. Helper modules must be registered for
+# that before they are imported. Without cached bytecode, rewriting would cost each worker seconds.
+pytest.register_assert_rewrite("tests.lib", "tests.system", "tests.vm")
+sys.dont_write_bytecode = False
+
+from tests.lib import forked, harness  # noqa: E402
+from tests.lib.closed import ClosedCluster  # noqa: E402
+from tests.lib.cluster import DevCluster  # noqa: E402
 
 TIMEOUT_S, BACKGROUND_TIMEOUT_S = 60, 3600  # of a test without the marker `timeout`
 GRACE_S = 180  # added, so that a test's own deadline, which has a better message, expires first
@@ -118,10 +123,12 @@ def pytest_runtest_setup(item):
 
 
 def pytest_terminal_summary(terminalreporter):
-    """Shows what passed tests have reported with harness.remark and harness.table."""
+    """Shows what passed tests have reported with harness.remark, table and skip_part."""
     for report in terminalreporter.getreports("passed"):
         if lines := re.findall(r"^(?:REMARK|TABLE) (.*)", report.capstdout, re.M):
             terminalreporter.write_line("\n    ".join([report.nodeid, *lines]))
+        for reason in sorted(set(re.findall(r"^SKIPPED (.*)", report.capstdout, re.M))):
+            terminalreporter.write_line(f"SKIPPED in part {report.nodeid}: {reason}", yellow=True)
 
 
 @pytest.fixture

@@ -31,7 +31,7 @@ if !HAVE_CHECK
 check-local:
 	@echo "error: Check is missing (Debian: check): no unit test was built. Install it, then configure again" >&2; exit 1
 endif
-EXTRA_DIST += tests/coverage tests/lib/timeout.h tests/system/architectures/run tests/system/archive/check tests/system/fresh/boot \
+EXTRA_DIST += tests/coverage tests/lib/skip.h tests/lib/timeout.h tests/system/architectures/run tests/system/archive/check tests/system/fresh/boot \
 	tests/system/import/cases tests/system/openapi tests/system/proxy/nginx tests/system/shipping/run tests/system/web/axe \
 	tests/system/routing/yjs \
 	$(wildcard $(addprefix $(srcdir)/tests/,*.py */*.py system/*/*.py system/e2e/*/*.py))

@@ -1,5 +1,5 @@
 // access.js — signing in and out, and what the token allows. The token is exchanged for a session
-// and then forgotten: see docs/decisions/0079-browser-sessions.md.
+// and then forgotten: see docs/design/security.md#browser-sessions.
 
 import {element, setText} from './format.js';
 import {fetchWithRetries} from './overload.js';

@@ -139,8 +139,10 @@ export async function readPages(path, each) {
   return first;
 }
 
+export const applicationPath = (name) => `v1/applications/${encodeURIComponent(name)}`;
 export const childPath = (name) => `v1/children/${encodeURIComponent(name)}`;
 export const servicePath = (name) => `v1/services/${encodeURIComponent(name)}`;
 export const nodePath = (name) => `v1/nodes/${encodeURIComponent(name)}`;
+export const machinePath = (name) => `v1/machines/${encodeURIComponent(name)}`;
 export const act = (path, body) => request('POST', path, {body, timeoutMs: 15000});
 export const remove = (path) => request('DELETE', path, {timeoutMs: 15000});

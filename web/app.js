@@ -1,11 +1,11 @@
 // app.js — the dashboard: joins the store, the views, the address bar and the keyboard.
 
 import {may, mayAnywhere} from './access.js';
-import {act, childPath, nodePath, remove} from './api.js';
+import {act, applicationPath, childPath, machinePath, nodePath, remove} from './api.js';
+import {ApplicationDrawer, ApplicationsView} from './applications.js';
 import {ChildDrawer} from './child.js';
 import {ChildrenTable, commandLine} from './children.js';
 import {ClusterView, updateList} from './cluster.js';
-import {DeploymentsView} from './deployments.js';
 import {confirmAction, perform} from './dialogs.js';
 import {NewWorkloadDrawer} from './editor.js';
 import {EventsView} from './events.js';
@@ -14,7 +14,9 @@ import {drawJobs, tickJobs} from './jobs.js';
 import {NodeDrawer} from './node.js';
 import {sentenceList} from './plan.js';
 import {countOf, findProblems, healthOf, nodesFact} from './problems.js';
-import {drawServices, serviceAction} from './services.js';
+import {rollBack} from './releases.js';
+import {RolloutsView} from './rollouts.js';
+import {serviceAction} from './services.js';
 import {Store} from './store.js';
 import {WorkloadDrawer} from './workload.js';
 
@@ -36,21 +38,23 @@ const table = new ChildrenTable(store, {
   },
 });
 const cluster = new ClusterView(store, {node: nodeAction, commandLine});
+const applications = new ApplicationsView(store);
 const events = new EventsView(store);
-const deployments = new DeploymentsView(store, () => drawers.workload.refresh());
+const rollouts = new RolloutsView(store, () => drawer.refresh());
 const closeDrawer = () => {
   location.hash = behindDrawer();
 };
 const drawers = {
+  application: new ApplicationDrawer(store, rollouts, closeDrawer),
   child: new ChildDrawer(store, {child: childAction, closeDrawer}),
   node: new NodeDrawer(store, {node: nodeAction, closeDrawer}),
-  workload: new WorkloadDrawer(store, deployments, closeDrawer),
+  workload: new WorkloadDrawer(store, rollouts, closeDrawer),
   new: new NewWorkloadDrawer(closeDrawer),
 };
 let drawer = drawers.child; // the one that is open, if any is
 
 // ---- the address bar: #/children?q=…&state=…&node=…&supervisor=…, #/nodes, #/servers,
-// #/events, #/child/NAME[/TAB], #/node/NAME[/TAB], #/workload/NAME[/TAB], #/new/workload
+// #/events, #/new/workload, and #/KIND/NAME[/TAB] for an application, workload, child or node
 
 function behindDrawer() {
   const {view} = document.body.dataset;
@@ -127,7 +131,7 @@ async function childAction(kind, name) {
   const send = (query = '') =>
       (kind === 'remove' ? remove(childPath(name) + query)
                          : act(`${childPath(name)}/${kind}${query}`, body()));
-  const dryRun = () => send('?dry_run');
+  let confirmed = {query: ''};
   if (kind === 'move') {
     const {node: here, binding} = store.children.get(name) ?? {};
     const nodes = store.nodes.filter((node) => (node.name !== here || binding?.waits) &&
@@ -135,7 +139,7 @@ async function childAction(kind, name) {
     const field = element('select', {}, element('option', {value: ''}, 'any other node'),
         ...nodes.map((node) => element('option', {}, node.name)));
     body = () => ({node: field.value || undefined, rebind: Boolean(binding)});
-    const confirmed = await confirmAction({
+    confirmed = await confirmAction({
       title: `Move ${name}?`,
       confirm: binding ? 'Move without its data' : 'Move',
       danger: Boolean(binding),
@@ -145,13 +149,12 @@ async function childAction(kind, name) {
               'node under the same name.',
       field,
       fieldLabel: 'To',
-      dryRun
+      dryRun: send
     });
-    if (!confirmed) return;
-  } else if (confirmations[kind] &&
-      !(await confirmAction({...confirmations[kind](name), dryRun}))) {
-    return;
+  } else if (confirmations[kind]) {
+    confirmed = await confirmAction({...confirmations[kind](name), dryRun: send});
   }
+  if (!confirmed) return;
   const participles =
       {start: 'started', stop: 'stopped', restart: 'restarted', reload: 'reloaded', move: 'moved'};
   const outcomes = {
@@ -161,7 +164,7 @@ async function childAction(kind, name) {
     resume: `${name} is resumed.`
   };
   const done = outcomes[kind] ?? `${name} is being ${participles[kind] ?? 'removed'}.`;
-  if (await perform(send, done)) store.searches.refresh();
+  if (await perform(() => send(confirmed.query), done)) store.searches.refresh();
 }
 
 const drain_effects = {
@@ -209,13 +212,22 @@ const node_actions = {
       text: 'The node is removed from the list. An agent with this name can register again.'
     })
   },
+  remove: {
+    done: 'is being removed',
+    question: (node) => ({
+      title: `Remove the machine ${node.name}?`,
+      confirm: 'Remove',
+      text: 'Its children move, its certificate is revoked, and bound data stays behind. If it ' +
+          'is or was a server, the cluster gets new keys: back up the secrets key afterwards.'
+    })
+  },
 };
 
 async function nodeAction(kind, node) {
   const {done, question} = node_actions[kind];
   const path = nodePath(node.name);
-  const send = (query = '') =>
-      (kind === 'forget' ? remove(path + query) : act(`${path}/${kind}${query}`));
+  const removed = {forget: path, remove: machinePath(node.name)}[kind];
+  const send = (query = '') => (removed ? remove(removed + query) : act(`${path}/${kind}${query}`));
   const dryRun = () => send('?dry_run');
   if (question && !(await confirmAction({...question(node), danger: true, dryRun}))) return;
   if (await perform(send, `${node.name} ${done}.`)) store.touchNodes();
@@ -241,14 +253,16 @@ async function problemAction(action) {
       await childAction('start', action.child);
       break;
     case 'scale':
+      await serviceAction(action.kind, targetOf(action));
+      break;
     case 'rollback':
-      await serviceAction(action.kind, targetOf(action), action.revision);
+      await rollBack(action.service, applicationPath(action.service), action.to);
       break;
     case 'promote':
-      await deployments.steer('promote', action.deployment);
+      await rollouts.steer('promote', action.rollout);
       break;
-    case 'deployment':
-      deployments.reveal(action.deployment);
+    case 'rollout':
+      rollouts.reveal(action.rollout);
       break;
     case 'open':
       location.hash = action.href;
@@ -313,7 +327,7 @@ function updateProblem(item, problem) {
   setText(button, problem.action.label);
   const right = problem_rights[problem.action.kind];
   button.hidden = problem.action.kind === 'promote'
-      ? !deployments.maySteer(problem.action.deployment)
+      ? !rollouts.maySteer(problem.action.rollout)
       : right !== undefined && !may(right, targetOf(problem.action));
   button.onclick = () => problemAction(problem.action);
 }
@@ -417,16 +431,16 @@ store.addEventListener('change', ({detail}) => {
   if (detail.has('children') || all) {
     table.refresh();
     drawJobs(store);
-    if (store.searches.result('deployed')) deployments.draw();
-    drawer.refresh();
+    if (store.searches.result('deployed')) rollouts.draw();
   }
+  if (detail.has('resources') || all) applications.draw();
+  if (detail.has('resources') || detail.has('children') || all) drawer.refresh();
   if (all) {
     document.getElementById('new-workload').hidden = !mayAnywhere('deploy');
-    drawServices(store);
     cluster.drawServers();
     cluster.drawNodes();
   }
-  if (detail.has('deployments')) deployments.refresh();
+  if (detail.has('rollouts')) rollouts.refresh();
   if (detail.has('events')) {
     events.draw();
     const newEvents =
@@ -458,7 +472,7 @@ setInterval(() => {
   if (document.hidden) return;
   table.draw();
   drawer.tick();
-  deployments.tick();
+  rollouts.tick();
   tickJobs();
   drawProblems();
   drawConnection();

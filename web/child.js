@@ -4,7 +4,7 @@ import {may} from './access.js';
 import {childPath, request} from './api.js';
 import {Drawer, fieldItems, note} from './drawer.js';
 import {eventItem} from './events.js';
-import {childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, plural, timeElement, workloadAddress} from './format.js';
+import {childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, plural, releaseLink, timeElement, workloadAddress} from './format.js';
 import {describeSchedule} from './jobs.js';
 import {LogView} from './logs.js';
 import {describeRun, runList} from './runs.js';
@@ -147,6 +147,7 @@ export class ChildDrawer extends Drawer {
       spec.service
           ? ['Replica of', element('a', {href: workloadAddress(spec.service)}, spec.service)]
           : ['Workload', element('a', {href: workloadAddress(spec.name)}, spec.name)],
+      ['Release', releaseLink(child.release)],
       ['Node', child.node ? element('a', {href: nodeAddress(child.node)}, child.node) : '–'],
       spec.placement?.same_node_as && ['Same node as', childLink(spec.placement.same_node_as)],
       child.binding ? ['Bound to', `its data on ${child.binding.node}`] : null,
@@ -197,17 +198,12 @@ export class ChildDrawer extends Drawer {
       spec.channel ? ['Channel', `yes: brood child call ${spec.name} '…'`] : null,
       child.groups?.length ? ['Groups', child.groups.join(', ')] : null,
       ...Object.entries(spec.secrets ?? {}).map(([name,
-        secret]) => ['Secret', `${name}, set at ${secret.set_at}`]),
+        secret]) => ['Secret', secret.name ? `${name}, from ${secret.name}` : name]),
       ['Restart policy', describeRestart(spec)],
       ['Readiness', usesHealth ? 'the health check' : describeCheck(spec.ready)],
       spec.health ? ['Health check', describeCheck(spec.health)] : null,
       ['Epoch', `${child.epoch ?? '–'}, incarnation ${child.incarnation ?? '–'}`],
       ['Fence', child.fence ? String(child.fence) : '–'],
-      [
-        'Revision',
-        element('a', {href: workloadAddress(spec.service ?? spec.name, 'revisions')},
-            String(child.revision ?? '–'))
-      ],
       [
         'Containment',
         child.containment === 'weak' ? 'weak (a process that calls setsid is not tracked)'

@@ -233,7 +233,9 @@ export class ChildrenTable {
     const top = this.#body.getBoundingClientRect().top;
     const total = this.#found.matches;
     const wantedFirst = Math.max(0, Math.min(Math.floor(-top / height) - spare_rows, total - 1));
-    const wantedEnd = Math.max(wantedFirst, Math.ceil((innerHeight - top) / height) + spare_rows);
+    // A table that begins below the window still has its first rows, for the Tab key.
+    const visibleEnd = Math.max(wantedFirst + spare_rows, Math.ceil((innerHeight - top) / height));
+    const wantedEnd = visibleEnd + spare_rows;
     this.#requestRows(wantedFirst, Math.min(total, wantedEnd));
     const {items, offset: start} = this.#found;
     const first = Math.min(total, Math.max(wantedFirst, start));

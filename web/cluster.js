@@ -60,7 +60,8 @@ export class ClusterView {
             part(node, 'state')
                 .replaceChildren(element('span', {class: 'state', 'data-level': level}, word));
           }
-          setText(part(node, 'detail'), [server.http, server.role].filter(Boolean).join(' · '));
+          setText(part(node, 'detail'),
+              [server.machine, server.http, server.role].filter(Boolean).join(' · '));
         });
     setText(
         document.getElementById('tolerance'), leaderless ? '' : cluster?.tolerance?.detail ?? '');
@@ -86,20 +87,13 @@ export class ClusterView {
   }
 
   #newNode(node) {
-    const bar = element('div', {
-      class: 'lease',
-      role: 'meter',
-      'aria-label': `Lease of ${node.name}`,
-      'data-part': 'lease'
-    },
-        slot('span', 'lease-fill', {class: 'lease-fill'}));
+    const bar = slot('meter', 'memory', {'aria-label': `Committed memory of ${node.name}`});
     return element('li', {class: 'card node'},
         element('div', {class: 'card-line'},
             element('a', {href: nodeAddress(node.name), class: 'card-name'}, node.name),
             slot('span', 'state', {class: 'card-state'}),
             element('button', {type: 'button', class: 'button small', 'data-part': 'drain'})),
-        element(
-            'div', {class: 'lease-line'}, bar, slot('span', 'lease-text', {class: 'lease-text'})),
+        element('div', {class: 'memory-line'}, bar, slot('span', 'memory-text')),
         slot('p', 'detail', {class: 'card-detail'}), slot('p', 'labels', {class: 'labels'}),
         slot('p', 'reason', {class: 'card-reason'}));
   }
@@ -113,27 +107,19 @@ export class ClusterView {
     button.hidden =
         !may('operate') || !(drained || node.state === 'ready' || node.state === 'silent');
     button.onclick = () => this.#actions.node(drained ? 'uncordon' : 'drain', node);
-    const left = this.#store.away ? null : node.lease_remaining_ms;
-    const lease = this.#store.cluster?.lease_ms || 15000;
-    const share = Math.min(1, Math.max(0, left ?? 0) / lease);
-    const fill = part(item, 'lease-fill');
-    fill.style.width = `${Math.round(share * 100)}%`;
-    const meter = part(item, 'lease');
-    meter.dataset.level = share > 0.4 ? 'good' : share > 0.15 ? 'warn' : 'bad';
-    meter.setAttribute('aria-valuenow', String(Math.round(share * 100)));
-    meter.setAttribute('aria-valuemin', '0');
-    meter.setAttribute('aria-valuemax', '100');
-    setText(part(item, 'lease-text'), leaseText(node, this.#store));
+    const {memory_bytes: total, memory_committed_bytes: committed} = node;
+    const meter = part(item, 'memory');
+    meter.parentElement.hidden = !total;
+    meter.value = total ? committed / total : 0;
+    setText(
+        part(item, 'memory-text'), `${formatBytes(committed)} of ${formatBytes(total)} committed`);
     setText(part(item, 'detail'), [
-      plural(node.children ?? 0, 'child', 'children'), node.address,
-      node.memory_bytes ? `${formatBytes(node.memory_committed_bytes)} of ${
-                              formatBytes(node.memory_bytes)} committed`
-                        : '',
+      plural(node.children ?? 0, 'child', 'children'), node.address, leaseText(node, this.#store),
       this.#store.cluster?.witnesses?.includes(node.name) ? 'witness' : '',
       node.containment === 'weak' ? 'weak containment' : '',
       node.condition && node.condition !== 'none' ? node.condition.replace('_', ' ')
-          : node.eligible === false && !drained ? 'not eligible'
-                                                : ''
+          : node.eligible === false && !drained   ? 'not eligible'
+                                                  : ''
     ].filter(Boolean).join(' · '));
     const labels = Object.entries(node.labels ?? {}).map(([key, value]) => `${key}=${value}`);
     const box = part(item, 'labels');

@@ -2,8 +2,24 @@
 
 import {element} from './format.js';
 
-// Resolves to whether the user has confirmed, which is possible only if the server accepts the
-// action. `dryRun()` sends it with ?dry_run, and `describe(body)` makes an element of the response.
+// Resolves to {body} or {error}. The server refuses a request that would abort a release until that
+// is confirmed, so the result then also has that refusal as its `warning`.
+async function tryRequest(dryRun) {
+  const attempt = (query) => dryRun(query).catch((error) => ({error}));
+  const result = await attempt('?dry_run');
+  if (result.error?.problem?.field !== '/abort_release') return result;
+  return {...await attempt('?dry_run&abort_release'), warning: result.error.message};
+}
+
+// The query that limits the real request to what the user has seen.
+function confirmedQuery(body, warning) {
+  if (warning) return '?abort_release';
+  return body?.plan_id ? `?if_plan=${body.plan_id}` : '';
+}
+
+// Resolves to null, or to {query} for the request if the user has confirmed it, which is possible
+// only if the server accepts it. `dryRun(query)` sends the request with a query that makes it a dry
+// run, and `describe(body)` makes an element of the response.
 // `field` is an input or a select that the request depends on.
 export function confirmAction(
     {title, text, confirm, danger, field = null, fieldLabel, dryRun, describe}) {
@@ -18,18 +34,22 @@ export function confirmAction(
       element('p', {}, 'Asking the server…'));
   let newest = null; // the responses to earlier dry runs are ignored
   let reviewed; // the plan that is shown, as JSON
+  let query = '';
 
   // Resolves to whether the server accepts the action, with the plan that was shown already.
   const check = async () => {
     const before = reviewed;
     go.disabled = true;
-    const asked = newest = dryRun().catch((error) => ({error}));
-    const {body, error} = await asked;
+    const asked = newest = tryRequest(dryRun);
+    const {body, error, warning} = await asked;
     if (asked !== newest) return false;
     preview.replaceChildren(
         error ? element('p', {class: 'dialog-refusal'}, error.message) : describe?.(body) ?? '');
     go.disabled = Boolean(error);
-    reviewed = JSON.stringify(body?.plan);
+    if (warning) preview.prepend(element('p', {class: 'dialog-refusal'}, warning));
+    go.textContent = warning ? `${confirm} and abort the release` : confirm;
+    query = confirmedQuery(body, warning);
+    reviewed = JSON.stringify([body?.plan, query]);
     return !error && reviewed === before;
   };
   // The dialog may have been open for long, and a rollback would then undo another release.
@@ -51,7 +71,8 @@ export function confirmAction(
   (field ?? cancel).focus();
   check();
   return new Promise((resolve) => {
-    dialog.addEventListener('close', () => resolve(dialog.returnValue === 'yes'), {once: true});
+    dialog.addEventListener(
+        'close', () => resolve(dialog.returnValue === 'yes' ? {query} : null), {once: true});
   });
 }
 

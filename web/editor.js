@@ -1,6 +1,6 @@
 // editor.js — edits a manifest, shows the server's plan for it, and applies exactly that plan.
 
-import {act, read, readText, servicePath} from './api.js';
+import {act, applicationPath, read, readText, servicePath} from './api.js';
 import {confirmAction, toast} from './dialogs.js';
 import {Drawer} from './drawer.js';
 import {element, workloadAddress} from './format.js';
@@ -15,11 +15,18 @@ command: [/bin/sh, -c, 'while :; do date; sleep 5; done']
 // are kept only in memory.
 const drafts = new Map();
 
-// Without `revision`, the export would leave out a release that awaits its promotion.
+async function isInProgress({application, number}) {
+  const {release} = (await read(applicationPath(application))).body;
+  return release?.number === number && release.status === 'in_progress';
+}
+
+// Without `release`, the export would leave out a release that awaits its promotion.
 async function currentManifest(name) {
   if (!name) return template;
-  const {revision} = (await read(servicePath(name))).body;
-  return readText(`v1/export?${new URLSearchParams({name, revision, format: 'yaml'})}`);
+  const {release} = (await read(servicePath(name))).body;
+  const query = new URLSearchParams({name, format: 'yaml'});
+  if (release && await isInProgress(release)) query.set('release', release.number);
+  return readText(`v1/export?${query}`);
 }
 
 export class Editor {
@@ -91,7 +98,7 @@ export class Editor {
   async #review() {
     const manifest = this.#text.value;
     const response = await act('v1/apply?dry_run', manifest);
-    const {plan, plan_id, changed} = response.body;
+    const {plan, changed} = response.body;
     if (!changed) {
       toast('The manifest changes nothing.');
       return;
@@ -109,9 +116,9 @@ export class Editor {
       describe: planList
     });
     if (!confirmed) return;
-    const {deployment} = (await act(`v1/apply?if_plan=${plan_id}`, manifest)).body;
+    const {rollout} = (await act(`v1/apply${confirmed.query}`, manifest)).body;
     drafts.delete(this.#name);
-    toast(deployment ? `The deployment ${deployment} has begun.` : 'The manifest was applied.');
+    toast(rollout ? `The rollout ${rollout} has begun.` : 'The manifest was applied.');
     location.hash = plan.length === 1 ? workloadAddress(plan[0].name) : '#/';
   }
 }

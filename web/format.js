@@ -26,12 +26,33 @@ export function redraw(node, facts, content) {
 // For commands that the user copies. It includes the sub-path of a reverse proxy.
 export const serverUrl = new URL('.', location).href.slice(0, -1);
 
+export const applicationAddress = (name) => `#/application/${encodeURIComponent(name)}`;
 export const workloadAddress = (name, tab) =>
     `#/workload/${encodeURIComponent(name)}${tab ? `/${tab}` : ''}`;
 export const childAddress = (name, tab) =>
     `#/child/${encodeURIComponent(name)}${tab ? `/${tab}` : ''}`;
 export const nodeAddress = (name) => `#/node/${encodeURIComponent(name)}`;
 export const childLink = (name, tab) => element('a', {href: childAddress(name, tab)}, name);
+export const workloadLink = (name) => element('a', {href: workloadAddress(name)}, name);
+
+export const tag = (text) => (text ? element('span', {class: 'tag'}, text) : null);
+
+// Only a hash is shortened, because the field may also hold a tag or a version.
+const shortCommit = (commit) => (/^[0-9a-f]+$/.test(commit) ? commit.slice(0, 8) : commit);
+
+export const commitElement = (commit) =>
+    (commit ? element('span', {class: 'label', title: commit}, shortCommit(commit)) : null);
+
+export const releaseText = ({number, git_sha}) =>
+    `release ${number}${git_sha ? ` (commit ${shortCommit(git_sha)})` : ''}`;
+
+// `label` is a ReleaseLabel of the API, or null.
+export function releaseLink(label) {
+  if (!label) return '–';
+  const {application, number, git_sha, message} = label;
+  return element('a', {href: applicationAddress(application), title: message}, `release ${number} `,
+      commitElement(git_sha));
+}
 
 // A small table; `rows` are lists of cells.
 export function tableElement(headings, rows) {
@@ -145,6 +166,8 @@ const levels = {
   paused: 'warn',
   'awaits promotion': 'warn',
   succeeded: 'good',
+  'in progress': 'busy',
+  ran: 'good',
   missed: 'warn',
   updating: 'busy',
   degraded: 'warn',

@@ -164,5 +164,6 @@ function buttonsOf({state, eligible, children}) {
     may('admin') && away && children > 0 && ['confirm-dead', 'Confirm it is dead…'],
     may('admin') && (state === 'lost' || state === 'left') && children === 0 &&
         ['forget', 'Forget…'],
+    may('admin') && ['lost', 'left', 'drained'].includes(state) && ['remove', 'Remove machine…'],
   ].filter(Boolean);
 }

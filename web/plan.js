@@ -1,6 +1,6 @@
 // plan.js — shows the plans and differences that the server has computed.
 
-import {commandText, element, formatNumber, plural} from './format.js';
+import {commandText, element, formatNumber, plural, releaseText} from './format.js';
 
 function valueText(field, value) {
   if (field.endsWith('/command') && Array.isArray(value)) return commandText(value);
@@ -46,7 +46,6 @@ function stepItem(step) {
   const shown = new Set(['count', ...step.diff.map(({field}) => field.split('/')[1])]);
   const others = step.changes.filter((field) => !shown.has(field));
   const facts = [
-    step.returns_to && `back to revision ${step.returns_to}`,
     replicasText(step),
     step.restarts && 'with a restart',
     step.reloads && 'with a reload',
@@ -69,6 +68,32 @@ export function planList({plan, supervisors = []}) {
   ];
   return items.length > 0 ? element('ul', {class: 'plan'}, ...items)
                           : element('p', {}, 'No spec or count changes.');
+}
+
+function targetItem(target) {
+  const {application, release, git_sha, message, jobs, kept, aborts} = target;
+  const from = releaseText({number: target.from_release, git_sha: target.from_git_sha});
+  const to = release ? releaseText({number: release, git_sha}) : 'the state before it';
+  const notes = [
+    message,
+    target.settings && 'The settings of the supervisor are restored too.',
+    jobs.length > 0 && `Neither run again nor undone: ${jobs.join(', ')}`,
+    kept.length > 0 && `Not rolled back: ${kept.join(', ')}`,
+    aborts.length > 0 && `Rollouts that are aborted: ${aborts.join(', ')}`,
+  ].filter(Boolean);
+  return element('li', {}, `${application} returns from ${from} to `, element('strong', {}, to),
+      ...notes.map((text) => element('p', {}, text)));
+}
+
+// The argument is the response to the dry run of a rollback.
+export const rollbackPlan = (body) => element(
+    'div', {}, element('ul', {class: 'plan'}, ...body.targets.map(targetItem)), planList(body));
+
+// `changes` are those of a release.
+export function changeList(changes) {
+  const item = ({name, action, diff}) =>
+      element('li', {}, `${verbs[action]} ${name}`, diffList(diff ?? []));
+  return element('ul', {class: 'plan'}, ...changes.map(item));
 }
 
 // A plan that consists of sentences. Values other than text are left out.

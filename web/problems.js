@@ -104,19 +104,19 @@ const presenters = {
   child_down: childProblem,
   data_unavailable: dataProblem,
   service_mixed: mixedProblem,
-  deployment_paused: showDeployment,
-  deployment_waiting: showDeployment,
+  rollout_paused: showRollout,
+  rollout_waiting: showRollout,
   promotion_awaited: promote,
   job_failed: showRuns,
   manual_job_failed: showRuns,
 };
 
-function showDeployment({subject}) {
-  return {action: {kind: 'deployment', deployment: subject, label: 'Show it'}};
+function showRollout({subject}) {
+  return {action: {kind: 'rollout', rollout: subject, label: 'Show it'}};
 }
 
 function promote({subject}) {
-  return {action: {kind: 'promote', deployment: subject, label: 'Promote'}};
+  return {action: {kind: 'promote', rollout: subject, label: 'Promote'}};
 }
 
 // The problem of a service names its replicas.
@@ -166,12 +166,12 @@ function dataProblem(item, {children, nodes}) {
 }
 
 function mixedProblem({subject: name}, {services}) {
-  const {outdated, revision, per_node} = services.get(name) ?? {};
+  const {outdated, release, per_node} = services.get(name) ?? {};
   let action = {kind: 'scale', label: 'Scale…'};
   if (outdated > 0) action = {kind: 'rollback', label: 'Roll back…'};
-  else if (per_node) action = {kind: 'rollback', revision, label: 'Finish the rollout…'};
+  else if (per_node) action = {kind: 'rollback', to: release?.number, label: 'Finish the rollout…'};
   return {
-    action: revision &&
+    action: services.has(name) &&
         {
           ...action, service: name
         }

@@ -1,5 +1,5 @@
-// searches.js — the children that are on the screen. Each part of the page declares the search
-// (GET /v1/search) that it shows, and the results are read again when children change.
+// searches.js — the data that is on the screen. Each part of the page declares the search
+// (GET /v1/search) or the resource that it shows, and the results are read again after a change.
 
 import {read} from './api.js';
 
@@ -12,7 +12,7 @@ export const byNames = (names) =>
     names.length > 0 ? {names: [...new Set(names)].slice(0, names_max).sort().join()} : null;
 
 // A response ends at about 1 MiB, so a range of large children takes several.
-async function search({offset = 0, limit = 100, ...others}) {
+export async function searchChildren({offset = 0, limit = 100, ...others}) {
   const items = [];
   for (;;) {
     const parameters = {...others, offset: offset + items.length, limit: limit - items.length};
@@ -24,12 +24,25 @@ async function search({offset = 0, limit = 100, ...others}) {
   }
 }
 
+// Resolves to the body, or to {error} if the resource does not exist or the token may not read it.
+export async function readResource(path) {
+  try {
+    return (await read(path)).body;
+  } catch (error) {
+    if (error.status !== 403 && error.status !== 404) throw error;
+    return {error: error.message};
+  }
+}
+
 export class Searches {
   #entries = new Map();
+  #search;
   #changed;
   #failed;
 
-  constructor({changed, failed}) {
+  // `search(parameters)` resolves to a result.
+  constructor({search, changed, failed}) {
+    this.#search = search;
     this.#changed = changed;
     this.#failed = failed;
   }
@@ -62,7 +75,7 @@ export class Searches {
     return new Map(all.map((child) => [child.name, child]));
   }
 
-  // Some child has changed.
+  // The results may have changed.
   refresh() {
     for (const entry of this.#entries.values()) this.#loadLater(entry);
   }
@@ -78,7 +91,7 @@ export class Searches {
     clearTimeout(entry.timer);
     Object.assign(entry, {timer: null, loading: true, stale: false});
     try {
-      entry.result = await search(parameters);
+      entry.result = await this.#search(parameters);
       // The more a search costs the server, the less often it is repeated.
       entry.pauseMs = Math.min(5000, pause_min_ms + 10 * (performance.now() - began));
       this.#changed();

@@ -1,10 +1,9 @@
-// services.js — the list of services, and the actions on a workload.
+// services.js — the actions on a workload, and the summary of its state.
 
 import {may} from './access.js';
 import {act, remove, servicePath} from './api.js';
-import {updateList} from './cluster.js';
 import {confirmAction, perform} from './dialogs.js';
-import {element, formatNumber, plural, redraw, setText, stateElement, workloadAddress} from './format.js';
+import {element, formatNumber, plural, releaseText} from './format.js';
 import {planList, sentenceList} from './plan.js';
 
 // An action with a `text` needs a confirmation.
@@ -16,7 +15,7 @@ const actions = {
     done: 'is being scaled',
     describe: planList,
     text: 'A lower count removes the replicas with the highest numbers. ' +
-        'The next “brood apply” resets the count to the value in the manifest.'
+        'The next “brood apply” resets the count, unless the manifest has “keep_count”.'
   },
   restart: {
     label: 'Restart…',
@@ -34,14 +33,6 @@ const actions = {
     done: 'is being reloaded',
     describe: planList,
     text: 'The replicas are reloaded a few at a time. If a replica fails, the reload stops.'
-  },
-  rollback: {
-    label: 'Roll back…',
-    right: 'deploy',
-    fits: (service) => service.revision > 1,
-    done: 'is being rolled back',
-    describe: planList,
-    text: 'The effects of jobs are not undone.'
   },
   stop: {
     label: 'Stop…',
@@ -74,8 +65,8 @@ export function buttonsOf(service) {
       .map(([kind, {label}]) => [kind, label]);
 }
 
-// Asks for a confirmation, then sends the request. `revision` is the target of a rollback.
-export async function serviceAction(kind, {name, count}, revision) {
+// Asks for a confirmation, then sends the request.
+export async function serviceAction(kind, {name, count}) {
   const {label, done, text, describe} = actions[kind];
   const confirm = label.replace('…', '');
   const field = kind === 'scale'
@@ -83,53 +74,33 @@ export async function serviceAction(kind, {name, count}, revision) {
       : null;
   const send = (query = '') => {
     if (kind === 'remove') return remove(servicePath(name) + query);
-    const body = field ? {count: field.valueAsNumber} : revision && {revision};
+    const body = field ? {count: field.valueAsNumber} : undefined;
     return act(`${servicePath(name)}/${kind}${query}`, body);
   };
   const confirmed = !text || await confirmAction({
     title: `${confirm} ${name}?`,
     text,
     confirm,
-    danger: ['stop', 'rollback', 'remove'].includes(kind),
+    danger: ['stop', 'remove'].includes(kind),
     field,
     fieldLabel: 'Replicas',
-    dryRun: () => send('?dry_run'),
+    dryRun: send,
     describe
   });
   if (!confirmed) return;
-  await perform(send, ({body}) => `${name} ${body.action === 'none' ? 'needs no change' : done}.`);
-}
-
-export function drawServices(store) {
-  const services = [...store.services.values()].filter((service) => !service.single);
-  document.getElementById('services').hidden = services.length === 0;
-  setText(document.getElementById('services-count'), formatNumber(services.length));
-  updateList(
-      document.getElementById('service-list'), services, ({name}) => name, newCard, fillCard);
-}
-
-function fillCard(card, service) {
-  const part = (name) => card.querySelector(`.service-${name}`);
-  redraw(part('state'), service.state, () => [stateElement(service.state)]);
-  setText(part('ready'), readyText(service));
-  setText(part('facts'), factsOf(service));
-}
-
-function newCard({name}) {
-  return element('li', {class: 'card service'},
-      element('a', {class: 'card-name', href: workloadAddress(name)}, name),
-      ...['state', 'ready', 'facts'].map((part) => element('span', {class: `service-${part}`})));
+  await perform(() => send(confirmed.query),
+      ({body}) => `${name} ${body.action === 'none' ? 'needs no change' : done}.`);
 }
 
 export const readyText = ({ready, count}) => `${formatNumber(ready)}/${formatNumber(count)} ready`;
 
 export function factsOf(service) {
   return [
-    `revision ${service.revision}`,
+    service.release && releaseText(service.release),
     service.outdated && `${formatNumber(service.outdated)} outdated`,
     service.surplus && `${formatNumber(service.surplus)} surplus`,
     service.per_node && 'one per node',
-    service.on_demand && `on demand, ${formatNumber(service.sleeping)} asleep`, service.deployment
+    service.on_demand && `on demand, ${formatNumber(service.sleeping)} asleep`, service.rollout
   ].filter(Boolean)
       .join(', ');
 }

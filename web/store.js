@@ -3,11 +3,11 @@
 
 import {read, readEvents, readPages, send, servicePath} from './api.js';
 import {serverNow} from './format.js';
-import {Searches} from './searches.js';
+import {readResource, searchChildren, Searches} from './searches.js';
 import {mayStream, watchStreaming} from './tabs.js';
 
 const events_max = 2000; // kept for the list of recent events
-const history_span = 1000; // revisions before the first load whose events are requested
+const history_span = 1000; // indexes before the first load whose events are requested
 const poll_ms = 2000;
 const poll_soon_ms = 400;
 const poll_hidden_ms = 15000;
@@ -19,21 +19,26 @@ const large_problems_ms = 10000;
 const retry_min_ms = 1000;
 const retry_max_ms = 10000;
 const removals = new Set(['removed']);
-const placements = new Set(['assigned', 'released', 'removed']);
+const workload_topics = new Set(['child', 'service', 'rollout']);
+const placements = new Set(['assigned', 'unassigned', 'removed']);
 
 const pollInterval = () => document.hidden ? poll_hidden_ms : poll_ms;
 
 export class Store extends EventTarget {
   children = new Map(); // only those that some search has found
   searches = new Searches({
-    changed: () => {
-      this.children = this.searches.children();
-      this.#changed('children');
-    },
-    failed:
-        (why) => {
-          if (!this.away) this.#failed(why);
+    search: searchChildren,
+    changed:
+        () => {
+          this.children = this.searches.children();
+          this.#changed('children');
         },
+    failed: (why) => this.#searchFailed(why),
+  });
+  resources = new Searches({
+    search: readResource,
+    changed: () => this.#changed('resources'),
+    failed: (why) => this.#searchFailed(why),
   });
   services = new Map();
   missingService = ''; // the selected workload, if the server does not have it
@@ -49,7 +54,7 @@ export class Store extends EventTarget {
   leaderlessSince = 0;
   connection = {state: 'connecting', since: Date.now(), retryAt: 0, why: ''};
 
-  #index = 0; // the last event seen, or the revision of the last load
+  #index = 0; // the last event seen, or the index of the last load
   #loadedIndex = 0; // events up to here are history
   #source = null;
   #timers = {};
@@ -74,6 +79,11 @@ export class Store extends EventTarget {
   // How many children the cluster has, how many of them should run, and how many do.
   get totals() {
     return this.searches.result('table');
+  }
+
+  // What a token's scope must cover. For a workload that is not loaded, `supervisor` is assumed.
+  workload(name, supervisor) {
+    return this.services.get(name) ?? this.children.get(name) ?? {spec: {name, supervisor}};
   }
 
   start() {
@@ -118,6 +128,15 @@ export class Store extends EventTarget {
 
   // ---- loading
 
+  #refreshSearches() {
+    this.searches.refresh();
+    this.resources.refresh();
+  }
+
+  #searchFailed(why) {
+    if (!this.away) this.#failed(why);
+  }
+
   // A full reload: at the start, and when the stream cannot be resumed. One at a time.
   #reload() {
     this.#loading ??= this.#load().finally(() => {
@@ -130,7 +149,7 @@ export class Store extends EventTarget {
     try {
       this.#servicesStale = true;
       const index = await this.#poll();
-      this.searches.refresh();
+      this.#refreshSearches();
       this.#loadedIndex = index;
       const first = !this.loaded;
       this.loaded = true;
@@ -176,7 +195,7 @@ export class Store extends EventTarget {
     this.#pollLater(this.#pollAgain ? poll_soon_ms : pollInterval());
   }
 
-  // Returns the revision from which events are needed to keep its results current.
+  // Returns the index from which events are needed to keep its results current.
   async #poll() {
     const cluster = await read('v1/cluster', {timeoutMs: 5000});
     this.heardAt = serverNow();
@@ -193,7 +212,7 @@ export class Store extends EventTarget {
     if (this.#servicesStale || (moved && offline)) await this.#loadServices();
     if (Date.now() >= this.#problemsDue) await this.#loadProblems();
     this.#changed('cluster');
-    if (this.loaded && moved && offline) this.searches.refresh();
+    if (this.loaded && moved && offline) this.#refreshSearches();
     return cluster.index;
   }
 
@@ -274,8 +293,8 @@ export class Store extends EventTarget {
         this.#retryMs = retry_min_ms;
         if (this.connection.state !== 'live' || this.#gone) {
           this.#connectionIs('live');
-          this.#changed('deployments');
-          this.searches.refresh();
+          this.#changed('rollouts');
+          this.#refreshSearches();
         }
         this.#gone = false;
         await readEvents(response, (message) => this.#receive(message));
@@ -347,17 +366,19 @@ export class Store extends EventTarget {
       this.#servicesStale = true;
       this.#pollLater(poll_soon_ms);
     }
-    if (event.topic === 'child') this.searches.refresh();
-    else if (event.topic === 'deployment') this.#changed('deployments');
+    // A rollout can change the release of a child without an event of that child.
+    if (workload_topics.has(event.topic)) this.#refreshSearches();
+    else this.resources.refresh();
+    if (event.topic === 'rollout') this.#changed('rollouts');
     else if (event.topic === 'name') this.#pollLater(150);
-    else if (event.topic !== 'service') this.touchNodes(150);
+    else if (!workload_topics.has(event.topic)) this.touchNodes(150);
     if (placements.has(event.type) && this.#listsAreDue())
       this.#pollLater(poll_soon_ms); // the nodes' counts have changed
   }
 
   #record(event) {
     // A rollout sends one for each step, and its card shows all that they say.
-    if (event.topic === 'deployment' && event.type === 'progress') return;
+    if (event.topic === 'rollout' && event.type === 'progress') return;
     if (event.topic === 'child') {
       if (removals.has(event.type)) this.stateChanges.delete(event.name);
       else if (event.state && event.state !== this.stateChanges.get(event.name)?.state)
@@ -372,7 +393,7 @@ export class Store extends EventTarget {
   #mayChangeServices({topic, name}) {
     if (topic === 'service' || name === this.#selectedService) return true;
     if (this.services.size === 0) return false;
-    if (topic !== 'child') return topic === 'deployment' || topic === 'node';
+    if (topic !== 'child') return topic === 'rollout' || topic === 'node';
     return !this.children.has(name) || Boolean(this.children.get(name).spec.service);
   }
 }

@@ -1,14 +1,12 @@
 // workload.js — the page of a service, or of a child that is no replica: its rollout, usage,
-// replicas, log, spec and revisions.
+// replicas, log and spec.
 
 import {may} from './access.js';
-import {read, readPages, servicePath} from './api.js';
 import {Drawer, note} from './drawer.js';
 import {Editor} from './editor.js';
-import {childLink, commandText, element, formatNumber, reasonOf, redraw, stateElement, tableElement, timeElement} from './format.js';
+import {applicationAddress, childLink, element, formatNumber, reasonOf, redraw, releaseLink, setText, stateElement, tableElement, tag} from './format.js';
 import {KeysView} from './keys.js';
 import {LogView} from './logs.js';
-import {diffList} from './plan.js';
 import {byNames} from './searches.js';
 import {buttonsOf, factsOf, readyText, serviceAction} from './services.js';
 import {totalUsage, usageGraphs, watchUsage} from './usage.js';
@@ -17,23 +15,20 @@ const tabs = {
   overview: 'Overview',
   keys: 'Keys',
   logs: 'Log',
-  spec: 'Spec',
-  revisions: 'Revisions'
+  spec: 'Spec'
 };
 const replicas_shown = 100;
 const by_name = new Intl.Collator('en', {numeric: true});
 
-const tag = (text) => (text ? element('span', {class: 'tag'}, text) : null);
-
 export class WorkloadDrawer extends Drawer {
   #store;
-  #deployments;
+  #rollouts;
   #content = null; // of the tab: it has `node`, and may have draw(service) and close()
 
-  constructor(store, deployments, closeDrawer) {
+  constructor(store, rollouts, closeDrawer) {
     super('workload', tabs, closeDrawer);
     this.#store = store;
-    this.#deployments = deployments;
+    this.#rollouts = rollouts;
   }
 
   enterTab() {
@@ -52,7 +47,7 @@ export class WorkloadDrawer extends Drawer {
     super.close();
   }
 
-  // Called whenever children, services or deployments have changed.
+  // Called whenever children, services or rollouts have changed.
   refresh() {
     if (!this.isOpen) return;
     const service = this.#store.services.get(this.name);
@@ -78,22 +73,23 @@ export class WorkloadDrawer extends Drawer {
     if (this.tab === 'keys') return new KeysView(service);
     if (this.tab === 'logs') return new LogView(this.name, {merged: !service.single});
     if (this.tab === 'spec') return new Editor(this.name, may('deploy', service));
-    if (this.tab === 'revisions') return new Revisions();
-    return new Overview(this.#store, this.#deployments, service);
+    return new Overview(this.#store, this.#rollouts, service);
   }
 }
 
 class Overview {
   #store;
-  #deployments;
+  #rollouts;
   #rollout = element('ul', {class: 'cards'});
   #graphs = element('div', {class: 'graphs'});
   #replicas = element('div', {class: 'replicas'});
-  node = element('div', {class: 'workload'}, this.#rollout, this.#graphs, this.#replicas);
+  #application = element('a');
+  node = element('div', {class: 'workload'}, element('p', {}, this.#application), this.#rollout,
+      this.#graphs, this.#replicas);
 
-  constructor(store, deployments, {name, single}) {
+  constructor(store, rollouts, {name, single}) {
     this.#store = store;
-    this.#deployments = deployments;
+    this.#rollouts = rollouts;
     this.close = watchUsage(
         single ? {name} : {service: name}, (body, error) => this.#drawUsage(body, error));
   }
@@ -107,10 +103,12 @@ class Overview {
 
   // Canaries and replicas that are not ready come first, so that a long list still shows them.
   draw(service) {
-    const deployment = this.#deployments.drawLatest(this.#rollout, service);
-    const onTrial =
-        deployment && !deployment.ended_at && !deployment.promoted && !deployment.rolling_back;
-    const steps = onTrial ? deployment.children.filter((step) => step.canary) : [];
+    const application = service.release?.application ?? service.name;
+    this.#application.href = applicationAddress(application);
+    setText(this.#application, `Application ${application}: releases, rollback and secrets`);
+    const rollout = this.#rollouts.drawLatest(this.#rollout, service);
+    const hasCanaries = rollout && !rollout.ended_at && !rollout.promoted && !rollout.rolling_back;
+    const steps = hasCanaries ? rollout.children.filter((step) => step.canary) : [];
     const canaries = new Set(steps.map((step) => step.name));
     const {searches} = this.#store;
     const found =
@@ -126,7 +124,7 @@ class Overview {
     const shown = all.slice(0, replicas_shown);
     redraw(this.#replicas, [shown, matches], () => {
       if (matches === 0) return [note('There are no replicas.')];
-      const headings = ['Replica', 'State', 'Node', 'Revision', 'Restarts'];
+      const headings = ['Replica', 'State', 'Node', 'Release', 'Restarts'];
       const rest = element('a', {href: `#/children?q=${encodeURIComponent(service.name)}`},
           `Find all ${formatNumber(matches)} in the table of children`);
       return [tableElement(headings, shown.map(replicaCells)), matches > shown.length ? rest : ''];
@@ -139,56 +137,7 @@ function replicaCells(child) {
     element('span', {}, childLink(child.name), ' ', tag(child.canary && 'canary')),
     element('div', {}, stateElement(child.state), element('p', {}, reasonOf(child))),
     child.node ?? '–',
-    String(child.running_revision ?? child.revision),
+    releaseLink(child.release),
     formatNumber(child.restarts),
   ];
-}
-
-class Revisions {
-  #key = ''; // what was known of the workload when they were last requested
-  node = element('div', {}, note('Loading…'));
-
-  async draw(service) {
-    const {name, create_index, revision, ran_well, mixed} = service;
-    const key = [create_index, revision, ran_well, mixed].join();
-    if (key === this.#key) return;
-    this.#key = key;
-    try {
-      const deployments = [];
-      const [revisions] = await Promise.all([
-        read(`${servicePath(name)}/revisions`),
-        readPages(`v1/deployments?about=service/${encodeURIComponent(name)}`,
-            (page) => deployments.push(...page))
-      ]);
-      if (key !== this.#key) return;
-      const byId = new Map(deployments.map((one) => [one.id, one]));
-      const items =
-          revisions.body.items.map((one) => revisionItem(service, one, byId.get(one.deployment)));
-      this.node.replaceChildren(element('ol', {class: 'cards'}, ...items));
-    } catch (error) {
-      this.#key = ''; // the next poll tries again
-      this.node.replaceChildren(note(error.message));
-    }
-  }
-}
-
-// `deployment` is undefined if the server no longer keeps it.
-function revisionItem(service, {revision, at, spec, diff, ran_well, returns_to}, deployment = {}) {
-  const isCurrent = revision === service.revision;
-  // A deployment that is reversed makes a second revision, which its message does not describe.
-  const {message, git_sha} = returns_to ? {} : deployment;
-  const origin = [deployment.id, git_sha?.slice(0, 8), deployment.by ?? deployment.caller];
-  const onclick = () => serviceAction('rollback', service, revision);
-  const button =
-      element('button', {type: 'button', class: 'button small', 'data-action': 'rollback', onclick},
-          'Roll back to this…');
-  return element('li', {class: 'card revision', 'data-revision': revision},
-      element('div', {class: 'card-line'}, element('strong', {}, `Revision ${revision}`),
-          tag(isCurrent && 'current'), tag(ran_well && 'ran well'),
-          tag(returns_to && `back to ${returns_to}`),
-          element('span', {class: 'card-detail'},
-              ...origin.filter(Boolean).map((fact) => `${fact}, `), timeElement(at)),
-          (!isCurrent || service.mixed) && may('deploy', service) ? button : null),
-      message ? element('p', {}, message) : null,
-      diff ? diffList(diff) : element('code', {}, commandText(spec.command)));
 }

@@ -1,6 +1,7 @@
 #include "agent/artifacts/cache.h"
 #include "agent/artifacts/tree.h"
 #include "lib/base/error.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/hex.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
@@ -19,8 +20,8 @@ enum job_kind { JOB_STAT, JOB_FETCH, JOB_REMOVE, JOB_MEASURE };
 struct job {
     struct artifact_cache *cache;
     enum job_kind kind;
-    char *folder;                 /* "" for JOB_MEASURE */
-    struct artifact_order *order; /* of JOB_FETCH */
+    char *folder;                     /* "" for JOB_MEASURE */
+    struct artifact_request *request; /* of JOB_FETCH */
     atomic_bool cancelled;
     bool present; /* the directory exists after the job */
     bool evicted; /* it has run out of space once, and has had room made */
@@ -30,7 +31,7 @@ struct job {
 
 struct artifact_wait {
     struct job *job;
-    struct artifact_order *order; /* NULL: the job owns it */
+    struct artifact_request *request; /* NULL: the job owns it */
     artifact_fetched *done;
     void *data;
 };
@@ -74,7 +75,7 @@ static void measure(struct artifact_cache *cache)
     g_autoptr(GHashTable) before = cache->entries;
     g_autoptr(GDir) listing = g_dir_open(cache->path, 0, NULL);
     cache->entries = entries_new();
-    for (const char *name; listing != NULL && (name = g_dir_read_name(listing)) != NULL;) {
+    EACH_FILE_NAME (name, listing) {
         g_autofree char *path = g_build_filename(cache->path, name, NULL);
         const struct entry *known = g_hash_table_lookup(before, name);
         size_t size = strspn(name, HEX_DIGITS);
@@ -107,8 +108,8 @@ static void run(void *data)
     switch (job->kind) {
     case JOB_STAT: job->present = access(path, F_OK) == 0; break;
     case JOB_FETCH:
-        job->present = artifacts_install(job->order, path, cache->options.unpacker, &job->cancelled,
-                                         &job->error);
+        job->present = artifacts_install(job->request, path, cache->options.unpacker,
+                                         &job->cancelled, &job->error);
         break;
     case JOB_REMOVE: artifacts_uninstall(path, &job->error); break;
     case JOB_MEASURE: measure(cache); break;
@@ -121,7 +122,7 @@ static void run(void *data)
 static void wait_free(void *data)
 {
     struct artifact_wait *wait = data;
-    g_clear_pointer(&wait->order, artifact_order_free);
+    g_clear_pointer(&wait->request, artifact_request_free);
     g_free(wait);
 }
 
@@ -129,7 +130,7 @@ static void job_free(void *data)
 {
     struct job *job = data;
     g_queue_clear_full(&job->waits, wait_free);
-    g_clear_pointer(&job->order, artifact_order_free);
+    g_clear_pointer(&job->request, artifact_request_free);
     g_clear_error(&job->error);
     g_free(job->folder);
     g_free(job);
@@ -139,7 +140,7 @@ static enum pool pool_of(const struct job *job)
 {
     if (job->kind != JOB_FETCH) return POOL_DISK;
     enum pool pool = POOL_DISK;
-    EACH_POINTER (const Brood__Artifact, artifact, job->order->artifacts) {
+    EACH_POINTER (const Brood__Artifact, artifact, job->request->artifacts) {
         if (artifact->url != NULL) return POOL_URLS;
         if (artifact->blob != NULL) pool = POOL_BLOBS;
     }
@@ -149,13 +150,13 @@ static enum pool pool_of(const struct job *job)
 static void job_finish(void *data, bool abandoned);
 
 static struct job *job_begin(struct artifact_cache *cache, enum job_kind kind, const char *folder,
-                             struct artifact_order *order)
+                             struct artifact_request *request)
 {
     struct job *job = g_new0(struct job, 1);
     job->cache = cache;
     job->kind = kind;
     job->folder = g_strdup(folder);
-    job->order = order;
+    job->request = request;
     g_hash_table_insert(cache->jobs, job->folder, job);
     if (kind == JOB_REMOVE) g_hash_table_remove(cache->present, folder);
     job_pool_submit(cache->pools[pool_of(job)], run, job_finish, job);
@@ -167,8 +168,8 @@ static struct job *job_begin(struct artifact_cache *cache, enum job_kind kind, c
 static bool job_serves(const struct job *job, const struct artifact_wait *wait)
 {
     if (job->kind != JOB_FETCH || job->cancelled) return false;
-    for (guint i = 0; wait->order != NULL && i < wait->order->artifacts->len; i++)
-        if (!message_equal(job->order->artifacts->pdata[i], wait->order->artifacts->pdata[i]))
+    for (guint i = 0; wait->request != NULL && i < wait->request->artifacts->len; i++)
+        if (!message_equal(job->request->artifacts->pdata[i], wait->request->artifacts->pdata[i]))
             return false;
     return true;
 }
@@ -177,7 +178,7 @@ static void enqueue(struct artifact_cache *cache, const char *folder, struct art
 {
     wait->job = g_hash_table_lookup(cache->jobs, folder);
     if (wait->job == NULL)
-        wait->job = job_begin(cache, JOB_FETCH, folder, g_steal_pointer(&wait->order));
+        wait->job = job_begin(cache, JOB_FETCH, folder, g_steal_pointer(&wait->request));
     g_queue_push_tail(&wait->job->waits, wait);
 }
 
@@ -187,13 +188,13 @@ static void begin_stat(struct artifact_cache *cache, const char *folder)
 }
 
 struct artifact_wait *artifact_cache_fetch(struct artifact_cache *cache,
-                                           struct artifact_order *order, artifact_fetched *done,
+                                           struct artifact_request *request, artifact_fetched *done,
                                            void *data)
 {
     g_autofree char *folder =
-        artifacts_folder((Brood__Artifact **)order->artifacts->pdata, order->artifacts->len);
+        artifacts_folder((Brood__Artifact **)request->artifacts->pdata, request->artifacts->len);
     struct artifact_wait *wait = g_new(struct artifact_wait, 1);
-    *wait = (struct artifact_wait){.order = order, .done = done, .data = data};
+    *wait = (struct artifact_wait){.request = request, .done = done, .data = data};
     begin_stat(cache, folder); /* a cached directory must not wait behind downloads */
     enqueue(cache, folder, wait);
     return wait;

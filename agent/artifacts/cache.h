@@ -1,4 +1,4 @@
-/* cache.h — a node's artifact directories, which worker threads create and remove. Children with
+/* cache.h — a node's artifact directories, which pool threads create and remove. Children with
  * the same artifacts share one directory and one download. Loop thread only. */
 #ifndef BROOD_AGENT_ARTIFACTS_CACHE_H
 #define BROOD_AGENT_ARTIFACTS_CACHE_H
@@ -19,7 +19,7 @@ struct artifact_cache_options {
 struct artifact_cache;
 struct artifact_cache *artifact_cache_open(uv_loop_t *loop,
                                            const struct artifact_cache_options *options);
-/* Cancels all waits without calling their callbacks, and waits for the worker threads. The cache is
+/* Cancels all waits without calling their callbacks, and waits for the pool threads. The cache is
  * freed in the next loop iteration. */
 void artifact_cache_close(struct artifact_cache *cache);
 
@@ -30,10 +30,10 @@ bool artifact_cache_has(struct artifact_cache *cache, const char *folder);
 struct artifact_wait;
 /* `error` is NULL or an error from artifacts_install, with a printable UTF-8 message. */
 typedef void artifact_fetched(const GError *error, void *data);
-/* Creates the order's directory unless it exists. Takes ownership of `order`. Calls `done` in a
+/* Creates the request's directory unless it exists. Takes ownership of `request`. Calls `done` in a
  * later loop iteration, after which the returned wait is invalid. */
 struct artifact_wait *artifact_cache_fetch(struct artifact_cache *cache,
-                                           struct artifact_order *order, artifact_fetched *done,
+                                           struct artifact_request *request, artifact_fetched *done,
                                            void *data);
 /* `done` is not called. A download that nobody waits for is stopped. */
 void artifact_wait_cancel(struct artifact_wait *wait);

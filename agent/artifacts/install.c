@@ -21,7 +21,7 @@
 #define POLL_MS 100
 
 struct install {
-    const struct artifact_order *order;
+    const struct artifact_request *request;
     const char *unpacker;
     const atomic_bool *cancelled;
     const char *part, *root; /* DIRECTORY.part, and its subdirectory that becomes DIRECTORY */
@@ -31,11 +31,11 @@ struct install {
 typedef bool step(const struct install *install, const Brood__Artifact *artifact, const char *file,
                   GError **error);
 
-void artifact_order_free(struct artifact_order *order)
+void artifact_request_free(struct artifact_request *request)
 {
-    g_ptr_array_unref(order->artifacts);
-    g_strfreev(order->blob_urls);
-    g_free(order);
+    g_ptr_array_unref(request->artifacts);
+    g_strfreev(request->blob_urls);
+    g_free(request);
 }
 
 /* Space to keep free: the agent cannot restart children unless it can write its records here. */
@@ -51,7 +51,7 @@ static bool fetch(const struct install *install, const Brood__Artifact *artifact
 {
     if (artifact->text != NULL)
         return small_file_replace(file, artifact->text, strlen(artifact->text), error);
-    const struct artifact_order *order = install->order;
+    const struct artifact_request *request = install->request;
     struct download download = {.urls = (char *[]){artifact->url, NULL},
                                 .sum = artifact_sum(artifact),
                                 .path = file,
@@ -60,11 +60,11 @@ static bool fetch(const struct install *install, const Brood__Artifact *artifact
                                 .limit_ms = LIMIT_FETCH_MS,
                                 .cancelled = install->cancelled};
     if (artifact->blob == NULL) return download_run(&download, error);
-    g_auto(GStrv) urls = g_new0(char *, g_strv_length(order->blob_urls) + 1);
-    for (size_t i = 0; order->blob_urls[i] != NULL; i++)
-        urls[i] = g_strconcat(order->blob_urls[i], artifact->blob, NULL);
+    g_auto(GStrv) urls = g_new0(char *, g_strv_length(request->blob_urls) + 1);
+    for (size_t i = 0; request->blob_urls[i] != NULL; i++)
+        urls[i] = g_strconcat(request->blob_urls[i], artifact->blob, NULL);
     download.urls = urls;
-    download.cluster = &order->credentials;
+    download.cluster = &request->credentials;
     return download_run(&download, error);
 }
 
@@ -115,15 +115,17 @@ static bool place_file(const struct install *install, const Brood__Artifact *art
     g_autofree char *target = artifact_target(artifact);
     g_autofree char *path = g_build_filename(install->root, target, NULL);
     g_autofree char *folder = g_path_get_dirname(path);
-    return (g_mkdir_with_parents(folder, 0755) == 0 && chmod(file, 0755) == 0 &&
-            rename(file, path) == 0) ||
-           fail_errno(error, "create", target);
+    if (g_mkdir_with_parents(folder, 0755) != 0)
+        return fail_errno(error, "create the directory of", target);
+    if (chmod(file, 0755) != 0) return fail_errno(error, "set the mode of", target);
+    if (rename(file, path) != 0) return fail_errno(error, "create", target);
+    return true;
 }
 
 static bool for_each(const struct install *install, step *run_step, GError **error)
 {
-    for (guint i = 0; i < install->order->artifacts->len; i++) {
-        const Brood__Artifact *artifact = install->order->artifacts->pdata[i];
+    for (guint i = 0; i < install->request->artifacts->len; i++) {
+        const Brood__Artifact *artifact = install->request->artifacts->pdata[i];
         g_autofree char *file = g_strdup_printf("%s/%u", install->part, i);
         if (run_step(install, artifact, file, error)) continue;
         g_autofree char *source = artifact_describe(artifact);
@@ -136,8 +138,9 @@ static bool for_each(const struct install *install, step *run_step, GError **err
 /* With exactly this mode, whatever the umask. */
 static bool make_folder(const char *path, mode_t mode, GError **error)
 {
-    return ((mkdir(path, mode) == 0 || errno == EEXIST) && chmod(path, mode) == 0) ||
-           fail_errno(error, "create", path);
+    if (mkdir(path, mode) != 0 && errno != EEXIST) return fail_errno(error, "create", path);
+    if (chmod(path, mode) != 0) return fail_errno(error, "set the mode of", path);
+    return true;
 }
 
 /* The agent writes below the root only after the links there have been checked. The second
@@ -145,24 +148,35 @@ static bool make_folder(const char *path, mode_t mode, GError **error)
 static bool fill(const struct install *install, GError **error)
 {
     const char *root = install->root;
-    return folder_remove(root, error) && make_folder(root, 0755, error) &&
-           for_each(install, fetch, error) && for_each(install, unpack, error) &&
-           tree_sanitize(root, error) && for_each(install, place_file, error) &&
-           tree_sanitize(root, error) && tree_sync(root, error);
+    if (!folder_remove(root, error)) return false;
+    if (!make_folder(root, 0755, error)) return false;
+    if (!for_each(install, fetch, error)) return false;
+    if (!for_each(install, unpack, error)) return false;
+    if (!tree_sanitize(root, error)) return false;
+    if (!for_each(install, place_file, error)) return false;
+    if (!tree_sanitize(root, error)) return false;
+    return tree_sync(root, error);
 }
 
-bool artifacts_install(const struct artifact_order *order, const char *path, const char *unpacker,
-                       const atomic_bool *cancelled, GError **error)
+static bool install_at(struct install *install, const char *cache, const char *path, GError **error)
+{
+    if (!make_folder(cache, 0711, error)) return false;
+    if (!make_folder(install->part, 0700, error)) return false;
+    if (!fill(install, error)) return false;
+    if (rename(install->root, path) != 0) return fail_errno(error, "create", path);
+    return true;
+}
+
+bool artifacts_install(const struct artifact_request *request, const char *path,
+                       const char *unpacker, const atomic_bool *cancelled, GError **error)
 {
     g_assert(error != NULL);
     if (access(path, F_OK) == 0) return true;
     g_autofree char *cache = g_path_get_dirname(path);
     g_autofree char *part = g_strconcat(path, ".part", NULL);
     g_autofree char *root = g_build_filename(part, "root", NULL);
-    struct install install = {order, unpacker, cancelled, part, root};
-    bool done = make_folder(cache, 0711, error) && make_folder(part, 0700, error) &&
-                fill(&install, error) &&
-                (rename(root, path) == 0 || fail_errno(error, "create", path));
+    struct install install = {request, unpacker, cancelled, part, root};
+    bool done = install_at(&install, cache, path, error);
     if (!error_is(*error, ERROR_AGAIN)) folder_remove(part, NULL);
     return done;
 }
@@ -172,7 +186,8 @@ bool artifacts_uninstall(const char *path, GError **error)
     g_autofree char *part = g_strconcat(path, ".part", NULL);
     g_autofree char *gone =
         g_strconcat(path, ".gone", NULL); /* renamed first, so a partial one never has its name */
-    return folder_remove(part, error) && folder_remove(gone, error) &&
-           (rename(path, gone) == 0 || errno == ENOENT || fail_errno(error, "remove", path)) &&
-           folder_remove(gone, error);
+    if (!folder_remove(part, error)) return false;
+    if (!folder_remove(gone, error)) return false;
+    if (rename(path, gone) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
+    return folder_remove(gone, error);
 }

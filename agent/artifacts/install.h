@@ -11,18 +11,18 @@
 #include "lib/model/schema/spec.pb-c.h"
 
 /* What to fetch, and from where. */
-struct artifact_order {
+struct artifact_request {
     GPtrArray *artifacts; /* Brood__Artifact */
     char **blob_urls;     /* one per server, to append a checksum to; NULL-terminated */
     struct download_credentials credentials;
 };
-/* Frees the order and all that it points at, except the credentials. */
-void artifact_order_free(struct artifact_order *order);
+/* Frees the request and all that it points at, except the credentials. */
+void artifact_request_free(struct artifact_request *request);
 
 /* Creates the directory at `path`. `unpacker` is the path of brood-unpack. Uses the error codes of
  * download_run, also for a rejected archive. */
-bool artifacts_install(const struct artifact_order *order, const char *path, const char *unpacker,
-                       const atomic_bool *cancelled, GError **error);
+bool artifacts_install(const struct artifact_request *request, const char *path,
+                       const char *unpacker, const atomic_bool *cancelled, GError **error);
 /* Removes the directory and the remains of any incomplete attempt. */
 bool artifacts_uninstall(const char *path, GError **error);
 

@@ -26,7 +26,8 @@ static bool walk(const char *root, visitor *visit, GError **error)
     walking.error = error;
     walking.bytes = 0;
     int result = nftw(root, visit, OPEN_FOLDERS, FTW_PHYS | FTW_DEPTH);
-    return result < 0 ? fail_errno(error, "read", root) : result == 0;
+    if (result < 0) return fail_errno(error, "read", root);
+    return result == 0;
 }
 
 static int failed(const char *what, const char *path)
@@ -48,13 +49,14 @@ static int sanitize_one(const char *path, const struct stat *status, int kind, s
     if (kind == FTW_SL) {
         g_autofree char *target = g_file_read_link(path, walking.error);
         if (target == NULL) return 1;
-        bool inside = artifact_link_stays_inside(target, (unsigned)place->level - 1);
-        return inside ? 0 : refuse(path, "is a link that points outside the artifact directory");
+        if (artifact_link_stays_inside(target, (unsigned)place->level - 1)) return 0;
+        return refuse(path, "is a link that points outside the artifact directory");
     }
     if (kind != FTW_DP && !S_ISREG(status->st_mode)) return refuse(path, "is a special file");
     mode_t mode = kind == FTW_DP || (status->st_mode & 0111) != 0 ? 0755 : 0644;
-    bool good = (status->st_mode & 07777) == mode || chmod(path, mode) == 0;
-    return good ? 0 : failed("set the mode of", path);
+    if ((status->st_mode & 07777) == mode) return 0;
+    if (chmod(path, mode) != 0) return failed("set the mode of", path);
+    return 0;
 }
 
 bool tree_sanitize(const char *root, GError **error)

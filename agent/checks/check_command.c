@@ -1,7 +1,8 @@
 #include "agent/checks/check_command.h"
-#include "agent/decide/last_words.h"
+#include "agent/decide/error_line.h"
 #include "agent/start/command_spawn.h"
 #include "lib/base/deadline.h"
+#include "lib/base/exit_text.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
@@ -31,7 +32,7 @@ struct check_command {
     uint64_t limit_ms, end_ms;
     bool over;
     char *program, *cgroup; /* the command's own cgroup; NULL: no cgroups */
-    struct last_words words;
+    struct error_line words;
     void (*done)(bool good, const char *why, void *data);
     void *data;
 };
@@ -76,7 +77,7 @@ static bool read_output(struct check_command *command)
 {
     static char buffer[65536];
     ssize_t size = read(command->output_fd, buffer, sizeof buffer);
-    if (size > 0) last_words_add(&command->words, buffer, (size_t)size);
+    if (size > 0) error_line_add(&command->words, buffer, (size_t)size);
     if (size == 0) uv_poll_stop(&command->output);
     return size > 0;
 }
@@ -90,7 +91,7 @@ static void on_output(uv_poll_t *poll, int failed, int events)
 
 static void finish(struct check_command *command, bool good, const char *how)
 {
-    g_autofree char *words = last_words_line(&command->words);
+    g_autofree char *words = error_line_text(&command->words);
     g_autofree char *why = g_strdup_printf("command '%.64s' %s%s%s", command->program, how,
                                            words != NULL ? ": " : "", words != NULL ? words : "");
     close_handles(command);
@@ -103,11 +104,10 @@ static void report_exit(struct check_command *command, int status)
     bool late = command->stage == KILLED;
     if (late) {
         how = g_strdup_printf("timed out after %" G_GUINT64_FORMAT " ms", command->limit_ms);
-    } else if (WIFSIGNALED(status)) {
-        const char *name = signal_to_name(WTERMSIG(status));
-        how = g_strdup_printf("was killed by signal %s", name != NULL ? name : "(unknown)");
     } else {
-        how = g_strdup_printf("exited with code %d", WEXITSTATUS(status));
+        int signal = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
+        how =
+            g_strdup(exit_text(WEXITSTATUS(status), signal, signal_to_name(signal)).after_subject);
     }
     finish(command, !late && WIFEXITED(status) && WEXITSTATUS(status) == 0, how);
 }
@@ -127,7 +127,8 @@ static void on_ended(uv_poll_t *poll, int failed, int events)
     command_kill_cgroup(command->cgroup);
     /* If it is not empty yet, the next check or the child's end removes it. */
     if (command->cgroup != NULL) rmdir(command->cgroup);
-    for (unsigned i = 0; i < READS_MAX && read_output(command); i++) {}
+    for (unsigned i = 0; i < READS_MAX; i++)
+        if (!read_output(command)) break;
     report_exit(command, status);
 }
 
@@ -178,7 +179,7 @@ static bool watch(struct check_command *command, uv_poll_t *poll, int fd, uv_pol
     return true;
 }
 
-static bool start(struct check_command *command, const struct launch_order *order)
+static bool start(struct check_command *command, const struct launch_request *request)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) {
@@ -189,7 +190,7 @@ static bool start(struct check_command *command, const struct launch_order *orde
     const int standard[] = {-1, ends[1], ends[1]};
     pid_t pid = -1;
     if (watch(command, &command->output, ends[0], on_output))
-        pid = command_spawn(order, command->cgroup, standard, G_N_ELEMENTS(standard));
+        pid = command_spawn(request, command->cgroup, standard, G_N_ELEMENTS(standard));
     if (pid < 0) command->start_errno = errno;
     close(ends[1]);
     if (pid < 0) return false;
@@ -202,7 +203,7 @@ static bool start(struct check_command *command, const struct launch_order *orde
     return false;
 }
 
-struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_order *order,
+struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_request *request,
                                           const char *program, const char *cgroup,
                                           uint64_t limit_ms,
                                           void (*done)(bool good, const char *why, void *data),
@@ -218,7 +219,7 @@ struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_o
     uv_timer_init(loop, &command->limit);
     command->limit.data = command;
     command->open_handles = 1;
-    bool started = start(command, order);
+    bool started = start(command, request);
     uv_update_time(loop);
     command->end_ms = uv_now(loop) + limit_ms;
     uv_timer_start(&command->limit, started ? on_limit : on_not_run, started ? limit_ms : 0, 0);

@@ -9,11 +9,11 @@
 #include <uv.h>
 
 struct check_command;
-/* `order` is borrowed for the call. `program` is the command's name in `why`. `cgroup` is the
- * directory of the child's cgroup; on a node without cgroups it is NULL, and `order` must start a
+/* `request` is borrowed for the call. `program` is the command's name in `why`. `cgroup` is the
+ * directory of the child's cgroup; on a node without cgroups it is NULL, and `request` must start a
  * runner. `done` is called once, from the loop, at the latest shortly after `limit_ms`. `why` is ""
  * after exit code 0, and otherwise ends with the command's last line of output. */
-struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_order *order,
+struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_request *request,
                                           const char *program, const char *cgroup,
                                           uint64_t limit_ms,
                                           void (*done)(bool good, const char *why, void *data),

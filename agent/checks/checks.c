@@ -3,9 +3,9 @@
 #include "agent/checks/notify_socket.h"
 #include "agent/checks/probe.h"
 #include "agent/decide/check_policy.h"
+#include "agent/decide/manager/manager_child.h"
 #include "agent/decide/secret_mask.h"
-#include "agent/decide/supervisor/supervisor_child.h"
-#include "agent/start/command_order.h"
+#include "agent/start/command_launch.h"
 #include "agent/warden/kernel/process_tag.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
@@ -38,7 +38,6 @@ struct child_checks {
     struct port_owners *owners;
     char *address; /* the node's own */
     char *cgroup;  /* NULL: there are none */
-    const char *fenced_prefix;
 };
 
 /* One process of a child. */
@@ -50,9 +49,9 @@ struct subject {
     struct notify *notify;
     struct probe *probe;
     struct check_command *command;
-    struct command_order *order; /* NULL: no command was run yet */
-    bool order_is_old;           /* its spec may have another command now */
-    bool owns_port;              /* the child itself is known to listen there */
+    struct command_launch *launch_request; /* NULL: no command was run yet */
+    bool request_is_old;                   /* its spec may have another command now */
+    bool owns_port;                        /* the child itself is known to listen there */
     struct process_owner process_owner;
 };
 
@@ -81,17 +80,18 @@ static void arm_timer(struct child_checks *checks)
     deadline_set(&checks->timer, next != NULL ? next->deadline_ms : UINT64_MAX);
 }
 
-static void forget_order(struct subject *subject)
+static void forget_request(struct subject *subject)
 {
-    command_order_free(g_steal_pointer(&subject->order));
-    subject->order_is_old = false;
+    command_launch_free(g_steal_pointer(&subject->launch_request));
+    subject->request_is_old = false;
 }
 
 static void cancel_probe(struct subject *subject)
 {
     probe_cancel(g_steal_pointer(&subject->probe));
     check_command_cancel(g_steal_pointer(&subject->command));
-    if (subject->order != NULL && command_order_get(subject->order) == NULL) forget_order(subject);
+    if (subject->launch_request != NULL && command_launch_get(subject->launch_request) == NULL)
+        forget_request(subject);
 }
 
 static void subject_free(void *data)
@@ -99,7 +99,7 @@ static void subject_free(void *data)
     struct subject *subject = data;
     set_deadline(subject, UINT64_MAX);
     cancel_probe(subject);
-    forget_order(subject);
+    forget_request(subject);
     notify_close(subject->notify);
     g_free(subject);
 }
@@ -117,7 +117,7 @@ static struct subject *find_again(struct child_checks *checks,
 }
 
 static void feed(struct child_checks *checks, const struct warden_identity *identity,
-                 struct supervisor_event event)
+                 struct manager_event event)
 {
     event.name = identity->name;
     event.epoch = identity->epoch;
@@ -138,43 +138,43 @@ static void carry_out(struct subject *subject, const struct check_decision *deci
     case CHECK_PROBE: begin_probe(subject); break;
     case CHECK_ADVANCED:
         subject->owns_port = false; /* the health check may use another port */
-        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_AWAITS_HEALTH});
+        feed(checks, &identity, (struct manager_event){.kind = EVENT_AWAITS_HEALTH});
         child_checks_update(checks, identity.name);
         break;
     case CHECK_CONFIRMED:
-        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_CHECKED});
+        feed(checks, &identity, (struct manager_event){.kind = EVENT_CHECKED});
         break;
     case CHECK_PASSED:
         g_message("ready name=%s epoch=%" PRIu64 " incarnation=%u", identity.name, identity.epoch,
                   identity.incarnation);
-        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_READY});
+        feed(checks, &identity, (struct manager_event){.kind = EVENT_READY});
         break;
     case CHECK_FAILED:
         g_warning("check failed name=%s epoch=%" PRIu64 " incarnation=%u reason=%s", identity.name,
                   identity.epoch, identity.incarnation, decision->reason);
         cancel_probe(subject);
         feed(checks, &identity,
-             (struct supervisor_event){
+             (struct manager_event){
                  .kind = EVENT_UNHEALTHY,
                  .failure = start_failure_of(decision->failure, true, "%s", decision->reason),
              });
         break;
     case CHECK_UNREADY:
         feed(checks, &identity,
-             (struct supervisor_event){.kind = EVENT_UNREADY, .text = decision->reason});
+             (struct manager_event){.kind = EVENT_UNREADY, .text = decision->reason});
         break;
     case CHECK_MARKED:
         g_warning("unready name=%s reason=%s", identity.name, decision->reason);
         feed(checks, &identity,
-             (struct supervisor_event){.kind = EVENT_HEALTH, .text = decision->reason});
+             (struct manager_event){.kind = EVENT_HEALTH, .text = decision->reason});
         break;
     case CHECK_RECOVERED:
         g_message("ready again name=%s", identity.name);
-        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_HEALTH});
+        feed(checks, &identity, (struct manager_event){.kind = EVENT_HEALTH});
         break;
     case CHECK_REPORT:
         g_strlcpy(text, subject->policy.reported, sizeof text);
-        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_STATUS_TEXT, .text = text});
+        feed(checks, &identity, (struct manager_event){.kind = EVENT_STATUS_TEXT, .text = text});
         break;
     }
 }
@@ -232,17 +232,16 @@ static void on_notification(const struct notify_message *message, void *data)
     struct child_checks *checks = subject->checks;
     struct warden_identity identity = subject->identity;
     if (message->reloading)
-        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_RELOAD_ANNOUNCED});
+        feed(checks, &identity, (struct manager_event){.kind = EVENT_RELOAD_ANNOUNCED});
     if (message->stopping)
-        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_STOP_ANNOUNCED});
+        feed(checks, &identity, (struct manager_event){.kind = EVENT_STOP_ANNOUNCED});
     if (message->ready)
-        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_READY_ANNOUNCED});
+        feed(checks, &identity, (struct manager_event){.kind = EVENT_READY_ANNOUNCED});
     subject = find_again(checks, &identity);
     if (subject == NULL) return;
     if (message->extend_ms > 0 && subject->policy.phase == CHECK_QUIET) {
         feed(checks, &identity,
-             (struct supervisor_event){.kind = EVENT_EXTEND,
-                                       .limit_ms = (int64_t)message->extend_ms});
+             (struct manager_event){.kind = EVENT_EXTEND, .limit_ms = (int64_t)message->extend_ms});
     }
     struct notify_message shown = *message;
     /* Within a reload, READY=1 undoes STOPPING=1. */
@@ -262,11 +261,10 @@ static void on_report(const Brood__RunnerReport *report, void *data)
     struct warden_identity identity = subject->identity;
     message_autofree Brood__RunnerReport *shown = message_copy(&report->base);
     mask_secrets(subject, shown->reason);
-    mask_secrets(subject, shown->reload_trouble);
-    mask_secrets(subject, shown->hook_trouble);
-    mask_secrets(subject, shown->left);
-    feed(subject->checks, &identity,
-         (struct supervisor_event){.kind = EVENT_RUNNER, .report = shown});
+    mask_secrets(subject, shown->reload_error);
+    mask_secrets(subject, shown->hook_error);
+    mask_secrets(subject, shown->leftover_processes);
+    feed(subject->checks, &identity, (struct manager_event){.kind = EVENT_RUNNER, .report = shown});
 }
 
 static void on_deadline(void *data)
@@ -291,12 +289,12 @@ static void on_deadline(void *data)
 /* ---------------------------------------------------------------- probes */
 
 static struct process_owner process_owner_of(const struct subject *subject,
-                                             const struct supervisor_watched *watched)
+                                             const struct manager_watched *watched)
 {
     const Brood__ChildSpec *spec = watched->assignment->spec;
     return (struct process_owner){
         .cgroup = subject->checks->cgroup,
-        .prefix = spec_ends_with_lease(spec) ? subject->checks->fenced_prefix : "",
+        .ends_with_lease = spec_ends_with_lease(spec),
         .name = subject->identity.name,
         .epoch = subject->identity.epoch,
         .incarnation = subject->identity.incarnation,
@@ -304,7 +302,7 @@ static struct process_owner process_owner_of(const struct subject *subject,
     };
 }
 
-static uint32_t port_of(const struct supervisor_watched *watched, const char *port)
+static uint32_t port_of(const struct manager_watched *watched, const char *port)
 {
     for (size_t i = 0; port != NULL && i < watched->status->n_ports; i++)
         if (strcmp(watched->status->ports[i]->key, port) == 0)
@@ -313,7 +311,7 @@ static uint32_t port_of(const struct supervisor_watched *watched, const char *po
 }
 
 /* A check may name a declared port by its number. */
-static enum probe_scope scope_of(const struct supervisor_watched *watched, uint32_t number)
+static enum probe_scope scope_of(const struct manager_watched *watched, uint32_t number)
 {
     enum probe_scope scope = PROBE_UNDECLARED;
     for (size_t i = 0; i < watched->status->n_ports; i++) {
@@ -325,29 +323,30 @@ static enum probe_scope scope_of(const struct supervisor_watched *watched, uint3
     return scope;
 }
 
-static void run_command(const struct launch_order *order, const char *failure, void *data)
+static void run_command(const struct launch_request *launch_request, const char *failure,
+                        void *data)
 {
     struct subject *subject = data;
-    if (order == NULL) {
+    if (launch_request == NULL) {
         g_autofree char *why = g_strdup(failure);
-        forget_order(subject); /* the next check tries again */
+        forget_request(subject); /* the next check tries again */
         on_probe_done(false, why, subject);
         return;
     }
     g_autofree char *cgroup = process_owner_cgroup(&subject->process_owner);
-    struct launch_order tagged = *order;
+    struct launch_request tagged = *launch_request;
     tagged.tag = process_tag_get(subject->process_owner.pid);
-    subject->command =
-        check_command_begin(subject->checks->loop, &tagged, command_order_program(subject->order),
-                            cgroup, subject->policy.probe_limit_ms, on_probe_done, subject);
+    subject->command = check_command_begin(subject->checks->loop, &tagged,
+                                           command_launch_program(subject->launch_request), cgroup,
+                                           subject->policy.probe_limit_ms, on_probe_done, subject);
 }
 
-static void begin_command(struct subject *subject, const struct supervisor_watched *watched,
+static void begin_command(struct subject *subject, const struct manager_watched *watched,
                           char **command, size_t count)
 {
     struct child_checks *checks = subject->checks;
-    if (subject->order_is_old) forget_order(subject);
-    if (subject->order == NULL) {
+    if (subject->request_is_old) forget_request(subject);
+    if (subject->launch_request == NULL) {
         struct command_request request = {
             .assignment = watched->assignment,
             .status = watched->status,
@@ -355,17 +354,17 @@ static void begin_command(struct subject *subject, const struct supervisor_watch
             .count = count,
             .weak = checks->cgroup == NULL,
         };
-        subject->order = command_order_begin(checks->loop, checks->launch, checks->accounts,
-                                             &request, run_command, subject);
+        subject->launch_request = command_launch_begin(
+            checks->loop, checks->launch, checks->accounts, &request, run_command, subject);
     } else {
-        run_command(command_order_get(subject->order), NULL, subject);
+        run_command(command_launch_get(subject->launch_request), NULL, subject);
     }
 }
 
 static void begin_probe(struct subject *subject)
 {
     struct child_checks *checks = subject->checks;
-    struct supervisor_watched watched =
+    struct manager_watched watched =
         checks->hooks.watched(subject->identity.name, checks->hooks.data);
     if (watched.watch == WATCH_NOTHING || watched.incarnation != subject->identity.incarnation)
         return;
@@ -401,7 +400,7 @@ static void begin_probe(struct subject *subject)
 /* ---------------------------------------------------------------- adding and removing processes */
 
 static struct subject *add_subject(struct child_checks *checks, const char *name,
-                                   const struct supervisor_watched *watched)
+                                   const struct manager_watched *watched)
 {
     struct subject *subject = g_new0(struct subject, 1);
     subject->checks = checks;
@@ -415,7 +414,7 @@ static struct subject *add_subject(struct child_checks *checks, const char *name
     return subject;
 }
 
-static void enter_phase(struct subject *subject, const struct supervisor_watched *watched)
+static void enter_phase(struct subject *subject, const struct manager_watched *watched)
 {
     struct check *policy = &subject->policy;
     const Brood__ChildSpec *spec = watched->assignment->spec;
@@ -436,7 +435,7 @@ static void enter_phase(struct subject *subject, const struct supervisor_watched
 
 void child_checks_update(struct child_checks *checks, const char *name)
 {
-    struct supervisor_watched watched = checks->hooks.watched(name, checks->hooks.data);
+    struct manager_watched watched = checks->hooks.watched(name, checks->hooks.data);
     struct subject *subject = g_hash_table_lookup(checks->subjects, name);
     bool same = subject != NULL && subject->identity.epoch == watched.epoch &&
                 subject->identity.incarnation == watched.incarnation;
@@ -452,7 +451,7 @@ void child_checks_update(struct child_checks *checks, const char *name)
         if (watched.watch == WATCH_QUIETLY || watched.watch == WATCH_RELOADING ||
             subject->policy.next_ms != UINT64_MAX)
             cancel_probe(subject);
-        subject->order_is_old = true;
+        subject->request_is_old = true;
         set_deadline(subject, check_deadline_ms(&subject->policy));
     }
     arm_timer(checks);
@@ -462,7 +461,7 @@ void child_checks_attach(struct child_checks *checks, const struct warden_identi
                          int socket)
 {
     struct subject *subject = find_again(checks, identity);
-    struct supervisor_watched watched = checks->hooks.watched(identity->name, checks->hooks.data);
+    struct manager_watched watched = checks->hooks.watched(identity->name, checks->hooks.data);
     if (subject == NULL || subject->notify != NULL || watched.watch == WATCH_NOTHING) {
         close(socket);
         return;
@@ -477,7 +476,7 @@ void child_checks_drain(struct child_checks *checks, const struct warden_identit
 {
     struct subject *subject = find_again(checks, identity);
     if (subject == NULL || subject->notify == NULL) return;
-    struct supervisor_watched watched = checks->hooks.watched(identity->name, checks->hooks.data);
+    struct manager_watched watched = checks->hooks.watched(identity->name, checks->hooks.data);
     bool has_runner = watched.status != NULL && watched.status->runner != NULL;
     if (has_runner || watched.watch == WATCH_READINESS) notify_drain(subject->notify);
 }
@@ -491,10 +490,8 @@ void child_checks_set_address(struct child_checks *checks, const char *address)
     g_strfreev(resolver_peek(checks->address).addresses); /* the first check needs the result */
 }
 
-void child_checks_set_cgroup(struct child_checks *checks, const char *path,
-                             const char *fenced_prefix)
+void child_checks_set_cgroup(struct child_checks *checks, const char *path)
 {
-    checks->fenced_prefix = fenced_prefix;
     g_free(checks->cgroup);
     checks->cgroup = g_strdup(path);
 }

@@ -3,15 +3,15 @@
 #ifndef BROOD_AGENT_CHECKS_CHECKS_H
 #define BROOD_AGENT_CHECKS_CHECKS_H
 
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 #include "agent/start/launch.h"
 #include <uv.h>
 
 struct child_checks_hooks {
     void *data;
-    struct supervisor_watched (*watched)(const char *name, void *data);
+    struct manager_watched (*watched)(const char *name, void *data);
     /* Receives the results of checks. Called from the loop or from child_checks_drain. */
-    void (*feed)(const struct supervisor_event *event, void *data);
+    void (*feed)(const struct manager_event *event, void *data);
 };
 
 struct child_checks;
@@ -23,10 +23,8 @@ void child_checks_close(struct child_checks *checks);
 
 /* The address at which others reach the node's children. */
 void child_checks_set_address(struct child_checks *checks, const char *address);
-/* Sets the parent directory of the children's cgroups; NULL if there are no cgroups.
- * `fenced_prefix` is the static result of warden_fenced_prefix. */
-void child_checks_set_cgroup(struct child_checks *checks, const char *path,
-                             const char *fenced_prefix);
+/* Sets the parent directory of the children's cgroups; NULL if there are no cgroups. */
+void child_checks_set_cgroup(struct child_checks *checks, const char *path);
 /* Carries out EFFECT_CHECK: the checks that apply to this child have changed. */
 void child_checks_update(struct child_checks *checks, const char *name);
 /* Takes ownership of a process's NOTIFY_SOCKET. */

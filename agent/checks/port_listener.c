@@ -1,4 +1,5 @@
 #include "agent/checks/port_listener.h"
+#include "lib/base/proc/proc.h"
 #include <errno.h>
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
@@ -6,7 +7,6 @@
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -160,25 +160,24 @@ static bool has_inode(const GArray *inodes, unsigned long inode)
     return false;
 }
 
+struct socket_search {
+    const GArray *inodes;
+    bool found;
+};
+
+static bool compare_descriptor(unsigned long inode, void *data)
+{
+    struct socket_search *search = data;
+    search->found = inode != 0 && has_inode(search->inodes, inode);
+    return !search->found;
+}
+
 static enum listener search_descriptors(pid_t pid, const GArray *inodes)
 {
-    g_autofree char *path = g_strdup_printf("/proc/%d/fd", (int)pid);
-    errno = 0;
-    g_autoptr(GDir) descriptors = g_dir_open(path, 0, NULL);
-    const char *descriptor;
-    if (descriptors == NULL) return errno == ENOENT ? LISTENER_FOREIGN : LISTENER_UNKNOWN;
-    while ((descriptor = g_dir_read_name(descriptors)) != NULL) {
-        char target[64];
-        unsigned long inode;
-        g_autofree char *link = g_build_filename(path, descriptor, NULL);
-        ssize_t size = readlink(link, target, sizeof target - 1);
-        if (size < 0 && errno == EACCES) return LISTENER_UNKNOWN;
-        if (size <= 0) continue;
-        target[size] = '\0';
-        if (sscanf(target, "socket:[%lu]", &inode) == 1 && has_inode(inodes, inode))
-            return LISTENER_OWN;
-    }
-    return LISTENER_FOREIGN;
+    struct socket_search search = {.inodes = inodes};
+    int error = proc_each_descriptor(pid, compare_descriptor, &search);
+    if (search.found) return LISTENER_OWN;
+    return error == 0 || error == ENOENT ? LISTENER_FOREIGN : LISTENER_UNKNOWN;
 }
 
 static enum listener search_processes(const GArray *pids, const GArray *inodes)

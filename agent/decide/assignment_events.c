@@ -3,7 +3,7 @@
 
 void assignment_events_open(struct assignment_events *batch)
 {
-    batch->events = g_array_new(FALSE, FALSE, sizeof(struct supervisor_event));
+    batch->events = g_array_new(FALSE, FALSE, sizeof(struct manager_event));
     batch->names = g_ptr_array_new_with_free_func(g_free);
 }
 
@@ -15,9 +15,9 @@ void assignment_events_close(struct assignment_events *batch)
 
 static void add_disown(struct assignment_events *batch, const char *name, uint64_t epoch)
 {
-    char *copy = g_strdup(name); /* the supervisor frees its copy with the child */
+    char *copy = g_strdup(name); /* the manager frees its copy with the child */
     g_ptr_array_add(batch->names, copy);
-    struct supervisor_event event = {.kind = EVENT_DISOWN, .name = copy, .epoch = epoch};
+    struct manager_event event = {.kind = EVENT_DISOWN, .name = copy, .epoch = epoch};
     g_array_append_val(batch->events, event);
 }
 
@@ -26,15 +26,14 @@ static bool is_usable(const Brood__Assignment *assignment)
     return assignment->spec != NULL && assignment->spec->name != NULL;
 }
 
-static void disown_what_is_missing(struct assignment_events *batch,
-                                   const struct supervisor *supervisor,
+static void disown_what_is_missing(struct assignment_events *batch, const struct manager *manager,
                                    const Brood__Assignments *response)
 {
     g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
     EACH_REPEATED (Brood__Assignment, assignment, response, assignments) {
         if (is_usable(assignment)) g_hash_table_insert(wanted, assignment->spec->name, assignment);
     }
-    EACH_LOCAL_CHILD (view, supervisor) {
+    EACH_LOCAL_CHILD (view, manager) {
         const Brood__Assignment *assignment = g_hash_table_lookup(wanted, view->name);
         /* For a child that is already being killed, only its queued next epoch matters. */
         uint64_t epoch = view->disowned ? view->next_epoch : view->epoch;
@@ -49,7 +48,7 @@ static void add_wanted(struct assignment_events *batch, const Brood__Assignments
 {
     EACH_REPEATED (const Brood__Assignment, assignment, response, assignments) {
         if (!is_usable(assignment) || assignment->want != want) continue;
-        struct supervisor_event event = {
+        struct manager_event event = {
             .kind = EVENT_WANT,
             .name = assignment->spec->name,
             .epoch = assignment->epoch,
@@ -60,10 +59,10 @@ static void add_wanted(struct assignment_events *batch, const Brood__Assignments
 }
 
 void assignment_events_from_assignments(struct assignment_events *batch,
-                                        const struct supervisor *supervisor,
+                                        const struct manager *manager,
                                         const Brood__Assignments *response, bool whole)
 {
-    if (whole) disown_what_is_missing(batch, supervisor, response);
+    if (whole) disown_what_is_missing(batch, manager, response);
     add_wanted(batch, response, BROOD__ASSIGNMENT__WANT__DOWN);
     add_wanted(batch, response, BROOD__ASSIGNMENT__WANT__UP);
 }
@@ -72,9 +71,9 @@ void assignment_events_from_registration(struct assignment_events *batch,
                                          const Brood__AgentRegistered *response)
 {
     for (size_t i = 0; i < response->n_conflict; i++) {
-        struct supervisor_event event = {.kind = EVENT_CONFLICT,
-                                         .name = response->conflict[i]->name,
-                                         .epoch = response->conflict[i]->epoch};
+        struct manager_event event = {.kind = EVENT_CONFLICT,
+                                      .name = response->conflict[i]->name,
+                                      .epoch = response->conflict[i]->epoch};
         if (event.name != NULL) g_array_append_val(batch->events, event);
     }
     for (size_t i = 0; i < response->n_kill; i++)

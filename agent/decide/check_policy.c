@@ -168,7 +168,7 @@ void check_request(struct check *check, uint64_t index, uint64_t now_ms)
     check->next_ms = now_ms;
 }
 
-/* ---------------------------------------------------------------- judgements */
+/* ---------------------------------------------------------------- evaluations */
 
 /* The current check of the readiness phase has passed. */
 static struct check_decision pass(struct check *check)
@@ -195,7 +195,7 @@ static struct check_decision fail(struct check *check, Brood__ChildStatus__Failu
 }
 
 /* The caller adds the reason. A process that is only marked continues to be probed. */
-static struct check_decision judge_unhealthy(struct check *check)
+static struct check_decision evaluate_unhealthy(struct check *check)
 {
     if (!check->marks_unready || check->stopping)
         return fail(check, BROOD__CHILD_STATUS__FAILURE__HEALTH);
@@ -235,7 +235,7 @@ static struct check_decision fail_start(struct check *check)
 
 static struct check_decision fail_health(struct check *check)
 {
-    struct check_decision decision = judge_unhealthy(check);
+    struct check_decision decision = evaluate_unhealthy(check);
     if (check->failed > 1) {
         g_snprintf(decision.reason, sizeof decision.reason,
                    "health check failed %u times in a row; last error: %s", check->failed,
@@ -248,7 +248,7 @@ static struct check_decision fail_health(struct check *check)
 
 static struct check_decision fail_watchdog(struct check *check, bool triggered)
 {
-    struct check_decision decision = judge_unhealthy(check);
+    struct check_decision decision = evaluate_unhealthy(check);
     if (triggered) {
         g_strlcpy(decision.reason, "the child reported a failure with WATCHDOG=trigger",
                   sizeof decision.reason);
@@ -286,7 +286,8 @@ struct check_decision check_due(struct check *check, uint64_t now_ms)
         if (check->phase == CHECK_READINESS && check->marks_unready) return fail_start(check);
         bool is_watchdog = check->phase == CHECK_HEALTH ||
                            (check->ready_has_passed && check->means == CHECK_NOTIFY);
-        return is_watchdog ? fail_watchdog(check, false) : fail_start(check);
+        if (is_watchdog) return fail_watchdog(check, false);
+        return fail_start(check);
     }
     if (check->next_ms <= now_ms) {
         check->next_ms = NEVER;
@@ -329,7 +330,7 @@ struct check_decision check_probe_done(struct check *check, bool good, const cha
     return good ? unmark(check) : nothing;
 }
 
-static void note_text(struct check *check, const char *text, uint64_t now_ms)
+static void record_text(struct check *check, const char *text, uint64_t now_ms)
 {
     g_strlcpy(check->text, text, sizeof check->text);
     const uint64_t burst_ms = (uint64_t)(CHECK_TEXT_BURST - 1) * CHECK_TEXT_STEP_MS;
@@ -341,7 +342,7 @@ static void note_text(struct check *check, const char *text, uint64_t now_ms)
 struct check_decision check_notified(struct check *check, const struct notify_message *message,
                                      uint64_t now_ms)
 {
-    if (message->has_text) note_text(check, message->text, now_ms);
+    if (message->has_text) record_text(check, message->text, now_ms);
     if (check->phase == CHECK_QUIET) return nothing;
     if (check->phase == CHECK_READINESS) {
         if (message->extend_ms > 0)

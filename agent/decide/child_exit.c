@@ -22,7 +22,7 @@ static bool main_has_succeeded(const Brood__ChildSpec *spec, const struct child_
 
 bool child_exit_is_unfinished(const Brood__ChildSpec *spec, const struct child_exit *exit)
 {
-    return spec->restart == BROOD__RESTART_POLICY__TEMPORARY && exit->left > 0 &&
+    return spec->restart == BROOD__RESTART_POLICY__TEMPORARY && exit->leftover_count > 0 &&
            main_has_succeeded(spec, exit);
 }
 

@@ -18,13 +18,13 @@ struct child_exit {
     int code;               /* of exit(); -1 when a signal ended it */
     int signal;             /* that ended it, or 0 */
     enum warden_oom oom;    /* was any of its processes killed for lack of memory? */
-    const char *last_words; /* of its stderr, borrowed; NULL: none */
+    const char *error_line; /* of its stderr, borrowed; NULL: none */
     const char *taken_port; /* after a short run: who holds its port; borrowed, or NULL */
     int sent_signal;        /* the stop signal that was sent, or 0 */
     bool late;              /* it did not end within limit_ms after that, and was killed */
     int64_t limit_ms;
-    unsigned left;          /* processes that outlived the main one */
-    const char *left_names; /* their names; if late, of those killed. Borrowed */
+    unsigned leftover_count;    /* processes that outlived the main one */
+    const char *leftover_names; /* their names; if late, of those killed. Borrowed */
 };
 
 /* Whether the main process of a job has succeeded, but its subprocesses had to be stopped. */

@@ -1,4 +1,5 @@
 #include "agent/decide/exit_reason.h"
+#include "lib/base/exit_text.h"
 #include "lib/model/spec/daemon_client.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
@@ -43,10 +44,7 @@ static bool is_own_doing(int signal)
 
 static char *how_it_ended(const struct child_exit *exit)
 {
-    if (exit->signal == 0) return g_strdup_printf("exited with code %d", exit->code);
-    const char *name = signal_to_name(exit->signal);
-    return name != NULL ? g_strdup_printf("killed by signal %s", name)
-                        : g_strdup_printf("killed by signal %d", exit->signal);
+    return g_strdup(exit_text(exit->code, exit->signal, signal_to_name(exit->signal)).text);
 }
 
 /* "Address already in use", "could not bind", "Failed listening on port 6379" */
@@ -79,24 +77,24 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
         *failure = BROOD__CHILD_STATUS__FAILURE__UNFINISHED;
         return g_strdup_printf("%s, but its subprocesses (%s) had not finished and were stopped; "
                                "the job must wait for them",
-                               how, exit->left_names);
+                               how, exit->leftover_names);
     }
     GString *text = g_string_new(how);
     if (child_exit_is_success(spec, exit)) return g_string_free(text, FALSE);
     if (exit->before_ready) g_string_append(text, " before it was ready");
     if (exit->taken_port != NULL) {
         g_string_append_printf(text, " (%s)", exit->taken_port);
-        if (is_about_a_port(exit->last_words)) *failure = BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN;
+        if (is_about_a_port(exit->error_line)) *failure = BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN;
     }
     if (exit->oom != WARDEN_OOM_NONE) {
         g_autofree char *why = out_of_memory(spec, exit->oom);
         g_string_append_printf(text, " (one of its processes was killed earlier: %s)", why);
     }
-    if (exit->last_words == NULL || exit->last_words[0] == '\0' || !is_own_doing(exit->signal))
+    if (exit->error_line == NULL || exit->error_line[0] == '\0' || !is_own_doing(exit->signal))
         return g_string_free(text, FALSE);
-    g_string_append_printf(text, ": %s", exit->last_words);
+    g_string_append_printf(text, ": %s", exit->error_line);
     /* This is how env and bash print a carriage return at the end of a name. */
-    if (strstr(exit->last_words, "\\r'") != NULL || strstr(exit->last_words, "\\r’") != NULL)
+    if (strstr(exit->error_line, "\\r'") != NULL || strstr(exit->error_line, "\\r’") != NULL)
         g_string_append(text, " (the script has Windows line endings)");
     return g_string_free(text, FALSE);
 }
@@ -116,8 +114,8 @@ char *stop_reason_of_kill(const Brood__ChildSpec *spec, const struct child_exit 
     if (!exit->late) return NULL;
     const char *name = signal_to_name(exit->sent_signal);
     g_autofree char *number = g_strdup_printf("signal %d", exit->sent_signal);
-    g_autofree char *who = exit->left > 0
-                               ? g_strdup_printf("its subprocesses (%s)", exit->left_names)
+    g_autofree char *who = exit->leftover_count > 0
+                               ? g_strdup_printf("its subprocesses (%s)", exit->leftover_names)
                                : g_strdup("the process");
     return g_strdup_printf("%s did not exit within %" G_GINT64_FORMAT
                            " ms after %s and had to be killed%s",
@@ -128,8 +126,8 @@ char *stop_reason_of_kill(const Brood__ChildSpec *spec, const struct child_exit 
 /* Only after exit code 0: a crash leaves processes behind by accident. */
 char *stop_reason_of_background(const struct child_exit *exit)
 {
-    if (exit->left == 0 || exit->code != 0) return NULL;
+    if (exit->leftover_count == 0 || exit->code != 0) return NULL;
     return g_strdup_printf("the main process exited and left background processes (%s), which were "
                            "stopped too; the program must stay in the foreground",
-                           exit->left_names);
+                           exit->leftover_names);
 }

@@ -1,20 +1,20 @@
 #include "agent/decide/lease.h"
 #include "agent/warden/protocol.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
 #include <glib.h>
 
 #define PINGS_MIN 5
 #define STALL_MAX_MS 1500 /* also the longest round trip at which a node can connect */
 
-void lease_set_terms(struct lease *lease, const Brood__LeaseTerms *terms)
+void lease_set_parameters(struct lease *lease, const Brood__LeaseParameters *parameters)
 {
     *lease = (struct lease){
-        .lease_ms = (uint64_t)terms->lease_ms,
-        .kill_budget_ms = (uint64_t)terms->kill_budget_ms,
-        .renew_ms = (uint64_t)terms->renew_ms,
-        .duration_ms = (uint64_t)lease_terms_duration_ms(terms),
-        .max_outage_ms = (uint64_t)terms->max_outage_ms,
+        .lease_ms = (uint64_t)parameters->lease_ms,
+        .kill_budget_ms = (uint64_t)parameters->kill_budget_ms,
+        .renew_ms = (uint64_t)parameters->renew_ms,
+        .duration_ms = (uint64_t)lease_parameters_duration_ms(parameters),
+        .max_outage_ms = (uint64_t)parameters->max_outage_ms,
     };
 }
 

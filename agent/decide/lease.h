@@ -10,7 +10,7 @@
 struct lease {
     uint64_t end_ms;     /* 0: there has been none */
     uint64_t granted_ms; /* when the last request that a leader granted was sent */
-    /* From the terms; 0 until there are some. */
+    /* From the parameters; 0 until there are some. */
     uint64_t lease_ms;       /* T */
     uint64_t kill_budget_ms; /* K */
     uint64_t renew_ms;       /* between two renewals */
@@ -19,9 +19,9 @@ struct lease {
     bool fence_suspended; /* children with the policy `auto` outlive the lease */
 };
 
-/* Applies the durations of new terms and drops the lease held under the previous terms. A grant
- * must follow immediately. This is the only way to shorten a lease. */
-void lease_set_terms(struct lease *lease, const Brood__LeaseTerms *terms);
+/* Applies the durations of new parameters and drops the lease held under the previous parameters. A
+ * grant must follow immediately. This is the only way to shorten a lease. */
+void lease_set_parameters(struct lease *lease, const Brood__LeaseParameters *parameters);
 /* A witness renews every T/20 even in a large cluster, so that it notices an outage before the
  * other nodes need it. */
 void lease_set_witness(struct lease *lease);

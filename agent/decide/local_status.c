@@ -12,7 +12,7 @@ static int64_t elapsed_ms(uint64_t from_ms, uint64_t to_ms)
 static Brood__LocalLease__State state_of(const struct local_status_input *input, uint64_t now_ms)
 {
     const struct lease *lease = input->lease;
-    if (input->terms == NULL) return STATE(NONE);
+    if (input->parameters == NULL) return STATE(NONE);
     if (now_ms >= lease->end_ms) return STATE(ENDED);
     return input->in_outage ? STATE(EXTENDED) : STATE(GRANTED);
 }
@@ -23,26 +23,26 @@ static Brood__LocalLease *describe_lease(const struct local_status_input *input,
     Brood__LocalLease *local = message_new(&brood__local_lease__descriptor);
     MESSAGE_SET(local, state, state_of(input, now_ms));
     MESSAGE_SET(local, remaining_ms, elapsed_ms(now_ms, lease->end_ms));
-    if (input->terms == NULL) return local;
+    if (input->parameters == NULL) return local;
     MESSAGE_SET(local, since_grant_ms, elapsed_ms(lease->granted_ms, now_ms));
     uint64_t limit_ms = local->state == STATE(ENDED) ? 0 : lease->granted_ms + lease->max_outage_ms;
     MESSAGE_SET(local, outage_remaining_ms, elapsed_ms(now_ms, limit_ms));
     MESSAGE_SET(local, witnesses_needed,
-                (uint32_t)witness_vouch_quorum(witness_set_size(input->terms->witnesses)));
+                (uint32_t)witness_vouch_quorum(witness_set_size(input->parameters->witnesses)));
     return local;
 }
 
 static void describe_witnesses(Brood__LocalStatus *status, const struct local_status_input *input,
                                uint64_t now_ms)
 {
-    uint32_t unreachable = vouches_unreachable(input->vouches, input->terms, now_ms);
-    status->n_witnesses = witness_set_size(input->terms->witnesses);
+    uint32_t unreachable = vouches_unreachable(input->vouches, input->parameters, now_ms);
+    status->n_witnesses = witness_set_size(input->parameters->witnesses);
     status->witnesses = g_new(Brood__LocalWitness *, status->n_witnesses);
     for (unsigned slot = 0; slot < status->n_witnesses; slot++) {
         const struct vouches_slot *known = &input->vouches->slots[slot];
         Brood__LocalWitness *witness = message_new(&brood__local_witness__descriptor);
-        witness->name = g_strdup(lease_terms_witness(input->terms, slot)->name);
-        witness->address = g_strdup(lease_terms_witness(input->terms, slot)->address);
+        witness->name = g_strdup(lease_parameters_witness(input->parameters, slot)->name);
+        witness->address = g_strdup(lease_parameters_witness(input->parameters, slot)->address);
         /* During an outage witnesses are queried often. An unresponsive witness must be visible
          * before the node is fenced. */
         bool is_silent = known->sent_ms > known->reached_ms + 2 * lease_overdue_ms(input->lease) &&
@@ -66,7 +66,7 @@ static Brood__LocalWatchdog *describe_watchdog(const struct warden_watchdog *wat
     return local;
 }
 
-static void add_child(const struct supervisor_child_view *view, GPtrArray *children)
+static void add_child(const struct manager_child_view *view, GPtrArray *children)
 {
     Brood__LocalChild child = BROOD__LOCAL_CHILD__INIT;
     if (view->disowned) {
@@ -90,8 +90,8 @@ Brood__LocalStatus *local_status_new(const struct local_status_input *input, uin
     status->node = g_strdup(input->node);
     status->lease = describe_lease(input, now_ms);
     status->watchdog = describe_watchdog(&input->watchdog);
-    if (input->terms != NULL) describe_witnesses(status, input, now_ms);
-    EACH_LOCAL_CHILD (view, input->supervisor)
+    if (input->parameters != NULL) describe_witnesses(status, input, now_ms);
+    EACH_LOCAL_CHILD (view, input->manager)
         add_child(view, children);
     status->children = (Brood__LocalChild **)g_ptr_array_steal(children, &status->n_children);
     return status;

@@ -3,16 +3,16 @@
 #ifndef BROOD_AGENT_DECIDE_LOCAL_STATUS_H
 #define BROOD_AGENT_DECIDE_LOCAL_STATUS_H
 
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 #include "agent/decide/vouches.h"
 #include "agent/warden/protocol.h"
 
 /* All borrowed. */
 struct local_status_input {
     const char *node;
-    const struct supervisor *supervisor;
+    const struct manager *manager;
     const struct lease *lease;
-    const Brood__LeaseTerms *terms; /* NULL: the node has had no lease */
+    const Brood__LeaseParameters *parameters; /* NULL: the node has had no lease */
     const struct vouches *vouches;
     bool in_outage;                  /* witnesses have made the last extension */
     struct warden_watchdog watchdog; /* all zero: the warden has not reported it */

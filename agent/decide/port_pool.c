@@ -93,7 +93,7 @@ unsigned port_pool_find(const struct port_pool *pool, const char *owner)
     return GPOINTER_TO_UINT(g_tree_lookup(pool->owners, owner));
 }
 
-static void release_owner(struct port_pool *pool, const char *owner)
+static void return_ports_of(struct port_pool *pool, const char *owner)
 {
     unsigned number = port_pool_find(pool, owner);
     if (number == 0) return;
@@ -105,17 +105,17 @@ static void release_owner(struct port_pool *pool, const char *owner)
 
 void port_pool_take(struct port_pool *pool, const char *owner, unsigned number)
 {
-    release_owner(pool, owner);
+    return_ports_of(pool, owner);
     if (number < pool->range.first || number > pool->range.last) return;
     pool->slots[number - pool->range.first].owners += 1;
     g_tree_insert(pool->owners, g_strdup(owner), GUINT_TO_POINTER(number));
 }
 
-void port_pool_release(struct port_pool *pool, const char *prefix)
+void port_pool_return(struct port_pool *pool, const char *prefix)
 {
     for (;;) {
         GTreeNode *node = g_tree_lower_bound(pool->owners, prefix);
         if (node == NULL || !g_str_has_prefix(g_tree_node_key(node), prefix)) return;
-        release_owner(pool, g_tree_node_key(node));
+        return_ports_of(pool, g_tree_node_key(node));
     }
 }

@@ -30,6 +30,6 @@ void port_pool_take(struct port_pool *pool, const char *owner, unsigned number);
 /* The port of `owner`, or 0. */
 unsigned port_pool_find(const struct port_pool *pool, const char *owner);
 /* Frees the ports of all owners that begin with `prefix`. */
-void port_pool_release(struct port_pool *pool, const char *prefix);
+void port_pool_return(struct port_pool *pool, const char *prefix);
 
 #endif

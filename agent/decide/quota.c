@@ -32,7 +32,7 @@ static void set_held(struct quota *quota, const char *client, unsigned amount)
     else g_hash_table_insert(quota->held, g_strdup(client), GUINT_TO_POINTER(amount));
 }
 
-bool quota_has_room(const struct quota *quota, const char *client)
+bool quota_has_capacity(const struct quota *quota, const char *client)
 {
     return threshold_allows(held_by(quota, client), quota->used, quota->capacity);
 }
@@ -43,7 +43,7 @@ void quota_acquire(struct quota *quota, const char *client, unsigned amount)
     quota->used += amount;
 }
 
-void quota_release(struct quota *quota, const char *client, unsigned amount)
+void quota_return(struct quota *quota, const char *client, unsigned amount)
 {
     unsigned held = held_by(quota, client);
     g_assert(held >= amount);

@@ -11,11 +11,11 @@ struct quota *quota_new(unsigned capacity);
 void quota_free(struct quota *quota);
 
 /* Whether the client may acquire more, in any amount. */
-bool quota_has_room(const struct quota *quota, const char *client);
+bool quota_has_capacity(const struct quota *quota, const char *client);
 /* Copies the name. */
 void quota_acquire(struct quota *quota, const char *client, unsigned amount);
 /* The client must hold at least `amount`. */
-void quota_release(struct quota *quota, const char *client, unsigned amount);
+void quota_return(struct quota *quota, const char *client, unsigned amount);
 /* Releases what all clients hold. */
 void quota_reset(struct quota *quota);
 

@@ -1,6 +1,6 @@
 /* state_writer.h — decides what happens to the stored state of one child during one epoch: what is
  * written, which calls are admitted, and when a process must be replaced. Pure;
- * agent/messages/states.c is its shell. See docs/decisions/0080-stored-state.md.
+ * agent/messages/states.c is its shell. See docs/design/workers.md#stored-state.
  *
  * The agent is the only writer of the state during an epoch, so it knows the committed state once
  * it has loaded it. At most one request is in flight. Changes that are made meanwhile are merged,

@@ -50,6 +50,6 @@ void user_report_fill(Brood__ChildStatus *report, const Brood__ChildSpec *spec,
     bool has_crashed = report->failure == BROOD__CHILD_STATUS__FAILURE__CRASH;
     name_user(&report->reason, is_suspect && has_crashed, user, spec, texts);
     name_user(&report->last_failure, is_suspect, user, spec, texts);
-    name_user(&report->reload_trouble, false, user, spec, texts);
-    name_user(&report->stop_trouble, false, user, spec, texts);
+    name_user(&report->reload_error, false, user, spec, texts);
+    name_user(&report->stop_error, false, user, spec, texts);
 }

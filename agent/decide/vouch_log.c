@@ -39,7 +39,8 @@ void vouch_log_expire(struct vouch_log *log, const struct lease *lease, uint64_t
 {
     for (size_t i = log->count; i-- > 0;) {
         if (is_recent(log->vouched_ms[i], lease, now_ms)) continue;
-        /* The straggler may hold earlier terms with a longer lease, so the vouch still counts. */
+        /* The straggler may hold earlier parameters with a longer lease, so the vouch still counts.
+         */
         log->any_ms = MAX(log->any_ms, log->vouched_ms[i]);
         log->count--;
         log->tags[i] = log->tags[log->count];

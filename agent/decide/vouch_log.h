@@ -9,7 +9,7 @@
 #define BROOD_AGENT_DECIDE_VOUCH_LOG_H
 
 #include "agent/decide/lease.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 
 /* A plain value. */
 struct vouch_log {

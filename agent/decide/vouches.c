@@ -4,14 +4,14 @@
 #define PROBE_LEASES 2
 #define UNREACHABLE_LEASES 3
 
-void vouches_change_terms(struct vouches *vouches, const Brood__LeaseTerms *former,
-                          const Brood__LeaseTerms *terms)
+void vouches_change_parameters(struct vouches *vouches, const Brood__LeaseParameters *former,
+                               const Brood__LeaseParameters *parameters)
 {
     struct vouches kept = {0};
     for (unsigned slot = 0; former != NULL && slot < WITNESS_SLOTS; slot++) {
-        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+        const Brood__Witness *witness = lease_parameters_witness(parameters, slot);
         for (unsigned old = 0; witness != NULL && old < WITNESS_SLOTS; old++) {
-            const Brood__Witness *before = lease_terms_witness(former, old);
+            const Brood__Witness *before = lease_parameters_witness(former, old);
             if (before != NULL && g_str_equal(before->key, witness->key) &&
                 g_str_equal(before->address, witness->address))
                 kept.slots[slot].reached_ms = vouches->slots[old].reached_ms;
@@ -40,7 +40,7 @@ struct vouches_due vouches_next(const struct vouches *vouches, unsigned slot,
     return (struct vouches_due){.at_ms = probe_ms, .is_probe = true};
 }
 
-void vouches_note_response(struct vouches *vouches, unsigned slot, uint64_t sent_ms, bool vouched)
+void vouches_record_response(struct vouches *vouches, unsigned slot, uint64_t sent_ms, bool vouched)
 {
     struct vouches_slot *known = &vouches->slots[slot];
     known->reached_ms = MAX(known->reached_ms, sent_ms);
@@ -59,22 +59,22 @@ static uint64_t set_quorum_ms(const struct vouches_slot *slots, size_t size)
     return best_ms;
 }
 
-uint64_t vouches_quorum_ms(const struct vouches *vouches, const Brood__LeaseTerms *terms)
+uint64_t vouches_quorum_ms(const struct vouches *vouches, const Brood__LeaseParameters *parameters)
 {
-    uint64_t current_ms = set_quorum_ms(vouches->slots, witness_set_size(terms->witnesses));
-    if (terms->next_witnesses == NULL) return current_ms;
+    uint64_t current_ms = set_quorum_ms(vouches->slots, witness_set_size(parameters->witnesses));
+    if (parameters->next_witnesses == NULL) return current_ms;
     return MIN(current_ms, set_quorum_ms(vouches->slots + LIMIT_WITNESSES,
-                                         witness_set_size(terms->next_witnesses)));
+                                         witness_set_size(parameters->next_witnesses)));
 }
 
-uint32_t vouches_unreachable(const struct vouches *vouches, const Brood__LeaseTerms *terms,
-                             uint64_t now_ms)
+uint32_t vouches_unreachable(const struct vouches *vouches,
+                             const Brood__LeaseParameters *parameters, uint64_t now_ms)
 {
     uint32_t unreachable = 0;
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
-        uint64_t until_ms =
-            after(vouches->slots[slot].reached_ms, UNREACHABLE_LEASES * (uint64_t)terms->lease_ms);
-        if (lease_terms_witness(terms, slot) != NULL && now_ms >= until_ms)
+        uint64_t until_ms = after(vouches->slots[slot].reached_ms,
+                                  UNREACHABLE_LEASES * (uint64_t)parameters->lease_ms);
+        if (lease_parameters_witness(parameters, slot) != NULL && now_ms >= until_ms)
             unreachable |= 1u << slot;
     }
     return unreachable;

@@ -7,10 +7,10 @@
 #define BROOD_AGENT_DECIDE_VOUCHES_H
 
 #include "agent/decide/lease.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 
-/* A plain value, indexed by the slots of the terms; all zero at first. Each time is that at which a
- * request was sent. */
+/* A plain value, indexed by the slots of the parameters; all zero at first. Each time is that at
+ * which a request was sent. */
 struct vouches {
     struct vouches_slot {
         uint64_t sent_ms;    /* the last request */
@@ -19,9 +19,9 @@ struct vouches {
     } slots[WITNESS_SLOTS];
 };
 
-/* Keeps what is known of the witnesses that are in both terms. `former` may be NULL. */
-void vouches_change_terms(struct vouches *vouches, const Brood__LeaseTerms *former,
-                          const Brood__LeaseTerms *terms);
+/* Keeps what is known of the witnesses that are in both parameters. `former` may be NULL. */
+void vouches_change_parameters(struct vouches *vouches, const Brood__LeaseParameters *former,
+                               const Brood__LeaseParameters *parameters);
 
 struct vouches_due {
     uint64_t at_ms; /* may have passed */
@@ -32,12 +32,13 @@ struct vouches_due vouches_next(const struct vouches *vouches, unsigned slot,
                                 const struct lease *lease, uint64_t now_ms);
 
 /* Records an authentic response to the request that was sent at `sent_ms`. */
-void vouches_note_response(struct vouches *vouches, unsigned slot, uint64_t sent_ms, bool vouched);
+void vouches_record_response(struct vouches *vouches, unsigned slot, uint64_t sent_ms,
+                             bool vouched);
 /* The time for lease_vouched: the latest such that V witnesses of the current set, and of the next
  * set if there is one, have vouched for a request that was sent then or later. 0: there is none. */
-uint64_t vouches_quorum_ms(const struct vouches *vouches, const Brood__LeaseTerms *terms);
+uint64_t vouches_quorum_ms(const struct vouches *vouches, const Brood__LeaseParameters *parameters);
 /* A bit for each slot whose witness has not responded for three leases, or not yet. */
-uint32_t vouches_unreachable(const struct vouches *vouches, const Brood__LeaseTerms *terms,
-                             uint64_t now_ms);
+uint32_t vouches_unreachable(const struct vouches *vouches,
+                             const Brood__LeaseParameters *parameters, uint64_t now_ms);
 
 #endif

@@ -289,7 +289,7 @@ static bool watch_sources(struct exec_process *process)
     return true;
 }
 
-static bool start(struct exec_process *process, const struct launch_order *order,
+static bool start(struct exec_process *process, const struct launch_request *request,
                   const struct winsize *terminal, int *given)
 {
     bool is_open;
@@ -298,7 +298,7 @@ static bool start(struct exec_process *process, const struct launch_order *order
     if (!is_open) return false;
     if (!open_pipe(&given[RUNNER_CONTROL_FD], &process->control)) return false;
     if (!duplicate(process->sources[INPUT].fd, &given[RUNNER_INPUT_FD])) return false;
-    pid_t pid = command_spawn(order, process->cgroup, given, RUNNER_ATTACHED_FDS);
+    pid_t pid = command_spawn(request, process->cgroup, given, RUNNER_ATTACHED_FDS);
     if (pid < 0) return false;
     process->pid = pid;
     process->sources[RUNNER].fd = (int)syscall(SYS_pidfd_open, pid, 0);
@@ -306,7 +306,7 @@ static bool start(struct exec_process *process, const struct launch_order *order
     return watch_sources(process);
 }
 
-struct exec_process *exec_process_open(uv_loop_t *loop, const struct launch_order *order,
+struct exec_process *exec_process_open(uv_loop_t *loop, const struct launch_request *request,
                                        const char *cgroup, const struct winsize *terminal,
                                        const struct exec_process_hooks *hooks)
 {
@@ -324,7 +324,7 @@ struct exec_process *exec_process_open(uv_loop_t *loop, const struct launch_orde
     process->open_handles = 1;
 
     int given[RUNNER_ATTACHED_FDS] = {-1, -1, -1, -1, -1};
-    bool started = start(process, order, terminal, given);
+    bool started = start(process, request, terminal, given);
     int error = errno;
     for (size_t i = 0; i < G_N_ELEMENTS(given); i++)
         close_descriptor(&given[i]);

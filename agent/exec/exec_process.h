@@ -22,10 +22,10 @@ struct exec_process_hooks {
 };
 
 struct exec_process;
-/* Starts an order from runner_order_of_attached. `cgroup` is the directory of the child's cgroup,
- * or NULL. With a `terminal` size the command gets a terminal instead of pipes. Keeps no pointer to
- * the arguments. Returns NULL with errno. */
-struct exec_process *exec_process_open(uv_loop_t *loop, const struct launch_order *order,
+/* Starts a request from runner_request_of_attached. `cgroup` is the directory of the child's
+ * cgroup, or NULL. With a `terminal` size the command gets a terminal instead of pipes. Keeps no
+ * pointer to the arguments. Returns NULL with errno. */
+struct exec_process *exec_process_open(uv_loop_t *loop, const struct launch_request *request,
                                        const char *cgroup, const struct winsize *terminal,
                                        const struct exec_process_hooks *hooks);
 /* Kills what is still running. No hook is called any more, and the loop frees it. Accepts NULL. */

@@ -1,8 +1,8 @@
 #include "agent/exec/exec_session.h"
-#include "agent/decide/supervisor/supervisor_child.h"
+#include "agent/decide/manager/manager_child.h"
 #include "agent/exec/exec_process.h"
 #include "agent/process_owner.h"
-#include "agent/start/command_order.h"
+#include "agent/start/command_launch.h"
 #include "agent/warden/kernel/process_tag.h"
 #include "lib/base/message.h"
 #include "lib/httpd/exec_stream.h"
@@ -20,12 +20,12 @@
 
 struct exec_sessions {
     uv_loop_t *loop;
-    const struct supervisor *supervisor;
+    const struct manager *manager;
     struct launch *launch;
     struct job_pool *accounts; /* separate, so that sessions never delay a start */
     char *cgroup;              /* NULL: there are none */
-    const char *fenced_prefix; /* NULL: not known yet */
-    GHashTable *counts;        /* a child's name → the number of its sessions */
+    bool is_cgroup_known;
+    GHashTable *counts; /* a child's name → the number of its sessions */
 };
 
 struct query {
@@ -42,9 +42,9 @@ struct exec_session {
     char *name;
     uint32_t incarnation;
     struct query query;
-    struct exec_stream *stream;   /* paused until there is a process */
-    struct command_order *order;  /* until the command starts */
-    struct exec_process *process; /* while it runs */
+    struct exec_stream *stream;            /* paused until there is a process */
+    struct command_launch *launch_request; /* until the command starts */
+    struct exec_process *process;          /* while it runs */
 };
 
 /* ---------------------------------------------------------------- the request */
@@ -147,8 +147,8 @@ static void on_message(const struct exec_message *message, void *data)
         exec_process_end_input(process);
         return;
     }
-    bool has_room = exec_process_write(process, message->bytes, message->size);
-    if (!has_room) exec_stream_pause(session->stream, true);
+    bool has_capacity = exec_process_write(process, message->bytes, message->size);
+    if (!has_capacity) exec_stream_pause(session->stream, true);
 }
 
 static void on_output_drained(void *data)
@@ -168,25 +168,26 @@ static void on_stream_ended(const char *error, void *data)
 /* ---------------------------------------------------------------- starting */
 
 /* Returns NULL, or a static reason why the command was not started. */
-static const char *start_process(struct exec_session *session, const struct launch_order *order)
+static const char *start_process(struct exec_session *session,
+                                 const struct launch_request *launch_request)
 {
     const struct exec_sessions *sessions = session->sessions;
     const struct query *query = &session->query;
-    if (!supervisor_admits_exec(sessions->supervisor, session->name, query->epoch))
+    if (!manager_admits_exec(sessions->manager, session->name, query->epoch))
         return "the child is no longer running";
-    const Brood__ChildStatus *status = supervisor_status(sessions->supervisor, session->name);
+    const Brood__ChildStatus *status = manager_status(sessions->manager, session->name);
     if (status->incarnation != session->incarnation) return "the child has been restarted";
 
-    const Brood__ChildSpec *spec = supervisor_assignment(sessions->supervisor, session->name)->spec;
+    const Brood__ChildSpec *spec = manager_assignment(sessions->manager, session->name)->spec;
     struct process_owner owner = {
         .cgroup = sessions->cgroup,
-        .prefix = spec_ends_with_lease(spec) ? sessions->fenced_prefix : "",
+        .ends_with_lease = spec_ends_with_lease(spec),
         .name = session->name,
         .epoch = query->epoch,
         .incarnation = session->incarnation,
     };
     g_autofree char *cgroup = process_owner_cgroup(&owner);
-    struct launch_order tagged = *order;
+    struct launch_request tagged = *launch_request;
     tagged.tag = process_tag_get(status->pid);
     struct exec_process_hooks hooks = {session, on_output, on_input_drained, on_command_ended};
     session->process = exec_process_open(sessions->loop, &tagged, cgroup,
@@ -198,22 +199,22 @@ static const char *start_process(struct exec_session *session, const struct laun
     return NULL;
 }
 
-static void on_order(const struct launch_order *order, const char *failure, void *data)
+static void on_request(const struct launch_request *launch_request, const char *failure, void *data)
 {
     struct exec_session *session = data;
-    if (order != NULL) failure = start_process(session, order);
+    if (launch_request != NULL) failure = start_process(session, launch_request);
     if (failure != NULL) {
         g_autofree char *explanation = g_strconcat("cannot start the command: ", failure, NULL);
         finish(session, EXIT_NOT_STARTED, explanation);
     }
-    command_order_free(g_steal_pointer(&session->order));
+    command_launch_free(g_steal_pointer(&session->launch_request));
 }
 
 static void prepare(struct exec_session *session, const GPtrArray *command)
 {
     const struct exec_sessions *sessions = session->sessions;
     message_autofree Brood__Assignment *assignment =
-        assignment_copy(supervisor_assignment(sessions->supervisor, session->name));
+        assignment_copy(manager_assignment(sessions->manager, session->name));
     if (session->query.has_terminal) {
         Brood__StringEntry *term = message_new(&brood__string_entry__descriptor);
         term->key = g_strdup("TERM");
@@ -222,15 +223,15 @@ static void prepare(struct exec_session *session, const GPtrArray *command)
     }
     struct command_request request = {
         .assignment = assignment,
-        .status = supervisor_status(sessions->supervisor, session->name),
+        .status = manager_status(sessions->manager, session->name),
         .command = (char **)command->pdata,
         .count = command->len,
         .weak = sessions->cgroup == NULL,
         .attached = true,
     };
     session->incarnation = request.status->incarnation;
-    session->order = command_order_begin(sessions->loop, sessions->launch, sessions->accounts,
-                                         &request, on_order, session);
+    session->launch_request = command_launch_begin(
+        sessions->loop, sessions->launch, sessions->accounts, &request, on_request, session);
 }
 
 static void count_session(const struct exec_session *session, int change)
@@ -249,8 +250,7 @@ struct exec_session *exec_session_open(struct exec_sessions *sessions,
     g_autoptr(GPtrArray) command = g_ptr_array_new_with_free_func(g_free);
     if (!read_query(connection, &query, fault)) return NULL;
     if (!read_command(connection, command, fault)) return NULL;
-    if (sessions->fenced_prefix == NULL ||
-        !supervisor_admits_exec(sessions->supervisor, name, query.epoch)) {
+    if (!sessions->is_cgroup_known || !manager_admits_exec(sessions->manager, name, query.epoch)) {
         fault_set(fault, FAULT_CONFLICT, "", "the child is not running");
         return NULL;
     }
@@ -278,7 +278,7 @@ struct exec_session *exec_session_open(struct exec_sessions *sessions,
 void exec_session_end(struct exec_session *session)
 {
     if (session->connection == NULL) return;
-    command_order_free(g_steal_pointer(&session->order));
+    command_launch_free(g_steal_pointer(&session->launch_request));
     exec_process_close(g_steal_pointer(&session->process));
     exec_stream_close(g_steal_pointer(&session->stream));
     count_session(session, -1);
@@ -294,11 +294,11 @@ void exec_session_free(struct exec_session *session)
 
 /* ---------------------------------------------------------------- all sessions */
 
-struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct supervisor *supervisor,
+struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct manager *manager,
                                          struct launch *launch)
 {
     struct exec_sessions *sessions = g_new(struct exec_sessions, 1);
-    *sessions = (struct exec_sessions){.loop = loop, .supervisor = supervisor, .launch = launch};
+    *sessions = (struct exec_sessions){.loop = loop, .manager = manager, .launch = launch};
     sessions->accounts = job_pool_open(loop, ACCOUNT_LOOKUP_THREADS);
     sessions->counts = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     return sessions;
@@ -313,12 +313,11 @@ void exec_sessions_close(struct exec_sessions *sessions)
     g_free(sessions);
 }
 
-void exec_sessions_set_cgroup(struct exec_sessions *sessions, const char *path,
-                              const char *fenced_prefix)
+void exec_sessions_set_cgroup(struct exec_sessions *sessions, const char *path)
 {
     g_free(sessions->cgroup);
     sessions->cgroup = g_strdup(path);
-    sessions->fenced_prefix = fenced_prefix;
+    sessions->is_cgroup_known = true;
 }
 
 bool exec_sessions_use(const struct exec_sessions *sessions, const char *name)

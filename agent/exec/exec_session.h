@@ -7,7 +7,7 @@
 #ifndef BROOD_AGENT_EXEC_EXEC_SESSION_H
 #define BROOD_AGENT_EXEC_EXEC_SESSION_H
 
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 #include "agent/start/launch.h"
 #include "lib/httpd/problem.h"
 #include <microhttpd.h>
@@ -15,13 +15,12 @@
 /* What the sessions of a node share. */
 struct exec_sessions;
 /* Borrows the arguments. */
-struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct supervisor *supervisor,
+struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct manager *manager,
                                          struct launch *launch);
 /* All sessions must have been freed. Accepts NULL. */
 void exec_sessions_close(struct exec_sessions *sessions);
 /* As child_checks_set_cgroup. No session is accepted before this call. */
-void exec_sessions_set_cgroup(struct exec_sessions *sessions, const char *path,
-                              const char *fenced_prefix);
+void exec_sessions_set_cgroup(struct exec_sessions *sessions, const char *path);
 /* Whether the child has a session. */
 bool exec_sessions_use(const struct exec_sessions *sessions, const char *name);
 

@@ -1,5 +1,6 @@
 #include "agent/logs/log_file.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/directory_files.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -31,15 +32,15 @@ char *log_file_path(const char *directory, unsigned number)
 
 static bool share(const char *path, gid_t group, mode_t mode)
 {
-    return chown(path, (uid_t)-1, group) == 0 && chmod(path, mode) == 0;
+    if (chown(path, (uid_t)-1, group) != 0) return false;
+    return chmod(path, mode) == 0;
 }
 
 /* Symbolic links are not followed: what they point to is not known to be output. */
 static void share_entries(const char *directory, gid_t group)
 {
     g_autoptr(GDir) entries = g_dir_open(directory, 0, NULL);
-    const char *name;
-    while (entries != NULL && (name = g_dir_read_name(entries)) != NULL) {
+    EACH_FILE_NAME (name, entries) {
         g_autofree char *path = g_build_filename(directory, name, NULL);
         struct stat status;
         if (lstat(path, &status) != 0) continue;
@@ -56,8 +57,9 @@ static void share_entries(const char *directory, gid_t group)
 
 static bool make_top_directory(const char *directory, gid_t group)
 {
-    return g_mkdir_with_parents(directory, 0700) == 0 &&
-           (group == LOG_FILE_NO_GROUP || share(directory, group, SHARED_DIRECTORY_MODE));
+    if (g_mkdir_with_parents(directory, 0700) != 0) return false;
+    if (group == LOG_FILE_NO_GROUP) return true;
+    return share(directory, group, SHARED_DIRECTORY_MODE);
 }
 
 bool log_file_prepare(const char *directory, gid_t group, GError **error)
@@ -71,8 +73,9 @@ bool log_file_prepare(const char *directory, gid_t group, GError **error)
     }
     bool was_shared =
         stat(directory, &status) == 0 && (status.st_mode & 07777) == SHARED_DIRECTORY_MODE;
-    return !was_shared || chmod(directory, 0700) == 0 ||
-           fail_errno(error, "revoke the log group's access to", directory);
+    if (!was_shared) return true;
+    if (chmod(directory, 0700) == 0) return true;
+    return fail_errno(error, "revoke the log group's access to", directory);
 }
 
 /* The directory above it may have been removed too. */
@@ -80,8 +83,8 @@ static bool make_directory(const struct log_file *file)
 {
     g_autofree char *top = g_path_get_dirname(file->directory);
     mode_t mode = file->group == LOG_FILE_NO_GROUP ? 0700 : SHARED_DIRECTORY_MODE;
-    return make_top_directory(top, file->group) &&
-           (mkdir(file->directory, mode) == 0 || errno == EEXIST);
+    if (!make_top_directory(top, file->group)) return false;
+    return mkdir(file->directory, mode) == 0 || errno == EEXIST;
 }
 
 /* ---------------------------------------------------------------- writing */
@@ -97,7 +100,8 @@ static bool end_last_line(const struct log_file *file)
 {
     char last = '\n';
     if (file->size > 0 && pread(file->fd, &last, 1, (off_t)file->size - 1) != 1) last = '\n';
-    return last == '\n' || write(file->fd, "\n", 1) == 1;
+    if (last == '\n') return true;
+    return write(file->fd, "\n", 1) == 1;
 }
 
 static bool file_open(struct log_file *file)
@@ -106,8 +110,10 @@ static bool file_open(struct log_file *file)
     const int flags = O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC;
     const mode_t mode = file->group == LOG_FILE_NO_GROUP ? 0600 : SHARED_FILE_MODE;
     file->fd = open(file->path, flags, mode);
-    if (file->fd < 0 && errno == ENOENT && make_directory(file))
-        file->fd = open(file->path, flags, mode); /* its first output ever */
+    if (file->fd < 0 && errno == ENOENT) { /* its first output ever */
+        if (!make_directory(file)) return false;
+        file->fd = open(file->path, flags, mode);
+    }
     if (file->fd < 0) return false;
     if (fstat(file->fd, &status) == 0) {
         file->device = status.st_dev;
@@ -168,27 +174,34 @@ static size_t part_of(const struct log_file *file, uint64_t max_bytes, const cha
     return newline != NULL ? (size_t)(newline - text) + 1 : size;
 }
 
+/* Opens the file if necessary, and rotates it if it is full. Returns false with errno set. */
+static bool prepare_write(struct log_file *file, uint64_t max_bytes, unsigned keep)
+{
+    if (file->fd < 0) {
+        if (!file_open(file)) return false;
+    }
+    if (file->size < max_bytes) return true;
+    rotate(file, keep);
+    return file_open(file);
+}
+
 size_t log_file_write(struct log_file *file, uint64_t max_bytes, unsigned keep, const char *text,
                       size_t size)
 {
     size_t done = 0;
     close_if_replaced(file);
     while (done < size) {
-        bool is_open = file->fd >= 0 || file_open(file);
-        if (is_open && file->size >= max_bytes) {
-            rotate(file, keep);
-            is_open = file_open(file);
-        }
-        size_t part = is_open ? part_of(file, max_bytes, text + done, size - done) : 0;
-        if (!is_open || !write_all(file, text + done, part)) {
-            int saved = errno;
-            file_close(file);
-            errno = saved;
-            return size - done;
-        }
+        if (!prepare_write(file, max_bytes, keep)) break;
+        size_t part = part_of(file, max_bytes, text + done, size - done);
+        if (!write_all(file, text + done, part)) break;
         done += part;
     }
-    return 0;
+    if (done < size) {
+        int saved = errno;
+        file_close(file);
+        errno = saved;
+    }
+    return size - done;
 }
 
 struct log_file *log_file_new(const char *directory, gid_t group)

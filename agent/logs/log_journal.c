@@ -21,8 +21,8 @@ struct log_journal {
     bool closing, ended;
 };
 
-/* Reference-counted, because its batches outlive log_source_close. */
-struct log_source {
+/* Reference-counted, because its batches outlive journal_source_close. */
+struct journal_source {
     struct log_journal *journal;
     char *child, *service;
     enum log_line_stream stream;
@@ -35,14 +35,14 @@ struct log_source {
 
 /* Whole lines of one source. Only the last may lack its newline. */
 struct batch {
-    struct log_source *source;
+    struct journal_source *source;
     size_t size;
     char text[];
 };
 
 static void source_clear(void *data)
 {
-    struct log_source *source = data;
+    struct journal_source *source = data;
     g_free(source->child);
     g_free(source->service);
 }
@@ -65,7 +65,7 @@ static uint64_t count_lines(const char *text, size_t size)
 }
 
 /* Called with the lock; logging never blocks. */
-static void count_dropped(struct log_source *source, uint64_t lines, const char *why)
+static void count_dropped(struct journal_source *source, uint64_t lines, const char *why)
 {
     struct log_journal *journal = source->journal;
     uint64_t now_ms = clock_boot_ms();
@@ -79,7 +79,7 @@ static void count_dropped(struct log_source *source, uint64_t lines, const char 
 
 /* ---------------------------------------------------------------- the thread */
 
-static bool send_entry(const struct log_source *source, enum log_line_stream stream,
+static bool send_entry(const struct journal_source *source, enum log_line_stream stream,
                        const char *text, size_t size)
 {
     static const char *const priorities[] = {
@@ -111,7 +111,7 @@ static uint64_t send_batch(const struct batch *batch)
 }
 
 /* Called with the lock, which it drops while it sends. */
-static void report_dropped(struct log_source *source)
+static void report_dropped(struct journal_source *source)
 {
     uint64_t lines = source->dropped;
     g_mutex_unlock(&source->journal->lock);
@@ -133,7 +133,7 @@ static void *run(void *data)
             g_cond_wait(&journal->changed, &journal->lock);
             continue;
         }
-        struct log_source *source = batch->source;
+        struct journal_source *source = batch->source;
         g_mutex_unlock(&journal->lock);
         uint64_t refused = send_batch(batch);
         g_mutex_lock(&journal->lock);
@@ -182,10 +182,10 @@ void log_journal_close(struct log_journal *journal)
     g_free(journal);
 }
 
-struct log_source *log_source_open(struct log_journal *journal, const char *child,
-                                   const char *service, struct log_line line)
+struct journal_source *journal_source_open(struct log_journal *journal, const char *child,
+                                           const char *service, struct log_line line)
 {
-    struct log_source *source = g_atomic_rc_box_new0(struct log_source);
+    struct journal_source *source = g_atomic_rc_box_new0(struct journal_source);
     source->journal = journal;
     source->child = g_strdup(child);
     source->service = g_strdup(service);
@@ -195,7 +195,7 @@ struct log_source *log_source_open(struct log_journal *journal, const char *chil
     return source;
 }
 
-static void enqueue(struct log_source *source, const char *text, size_t size)
+static void enqueue(struct journal_source *source, const char *text, size_t size)
 {
     struct log_journal *journal = source->journal;
     size_t bytes = sizeof(struct batch) + size;
@@ -215,7 +215,7 @@ static void enqueue(struct log_source *source, const char *text, size_t size)
     }
 }
 
-void log_source_write(struct log_source *source, const char *bytes, size_t size)
+void journal_source_write(struct journal_source *source, const char *bytes, size_t size)
 {
     g_autoptr(GString) joined = g_steal_pointer(&source->partial);
     if (joined != NULL) {
@@ -231,7 +231,7 @@ void log_source_write(struct log_source *source, const char *bytes, size_t size)
     if (whole < size) source->partial = g_string_new_len(bytes + whole, (gssize)(size - whole));
 }
 
-void log_source_close(struct log_source *source)
+void journal_source_close(struct journal_source *source)
 {
     if (source == NULL) return;
     g_autoptr(GString) partial = g_steal_pointer(&source->partial);

@@ -20,14 +20,14 @@ struct log_journal *log_journal_open(GLogWriterFunc writer);
 void log_journal_close(struct log_journal *journal);
 
 /* One stream of one process. */
-struct log_source;
+struct journal_source;
 /* `service` is NULL unless the child is a replica. `line` gives the stream, the epoch and the
  * incarnation. The strings are copied. */
-struct log_source *log_source_open(struct log_journal *journal, const char *child,
-                                   const char *service, struct log_line line);
+struct journal_source *journal_source_open(struct log_journal *journal, const char *child,
+                                           const char *service, struct log_line line);
 /* Queues the lines that `bytes` complete, and keeps the rest for the next call. */
-void log_source_write(struct log_source *source, const char *bytes, size_t size);
+void journal_source_write(struct journal_source *source, const char *bytes, size_t size);
 /* Queues an unterminated last line. Accepts NULL. */
-void log_source_close(struct log_source *source);
+void journal_source_close(struct journal_source *source);
 
 #endif

@@ -297,9 +297,12 @@ static struct log_place find_tail(struct log_reader *reader, uint64_t lines)
     struct next next[2] = {{.known = false}};
     struct log_line line;
     for (struct log_place from = scan->at; step_back(scan, filter, &line); from = scan->at) {
-        if (is_end(&line, next) && lines-- == 0) {
-            reader->from = from;
-            return find_beginning(scan, from, filter, next);
+        if (is_end(&line, next)) {
+            if (lines == 0) {
+                reader->from = from;
+                return find_beginning(scan, from, filter, next);
+            }
+            lines--;
         }
         remember(&line, next);
     }
@@ -386,7 +389,7 @@ static bool is_older(const struct log_reader *reader, int fd)
            first.at_ms < reader->last_ms;
 }
 
-/* For a follower at the end of its last file. False if no file has come after it. */
+/* For a live reader at the end of its last file. False if no file has come after it. */
 static bool open_unread(struct log_reader *reader)
 {
     GArray *files = reader->files;
@@ -399,8 +402,8 @@ static bool open_unread(struct log_reader *reader)
     return files->len > count;
 }
 
-/* False if there is nothing more to read. A follower that finds newer files reads the current one
- * once more first: it may have grown just before it was rotated. */
+/* False if there is nothing more to read. A live reader that finds newer files reads the current
+ * one once more first: it may have grown just before it was rotated. */
 static bool next_file(struct log_reader *reader)
 {
     if (reader->files->len < 2) return reader->options.follow && open_unread(reader);

@@ -1,7 +1,7 @@
 /* log_reader.h — `tail` and `tail -F` for a child's output files (log_file.h). It joins the pieces
  * of each line, which the files hold interleaved with the other stream.
  *
- * One thread at a time; the functions that block are for a worker thread. */
+ * One thread at a time; the functions that block are for a pool thread. */
 #ifndef BROOD_AGENT_LOGS_LOG_READER_H
 #define BROOD_AGENT_LOGS_LOG_READER_H
 

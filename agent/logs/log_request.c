@@ -29,7 +29,7 @@ struct log_request {
     bool closed;
 };
 
-/* Requests that wait for a worker thread. */
+/* Requests that wait for a pool thread. */
 static struct {
     GQueue waiting; /* struct log_request */
     unsigned reading;
@@ -142,7 +142,7 @@ static void start_waiting_reads(void)
     }
 }
 
-/* Queues a read. Until it completes, the worker thread owns the reader and the connection is
+/* Queues a read. Until it completes, the pool thread owns the reader and the connection is
  * suspended. */
 static bool read_on(struct log_request *request)
 {
@@ -234,7 +234,8 @@ void log_request_tick(struct log_request *request)
 {
     if (!request->suspended || request->busy) return;
     /* Show a prompt, which has no newline, once the child is quiet. */
-    bool has_text = request->quiet && log_reader_show_open_lines(request->reader);
+    bool has_text = false;
+    if (request->quiet) has_text = log_reader_show_open_lines(request->reader);
     request->quiet = true;
     if (has_text || is_over(request)) resume(request);
 }
@@ -257,6 +258,9 @@ void log_request_close(struct log_request *request)
     request->watch = NULL;
     request->closed = true;
     log_reader_stop(request->reader);
-    bool is_reading = request->busy && !g_queue_remove(&turns.waiting, request);
-    if (!is_reading) request_free(request);
+    if (request->busy) {
+        bool was_waiting = g_queue_remove(&turns.waiting, request);
+        if (!was_waiting) return; /* it is freed when the read in progress ends */
+    }
+    request_free(request);
 }

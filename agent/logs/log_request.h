@@ -25,7 +25,7 @@ struct log_request_hooks {
     bool (*is_over)(const char *name, uint64_t epoch, void *data);
 };
 
-/* Suspends the connection while a worker thread reads the files. A request that follows up to an
+/* Suspends the connection while a pool thread reads the files. A request that follows up to an
  * epoch ends when all output of that epoch has been sent. Copies `hooks`. */
 struct log_request *log_request_open(uv_loop_t *loop, struct MHD_Connection *connection,
                                      struct logs *logs, const char *name,
@@ -40,10 +40,11 @@ enum MHD_Result log_request_respond(struct log_request *request);
 void log_request_tick(struct log_request *request);
 /* The client has closed its side: ends the request if it only waits for more output. */
 void log_request_disconnected(struct log_request *request);
-/* Ends the request with what has been read. A follower's response is aborted, as it is incomplete.
+/* Ends the request with what has been read. A live reader's response is aborted, as it is
+ * incomplete.
  */
 void log_request_end(struct log_request *request);
-/* Call when the connection has closed. Frees the request now, or when its worker thread finishes.
+/* Call when the connection has closed. Frees the request now, or when its pool thread finishes.
  */
 void log_request_close(struct log_request *request);
 

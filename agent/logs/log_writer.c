@@ -41,7 +41,7 @@ struct log_writer {
     GHashTable *by_name; /* struct log_queue */
     GQueue queues;       /* with something to write */
     GQueue done;         /* for which the loop has to call `written` */
-    GQueue released;     /* unused, with a file to close */
+    GQueue retired;      /* unused, with a file to close */
     GString *spare;      /* an empty buffer, reused so that a busy child causes no allocations */
     size_t pending;      /* bytes in all queues */
     uint64_t given;      /* total bytes ever queued */
@@ -114,7 +114,8 @@ static void *run(void *data)
         struct log_queue *queue = g_queue_pop_head(&writer->queues);
         if (queue != NULL) {
             write_waiting(writer, queue);
-        } else if ((queue = g_queue_pop_head(&writer->released)) != NULL) {
+        } else if (!g_queue_is_empty(&writer->retired)) {
+            queue = g_queue_pop_head(&writer->retired);
             g_mutex_unlock(&writer->lock);
             queue_free(queue);
             g_mutex_lock(&writer->lock);
@@ -133,7 +134,7 @@ static void *run(void *data)
 /* ---------------------------------------------------------------- the loop */
 
 /* Called with the lock. Closing a file may block, so the thread does it. */
-static void release_if_unused(struct log_queue *queue)
+static void retire_if_unused(struct log_queue *queue)
 {
     struct log_writer *writer = queue->writer;
     if (queue->users > 0 || queue->pending > 0 || queue->is_done) return;
@@ -142,7 +143,7 @@ static void release_if_unused(struct log_queue *queue)
         queue_free(queue); /* it never opened a file */
         return;
     }
-    g_queue_push_tail(&writer->released, queue);
+    g_queue_push_tail(&writer->retired, queue);
     g_cond_signal(&writer->work);
 }
 
@@ -157,7 +158,7 @@ static void on_wake(uv_async_t *wake)
         queue->users += 1;
         g_mutex_unlock(&writer->lock);
         writer->written(queue, error, writer->data);
-        log_queue_release(queue);
+        log_queue_unref(queue);
         g_mutex_lock(&writer->lock);
     }
     g_mutex_unlock(&writer->lock);
@@ -203,12 +204,12 @@ void log_writer_close(struct log_writer *writer)
     g_mutex_lock(&writer->lock);
     writer->closing = true;
     g_cond_signal(&writer->work);
-    while (!writer->ended && g_cond_wait_until(&writer->progress, &writer->lock, end)) {}
+    while (!writer->ended)
+        if (!g_cond_wait_until(&writer->progress, &writer->lock, end)) break;
     if (!writer->ended)
         g_warning("some output of the children is lost: timed out writing it to the disk");
-    for (struct log_queue *queue;
-         writer->ended && (queue = g_queue_pop_head(&writer->done)) != NULL;)
-        queue_free(queue);
+    while (writer->ended && !g_queue_is_empty(&writer->done))
+        queue_free(g_queue_pop_head(&writer->done));
     g_mutex_unlock(&writer->lock);
     uv_close((uv_handle_t *)&writer->wake, on_closed);
 }
@@ -228,13 +229,13 @@ struct log_queue *log_writer_queue(struct log_writer *writer, const char *name)
     return queue;
 }
 
-void log_queue_release(struct log_queue *queue)
+void log_queue_unref(struct log_queue *queue)
 {
     struct log_writer *writer = queue->writer;
     LOCK_SCOPE(&writer->lock);
     g_assert(queue->users > 0);
     queue->users -= 1;
-    release_if_unused(queue);
+    retire_if_unused(queue);
 }
 
 const char *log_queue_name(const struct log_queue *queue)
@@ -249,7 +250,7 @@ void log_queue_set_limits(struct log_queue *queue, uint64_t max_bytes, unsigned 
     queue->keep = keep;
 }
 
-enum log_room log_queue_room(struct log_queue *queue)
+enum log_capacity log_queue_capacity(struct log_queue *queue)
 {
     struct log_writer *writer = queue->writer;
     g_mutex_lock(&writer->lock);
@@ -258,9 +259,9 @@ enum log_room log_queue_room(struct log_queue *queue)
     bool is_full = queue->pending >= most;
     uint64_t progress_ms = queue->progress_ms;
     g_mutex_unlock(&writer->lock);
-    if (!is_full) return is_tight ? LOG_ROOM_LITTLE : LOG_ROOM;
+    if (!is_full) return is_tight ? LOG_CAPACITY_LOW : LOG_CAPACITY_AVAILABLE;
     bool has_waited = clock_boot_ms() >= progress_ms + LIMIT_OUTPUT_WAIT_MS;
-    return has_waited ? LOG_ROOM_NEVER : LOG_ROOM_SOON;
+    return has_waited ? LOG_CAPACITY_NEVER : LOG_CAPACITY_SOON;
 }
 
 void log_queue_write(struct log_queue *queue, const char *text, size_t size)

@@ -22,26 +22,26 @@ struct log_writer *log_writer_open(uv_loop_t *loop, const char *directory, gid_t
  * next turn frees the writer. */
 void log_writer_close(struct log_writer *writer);
 
-/* A reference to the queue of `name`. Its output is still written after log_queue_release. */
+/* A reference to the queue of `name`. Its output is still written after log_queue_unref. */
 struct log_queue *log_writer_queue(struct log_writer *writer, const char *name);
-void log_queue_release(struct log_queue *queue);
+void log_queue_unref(struct log_queue *queue);
 const char *log_queue_name(const struct log_queue *queue);
 /* The limits for log_file_write. */
 void log_queue_set_limits(struct log_queue *queue, uint64_t max_bytes, unsigned keep);
 
-enum log_room {
-    LOG_ROOM,
-    LOG_ROOM_LITTLE, /* the total limit is reached; only this child's share is left */
-    LOG_ROOM_SOON,   /* no room: the child has to wait */
-    LOG_ROOM_NEVER,  /* no room, and the wait has timed out */
+enum log_capacity {
+    LOG_CAPACITY_AVAILABLE,
+    LOG_CAPACITY_LOW,   /* the total limit is reached; only this child's share is left */
+    LOG_CAPACITY_SOON,  /* no room: the child has to wait */
+    LOG_CAPACITY_NEVER, /* no room, and the wait has timed out */
 };
-enum log_room log_queue_room(struct log_queue *queue);
+enum log_capacity log_queue_capacity(struct log_queue *queue);
 /* Copies whole lines (log_line.h) into the queue, whether there is room or not. */
 void log_queue_write(struct log_queue *queue, const char *text, size_t size);
 
 /* Is there a queue of `name`? */
 bool log_writer_has(struct log_writer *writer, const char *name);
-/* Waits up to a second until what is queued now is written; false on timeout. For worker threads.
+/* Waits up to a second until what is queued now is written; false on timeout. For pool threads.
  */
 bool log_writer_settle(struct log_writer *writer, const char *name);
 

@@ -1,6 +1,6 @@
 #include "agent/logs/logs.h"
+#include "agent/decide/error_line.h"
 #include "agent/decide/formats/log_line.h"
-#include "agent/decide/last_words.h"
 #include "agent/decide/secret_mask.h"
 #include "agent/logs/log_file.h"
 #include "agent/logs/log_journal.h"
@@ -43,8 +43,8 @@ struct logs {
 struct stream {
     struct logs *logs;
     struct log_queue *queue;
-    struct secret_mask *mask;  /* NULL: its child has no secrets */
-    struct log_source *source; /* NULL: there is no journal */
+    struct secret_mask *mask;      /* NULL: its child has no secrets */
+    struct journal_source *source; /* NULL: there is no journal */
     int fd;
     bool waits;           /* it is among `logs->waiting` */
     uint64_t lost;        /* bytes, since its last line that was kept */
@@ -56,7 +56,7 @@ struct words {
     struct stream *stream; /* NULL: closed */
     uint64_t epoch;
     uint32_t incarnation;
-    struct last_words *last; /* NULL until it writes there */
+    struct error_line *last; /* NULL until it writes there */
     char name[];
 };
 
@@ -131,13 +131,13 @@ static struct words *words_of(const struct stream *stream)
     return words != NULL && words->stream == stream ? words : NULL;
 }
 
-static void append(struct stream *stream, enum log_room room, const char *bytes, size_t size)
+static void append(struct stream *stream, enum log_capacity room, const char *bytes, size_t size)
 {
     struct words *words = words_of(stream);
-    if (words != NULL && words->last == NULL) words->last = g_new0(struct last_words, 1);
-    if (words != NULL) last_words_add(words->last, bytes, size);
-    if (stream->source != NULL) log_source_write(stream->source, bytes, size);
-    if (room == LOG_ROOM_NEVER) {
+    if (words != NULL && words->last == NULL) words->last = g_new0(struct error_line, 1);
+    if (words != NULL) error_line_add(words->last, bytes, size);
+    if (stream->source != NULL) journal_source_write(stream->source, bytes, size);
+    if (room == LOG_CAPACITY_NEVER) {
         stream->lost += size;
         warn_of_loss(stream->logs, stream->queue, "writes to the disk are stalled");
     } else {
@@ -146,7 +146,8 @@ static void append(struct stream *stream, enum log_room room, const char *bytes,
 }
 
 /* `size` 0: the stream ends. */
-static void append_masked(struct stream *stream, enum log_room room, const char *bytes, size_t size)
+static void append_masked(struct stream *stream, enum log_capacity room, const char *bytes,
+                          size_t size)
 {
     g_autoptr(GString) shown = secret_mask_pass(stream->mask, bytes, size, size == 0);
     if (shown->len > 0) append(stream, room, shown->str, shown->len);
@@ -154,8 +155,8 @@ static void append_masked(struct stream *stream, enum log_room room, const char 
 
 enum stream_read { STREAM_READ, STREAM_EMPTY, STREAM_ENDED };
 
-/* Reads once, and discards what it has read if `room` is LOG_ROOM_NEVER. */
-static enum stream_read stream_read(struct stream *stream, enum log_room room, size_t most)
+/* Reads once, and discards what it has read if `room` is LOG_CAPACITY_NEVER. */
+static enum stream_read stream_read(struct stream *stream, enum log_capacity room, size_t most)
 {
     static char buffer[READ_BYTES];
     ssize_t size = read(stream->fd, buffer, most);
@@ -181,7 +182,7 @@ static void stream_close(struct stream *stream)
 {
     struct logs *logs = stream->logs;
     struct words *words = words_of(stream);
-    if (stream->mask != NULL) append_masked(stream, log_queue_room(stream->queue), "", 0);
+    if (stream->mask != NULL) append_masked(stream, log_queue_capacity(stream->queue), "", 0);
     if (words != NULL) words->stream = NULL;
     if (stream->waits) g_ptr_array_remove_fast(logs->waiting, stream);
     else stream_unwatch(stream); /* close would not, since the warden has the pipe too */
@@ -189,9 +190,9 @@ static void stream_close(struct stream *stream)
     if (g_hash_table_size(logs->streams) == 0) uv_poll_stop(&logs->poll);
     write_stream_lost(stream);
     logs_notify(logs, log_queue_name(stream->queue));
-    log_queue_release(stream->queue);
+    log_queue_unref(stream->queue);
     close(stream->fd);
-    log_source_close(stream->source);
+    journal_source_close(stream->source);
     secret_mask_free(stream->mask);
     g_free(stream);
 }
@@ -199,10 +200,10 @@ static void stream_close(struct stream *stream)
 static void stream_serve(struct stream *stream)
 {
     struct logs *logs = stream->logs;
-    enum log_room room = log_queue_room(stream->queue);
+    enum log_capacity room = log_queue_capacity(stream->queue);
     /* Line prefixes can make short lines up to thirty times larger. */
-    size_t most = room == LOG_ROOM_LITTLE ? LIMIT_OUTPUT_SHARE_BYTES / 32 : READ_BYTES;
-    if (room == LOG_ROOM_SOON) {
+    size_t most = room == LOG_CAPACITY_LOW ? LIMIT_OUTPUT_SHARE_BYTES / 32 : READ_BYTES;
+    if (room == LOG_CAPACITY_SOON) {
         stream_unwatch(stream);
         stream->waits = true;
         g_ptr_array_add(logs->waiting, stream);
@@ -228,7 +229,8 @@ static void resume_streams(void *data)
     struct logs *logs = data;
     for (guint i = logs->waiting->len; i > 0; i--) {
         struct stream *stream = g_ptr_array_index(logs->waiting, i - 1);
-        if (log_queue_room(stream->queue) == LOG_ROOM_SOON || !stream_watch(stream)) continue;
+        if (log_queue_capacity(stream->queue) == LOG_CAPACITY_SOON || !stream_watch(stream))
+            continue;
         stream->waits = false;
         g_ptr_array_remove_index_fast(logs->waiting, i - 1);
     }
@@ -255,7 +257,7 @@ void logs_set_limits(struct logs *logs, const char *name, const Brood__LogLimits
 {
     struct log_queue *queue = log_writer_queue(logs->writer, name);
     set_limits(queue, limits);
-    log_queue_release(queue);
+    log_queue_unref(queue);
 }
 
 void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
@@ -278,8 +280,8 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
             (struct log_line){.stream = streams[i], .epoch = epoch, .incarnation = incarnation};
         stream->mask = secret_mask_new(spec);
         if (logs->journal != NULL) {
-            stream->source = log_source_open(logs->journal, name,
-                                             spec != NULL ? spec->service : NULL, stream->line);
+            stream->source = journal_source_open(logs->journal, name,
+                                                 spec != NULL ? spec->service : NULL, stream->line);
         }
         set_limits(stream->queue, spec != NULL ? spec->logs : NULL);
         g_hash_table_add(logs->streams, stream);
@@ -298,16 +300,16 @@ static void stream_read_rest(struct stream *stream)
 {
     enum stream_read last = STREAM_READ;
     for (unsigned turns = 0; turns < READS_AT_END && last == STREAM_READ; turns++)
-        last = stream_read(stream, log_queue_room(stream->queue), READ_BYTES);
+        last = stream_read(stream, log_queue_capacity(stream->queue), READ_BYTES);
     if (last == STREAM_ENDED) stream_close(stream);
 }
 
-char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation)
+char *logs_error_line(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation)
 {
     struct words *words = g_hash_table_lookup(logs->words, name);
     if (words == NULL || words->epoch != epoch || words->incarnation != incarnation) return NULL;
     if (words->stream != NULL) stream_read_rest(words->stream);
-    char *line = words->last != NULL ? last_words_line(words->last) : NULL;
+    char *line = words->last != NULL ? error_line_text(words->last) : NULL;
     g_hash_table_remove(logs->words, name);
     return line;
 }
@@ -321,9 +323,14 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, struct logs_optio
     if (!log_file_prepare(directory, group, error)) return NULL;
     struct logs *logs = g_new0(struct logs, 1);
     logs->pipes = epoll_create1(EPOLL_CLOEXEC);
-    if (logs->pipes < 0 || uv_poll_init(loop, &logs->poll, logs->pipes) != 0) {
+    if (logs->pipes < 0) {
+        fail_errno(error, "create an epoll instance for", directory);
+        g_free(logs);
+        return NULL;
+    }
+    if (uv_poll_init(loop, &logs->poll, logs->pipes) != 0) {
         fail_errno(error, "watch the output pipes for", directory);
-        if (logs->pipes >= 0) close(logs->pipes);
+        close(logs->pipes);
         g_free(logs);
         return NULL;
     }
@@ -394,12 +401,12 @@ void logs_report_lost(struct logs *logs, const char *name, uint64_t epoch, uint3
     const struct log_line line = {.stream = LOG_BROOD, .epoch = epoch, .incarnation = incarnation};
     struct log_queue *queue = log_writer_queue(logs->writer, name);
     write_lost(logs, queue, line, bytes, why);
-    log_queue_release(queue);
+    log_queue_unref(queue);
     if (logs->journal == NULL) return;
     g_autofree char *sentence = log_line_describe_loss(bytes, why);
-    struct log_source *source = log_source_open(logs->journal, name, NULL, line);
-    log_source_write(source, sentence, strlen(sentence));
-    log_source_close(source);
+    struct journal_source *source = journal_source_open(logs->journal, name, NULL, line);
+    journal_source_write(source, sentence, strlen(sentence));
+    journal_source_close(source);
 }
 
 struct logs_watch *logs_watch(struct logs *logs, const char *name, void (*changed)(void *data),

@@ -36,8 +36,8 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
 void logs_set_limits(struct logs *logs, const char *name, const Brood__LogLimits *limits);
 
 /* Drains the stderr of a process that has ended and returns the line that best explains its end
- * (last_words.h), for g_free. NULL if there is none, and on a second call. */
-char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation);
+ * (error_line.h), for g_free. NULL if there is none, and on a second call. */
+char *logs_error_line(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation);
 
 /* Notes in the child's log that the warden has discarded `bytes` of its output. */
 void logs_report_lost(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
@@ -48,7 +48,7 @@ char *logs_child_directory(const struct logs *logs, const char *name);
 
 /* Whether a pipe of this epoch or an older one is still open. */
 bool logs_reads(const struct logs *logs, const char *name, uint64_t epoch);
-/* Waits up to a second until what was read is in its file; false on timeout. For worker threads. */
+/* Waits up to a second until what was read is in its file; false on timeout. For pool threads. */
 bool logs_settle(struct logs *logs, const char *name);
 
 /* `changed` is called whenever output of `name` was written, or one of its pipes has closed. */

@@ -13,7 +13,7 @@
 
 #define READ_BYTES (64u * 1024) /* from one child in one turn of the loop */
 #define WRITE_LINES 64          /* in one system call */
-#define LAST_WORDS_READS 8      /* of a process that has ended */
+#define ERROR_LINE_READS 8      /* of a process that has ended */
 #define IDS_PER_MS_BITS 12 /* ids start from the clock, so they never repeat an earlier agent's */
 
 #define OWN_CALLS_MAX 32 /* in progress from one child */
@@ -287,7 +287,8 @@ static void relay_call(struct connection *connection, const struct channel_line 
         return;
     }
     struct channel_origin origin = origin_of(connection, line->id);
-    bool busy = ++connection->own_calls > OWN_CALLS_MAX ||
+    connection->own_calls++;
+    bool busy = connection->own_calls > OWN_CALLS_MAX ||
                 connection->waiting_bytes > 2 * CHANNEL_QUEUE_BYTES;
     connection->channels->relay(&origin, line, busy, connection->channels->relay_data);
 }
@@ -461,7 +462,7 @@ static bool is_held(const struct connection *connection)
 
 static void read_rest(struct connection *connection)
 {
-    for (unsigned i = 0; i < LAST_WORDS_READS && !connection->closing; i++)
+    for (unsigned i = 0; i < ERROR_LINE_READS && !connection->closing; i++)
         if (read_once(connection) != GOT_BYTES) break;
 }
 
@@ -518,73 +519,75 @@ static bool is_gate_closed(const struct channels *channels, const char *name)
     return channels->gate_is_open != NULL && !channels->gate_is_open(name, channels->gate_data);
 }
 
-static struct connection *find(struct channels *channels, const struct channel_order *order,
+static struct connection *find(struct channels *channels, const struct channel_request *request,
                                enum channel_outcome *refusal)
 {
-    struct connection *connection = g_hash_table_lookup(channels->connections, order->name);
+    struct connection *connection = g_hash_table_lookup(channels->connections, request->name);
     *refusal = CHANNEL_NONE;
-    if (connection == NULL || (order->epoch != 0 && order->epoch != connection->epoch)) return NULL;
-    if (order->control) return connection;
+    if (connection == NULL || (request->epoch != 0 && request->epoch != connection->epoch))
+        return NULL;
+    if (request->control) return connection;
     *refusal = CHANNEL_TOO_LARGE;
-    if (order->key != NULL && order->value.size > LIMIT_MESSAGE_BYTES) return NULL;
+    if (request->key != NULL && request->value.size > LIMIT_MESSAGE_BYTES) return NULL;
     *refusal = CHANNEL_CLOSED;
-    if (is_gate_closed(channels, order->name)) {
+    if (is_gate_closed(channels, request->name)) {
         connection->active_ms = clock_boot_ms() + CHANNEL_RETRY_WITHIN_MS;
         return NULL;
     }
     *refusal = CHANNEL_BUSY;
     if (connection->calls.length >= CHANNEL_CALLS_MAX ||
-        connection->waiting_bytes + order->value.size > CHANNEL_QUEUE_BYTES ||
+        connection->waiting_bytes + request->value.size > CHANNEL_QUEUE_BYTES ||
         (connection->blocked &&
-         channels->waiting_bytes + order->value.size > CHANNEL_QUEUES_BYTES)) {
+         channels->waiting_bytes + request->value.size > CHANNEL_QUEUES_BYTES)) {
         return NULL;
     }
     return connection;
 }
 
-static struct channel_call *begin(struct channels *channels, const struct channel_order *order,
+static struct channel_call *begin(struct channels *channels, const struct channel_request *request,
                                   bool with_id, const char *const *responses,
                                   enum channel_outcome *refusal)
 {
-    struct connection *connection = find(channels, order, refusal);
+    struct connection *connection = find(channels, request, refusal);
     if (connection == NULL) return NULL;
     struct channel_call *call = g_new0(struct channel_call, 1);
     call->connection = connection;
-    call->due_ms = clock_boot_ms() + order->timeout_ms;
+    call->due_ms = clock_boot_ms() + request->timeout_ms;
     call->due = g_sequence_insert_sorted(channels->due, call, compare_due, NULL);
     if (with_id) {
         channels->last_id += 2;
-        call->id = channels->last_id + (order->is_idempotent ? 1 : 0);
+        call->id = channels->last_id + (request->is_idempotent ? 1 : 0);
     }
-    call->is_handoff = order->is_handoff;
+    call->is_handoff = request->is_handoff;
     call->responses = responses;
-    call->done = order->done;
-    call->data = order->data;
+    call->done = request->done;
+    call->data = request->data;
     g_queue_push_tail(&connection->calls, call);
-    call->outgoing =
-        enqueue(connection, channel_line_make(order->type, call->id, order->key, order->value));
+    call->outgoing = enqueue(
+        connection, channel_line_make(request->type, call->id, request->key, request->value));
     call->outgoing->call = call;
     wake_again(channels);
     return call;
 }
 
-struct channel_call *channel_send(struct channels *channels, const struct channel_order *order,
+struct channel_call *channel_send(struct channels *channels, const struct channel_request *request,
                                   enum channel_outcome *refusal)
 {
-    return begin(channels, order, false, NULL, refusal);
+    return begin(channels, request, false, NULL, refusal);
 }
 
-struct channel_call *channel_request(struct channels *channels, const struct channel_order *order,
+struct channel_call *channel_request(struct channels *channels,
+                                     const struct channel_request *request,
                                      const char *const *responses, enum channel_outcome *refusal)
 {
-    g_assert(responses != NULL && order->done != NULL);
-    return begin(channels, order, true, responses, refusal);
+    g_assert(responses != NULL && request->done != NULL);
+    return begin(channels, request, true, responses, refusal);
 }
 
-struct channel_call *channel_call(struct channels *channels, const struct channel_order *order,
+struct channel_call *channel_call(struct channels *channels, const struct channel_request *request,
                                   enum channel_outcome *refusal)
 {
-    return begin(channels, order, true, NULL, refusal);
+    return begin(channels, request, true, NULL, refusal);
 }
 
 void channels_set_gate(struct channels *channels, bool (*is_open)(const char *name, void *data),
@@ -708,16 +711,18 @@ void channels_redirect(struct channels *channels, const char *name, uint64_t epo
     if (unread > 0) {
         g_autofree char *bytes = g_malloc((size_t)unread);
         setsockopt(socket, SOL_SOCKET, SO_SNDBUF, &capacity, sizeof capacity);
-        good = recv(peer, bytes, (size_t)unread, MSG_DONTWAIT) == unread &&
-               send(socket, bytes, (size_t)unread, MSG_DONTWAIT | MSG_NOSIGNAL) == unread;
+        good = recv(peer, bytes, (size_t)unread, MSG_DONTWAIT) == unread;
+        if (good) good = send(socket, bytes, (size_t)unread, MSG_DONTWAIT | MSG_NOSIGNAL) == unread;
     }
     uv_poll_stop(&connection->poll); /* the handle stays, because the descriptor's number does */
     connection->events = 0;
     if (connection->original_fd < 0)
         connection->original_fd = fcntl(connection->fd, F_DUPFD_CLOEXEC, 0);
-    if (good && connection->original_fd >= 0 && dup3(socket, connection->fd, O_CLOEXEC) >= 0) {
-        watch(connection);
-        return;
+    if (good && connection->original_fd >= 0) {
+        if (dup3(socket, connection->fd, O_CLOEXEC) >= 0) {
+            watch(connection);
+            return;
+        }
     }
     g_warning("cannot move the channel to its socket path name=%s", name);
     shutdown(socket, SHUT_RDWR);

@@ -56,7 +56,7 @@ enum channel_outcome {
 typedef void (*channel_done)(enum channel_outcome outcome, const struct channel_line *line,
                              void *data);
 
-struct channel_order {
+struct channel_request {
     const char *name;
     uint64_t epoch;         /* 0: any epoch */
     const char *type;       /* "message", "begin_handoff" …: needs no escapes in JSON */
@@ -79,11 +79,12 @@ struct channel_call;
  * channel_request adds an id. It completes at the next line whose type is in `responses`
  * (NULL-terminated, borrowed forever) and that has the same id or no id, or at its reply.
  * channel_call adds an id. It completes at the line of type "reply" with that id. */
-struct channel_call *channel_send(struct channels *channels, const struct channel_order *order,
+struct channel_call *channel_send(struct channels *channels, const struct channel_request *request,
                                   enum channel_outcome *refusal);
-struct channel_call *channel_request(struct channels *channels, const struct channel_order *order,
+struct channel_call *channel_request(struct channels *channels,
+                                     const struct channel_request *request,
                                      const char *const *responses, enum channel_outcome *refusal);
-struct channel_call *channel_call(struct channels *channels, const struct channel_order *order,
+struct channel_call *channel_call(struct channels *channels, const struct channel_request *request,
                                   enum channel_outcome *refusal);
 /* The id in the line of a call. */
 uint64_t channel_call_id(const struct channel_call *call);

@@ -14,8 +14,8 @@ struct handoffs {
     struct channels *channels;
     struct states *states;
     struct exposed_ports *exposure;
-    const struct supervisor *supervisor;
-    void (*feed)(const struct supervisor_event *event, void *data);
+    const struct manager *manager;
+    void (*feed)(const struct manager_event *event, void *data);
     bool (*declines_sleep)(const char *name, void *data);
     void (*timed_out)(const char *name, void *data);
     void *data;
@@ -57,9 +57,8 @@ static void handoff_request_free(void *data)
     g_free(request);
 }
 
-static struct handoff_request *handoff_request_new(struct handoffs *handoffs,
-                                                   const struct supervisor_effect *effect,
-                                                   uint64_t index)
+static struct handoff_request *
+handoff_request_new(struct handoffs *handoffs, const struct manager_effect *effect, uint64_t index)
 {
     struct handoff_request *request = g_new0(struct handoff_request, 1);
     *request = (struct handoff_request){.handoffs = handoffs,
@@ -130,12 +129,12 @@ static void feed_response(struct handoff_request *request, Brood__HandoffRespons
     g_message("handoff name=%s epoch=%" PRIu64 " response=%d reason=%s", request->name,
               request->epoch, (int)response->kind,
               response->reason != NULL ? response->reason : "");
-    struct supervisor_event event = {.kind = request->conflicts ? EVENT_CONFLICT_RESPONSE
-                                                                : EVENT_HANDOFF_RESPONSE,
-                                     .name = request->name,
-                                     .epoch = request->epoch,
-                                     .incarnation = request->incarnation,
-                                     .response = response};
+    struct manager_event event = {.kind = request->conflicts ? EVENT_CONFLICT_RESPONSE
+                                                             : EVENT_HANDOFF_RESPONSE,
+                                  .name = request->name,
+                                  .epoch = request->epoch,
+                                  .incarnation = request->incarnation,
+                                  .response = response};
     request->handoffs->feed(&event, request->handoffs->data);
     wake_again(request->handoffs);
 }
@@ -219,21 +218,22 @@ static void send_request(struct handoff_request *request)
     g_autofree char *cause = g_strdup_printf(
         "\"%s\"", json_enum_name(&brood__planned_stop__cause__descriptor, (int)request->cause));
     enum channel_outcome refusal;
-    struct channel_order order = {.name = request->name,
-                                  .epoch = request->epoch,
-                                  .type = request->conflicts ? "resolve_conflict" : "begin_handoff",
-                                  .key = request->conflicts ? NULL : "reason",
-                                  .value = {cause, strlen(cause)},
-                                  .timeout_ms = MAX(1, request->within_ms),
-                                  .control = true,
-                                  .is_handoff = !request->conflicts,
-                                  .done = on_response,
-                                  .data = request};
+    struct channel_request message = {.name = request->name,
+                                      .epoch = request->epoch,
+                                      .type =
+                                          request->conflicts ? "resolve_conflict" : "begin_handoff",
+                                      .key = request->conflicts ? NULL : "reason",
+                                      .value = {cause, strlen(cause)},
+                                      .timeout_ms = MAX(1, request->within_ms),
+                                      .control = true,
+                                      .is_handoff = !request->conflicts,
+                                      .done = on_response,
+                                      .data = request};
     request->is_unsent = false;
-    g_message("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, order.type, order.name,
-              order.epoch, order.timeout_ms);
+    g_message("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, message.type, message.name,
+              message.epoch, message.timeout_ms);
     struct channel_call *call =
-        channel_request(request->handoffs->channels, &order, responses, &refusal);
+        channel_request(request->handoffs->channels, &message, responses, &refusal);
     begun(request, call, refusal);
 }
 
@@ -272,9 +272,9 @@ static void await_calls(struct handoff_request *request, uint64_t now_ms)
     else send_request(request);
 }
 
-void handoffs_request_state(struct handoffs *handoffs, const struct supervisor_effect *effect)
+void handoffs_request_state(struct handoffs *handoffs, const struct manager_effect *effect)
 {
-    const Brood__Assignment *assignment = supervisor_assignment(handoffs->supervisor, effect->name);
+    const Brood__Assignment *assignment = manager_assignment(handoffs->manager, effect->name);
     struct handoff_request *request = handoff_request_new(handoffs, effect, assignment->handoff);
     request->is_unsent = true;
     request->may_cancel = assignment->want == BROOD__ASSIGNMENT__WANT__UP;
@@ -287,9 +287,9 @@ void handoffs_request_state(struct handoffs *handoffs, const struct supervisor_e
     wake_again(handoffs);
 }
 
-void handoffs_resolve_conflict(struct handoffs *handoffs, const struct supervisor_effect *effect)
+void handoffs_resolve_conflict(struct handoffs *handoffs, const struct manager_effect *effect)
 {
-    const Brood__Assignment *assignment = supervisor_assignment(handoffs->supervisor, effect->name);
+    const Brood__Assignment *assignment = manager_assignment(handoffs->manager, effect->name);
     struct handoff_request *request = handoff_request_new(handoffs, effect, 0);
     request->conflicts = true;
     request->within_ms = (uint64_t)assignment->spec->handoff_timeout_ms;
@@ -311,17 +311,17 @@ static void on_written(enum channel_outcome outcome, const struct channel_line *
 static void send_conflict_state(struct handoff_request *request)
 {
     enum channel_outcome refusal;
-    struct channel_order order = {.name = request->name,
-                                  .epoch = request->epoch,
-                                  .type = "resolve_conflict",
-                                  .key = "state",
-                                  .value = {request->state, strlen(request->state)},
-                                  .timeout_ms = UINT32_MAX, /* while the process lives */
-                                  .control = true,
-                                  .done = on_written,
-                                  .data = request};
+    struct channel_request message = {.name = request->name,
+                                      .epoch = request->epoch,
+                                      .type = "resolve_conflict",
+                                      .key = "state",
+                                      .value = {request->state, strlen(request->state)},
+                                      .timeout_ms = UINT32_MAX, /* while the process lives */
+                                      .control = true,
+                                      .done = on_written,
+                                      .data = request};
     request->is_unsent = false;
-    struct channel_call *call = channel_send(request->handoffs->channels, &order, &refusal);
+    struct channel_call *call = channel_send(request->handoffs->channels, &message, &refusal);
     begun(request, call, refusal);
 }
 
@@ -337,20 +337,20 @@ static void advance_delivery(struct handoff_request *request, uint64_t now_ms)
     } else if (request->is_unsent) {
         send_conflict_state(request);
     } else {
-        struct supervisor_event event = {.kind = EVENT_CONFLICT_DELIVERED,
-                                         .name = request->name,
-                                         .epoch = request->epoch,
-                                         .incarnation = request->incarnation,
-                                         .conflict_index = request->index};
+        struct manager_event event = {.kind = EVENT_CONFLICT_DELIVERED,
+                                      .name = request->name,
+                                      .epoch = request->epoch,
+                                      .incarnation = request->incarnation,
+                                      .conflict_index = request->index};
         request->over = true;
         handoffs->feed(&event, handoffs->data);
     }
 }
 
-void handoffs_deliver_conflict(struct handoffs *handoffs, const struct supervisor_effect *effect)
+void handoffs_deliver_conflict(struct handoffs *handoffs, const struct manager_effect *effect)
 {
     const Brood__ConflictState *conflict =
-        supervisor_assignment(handoffs->supervisor, effect->name)->conflict_state;
+        manager_assignment(handoffs->manager, effect->name)->conflict_state;
     struct handoff_request *request = handoff_request_new(handoffs, effect, conflict->index);
     request->state = g_strdup(conflict->text);
     request->is_unsent = true;
@@ -385,14 +385,14 @@ static void on_timer(void *data)
     handoffs->is_advancing = false;
 }
 
-static bool gate_is_open(const char *name, void *supervisor)
+static bool gate_is_open(const char *name, void *manager)
 {
-    return supervisor_admits_calls(supervisor, name);
+    return manager_admits_calls(manager, name);
 }
 
 struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struct states *states,
-                               struct exposed_ports *exposure, const struct supervisor *supervisor,
-                               void (*feed)(const struct supervisor_event *event, void *data),
+                               struct exposed_ports *exposure, const struct manager *manager,
+                               void (*feed)(const struct manager_event *event, void *data),
                                bool (*declines_sleep)(const char *name, void *data),
                                void (*timed_out)(const char *name, void *data), void *data)
 {
@@ -400,14 +400,14 @@ struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels, struc
     *handoffs = (struct handoffs){.channels = channels,
                                   .states = states,
                                   .exposure = exposure,
-                                  .supervisor = supervisor,
+                                  .manager = manager,
                                   .feed = feed,
                                   .declines_sleep = declines_sleep,
                                   .timed_out = timed_out,
                                   .data = data};
     handoffs->requests = g_ptr_array_new_with_free_func(handoff_request_free);
     deadline_open(&handoffs->timer, loop, on_timer, handoffs);
-    channels_set_gate(channels, gate_is_open, (void *)supervisor);
+    channels_set_gate(channels, gate_is_open, (void *)manager);
     return handoffs;
 }
 

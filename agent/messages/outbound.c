@@ -110,6 +110,7 @@ static void attempt(void *data)
         .data = relay,
         .done = on_response,
     };
+    client_set_era(outbound->client, session_era_id(outbound->session));
     call_send(outbound->client, &request);
 }
 
@@ -127,7 +128,8 @@ static bool copy_string(struct relay *relay, struct json_text line, const char *
         g_string_append_uri_escaped(relay->path, string, NULL, FALSE);
     }
     cJSON_Delete(value);
-    return good || fault_set(fault, FAULT_INVALID, "", "'%s' must be a short string", name);
+    if (good) return true;
+    return fault_set(fault, FAULT_INVALID, "", "'%s' must be a short string", name);
 }
 
 static bool read_idempotency_key(struct relay *relay, struct json_text line, struct fault *fault)

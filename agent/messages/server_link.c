@@ -34,7 +34,7 @@ static void respond(struct message *message, enum frame_kind kind, struct json_t
 {
     struct link_frame result = {.kind = kind, .id = message->id};
     if (kind == FRAME_DONE) result.body = reply;
-    link_send(message->link->link, &result);
+    call_link_send(message->link->link, &result);
     g_hash_table_remove(message->link->messages, &result.id);
 }
 
@@ -93,20 +93,22 @@ static void send_to_child(struct message *message, const struct link_frame *fram
                           const char *receipt_id)
 {
     const struct server_links *links = message->link->links;
-    struct channel_order order = {.name = frame->name,
-                                  .epoch = frame->epoch,
-                                  .type = "message",
-                                  .key = "body",
-                                  .value = frame->body,
-                                  .timeout_ms = frame->timeout_ms,
-                                  .is_idempotent = receipt_id != NULL,
-                                  .done = on_done,
-                                  .data = message};
+    struct channel_request request = {.name = frame->name,
+                                      .epoch = frame->epoch,
+                                      .type = "message",
+                                      .key = "body",
+                                      .value = frame->body,
+                                      .timeout_ms = frame->timeout_ms,
+                                      .is_idempotent = receipt_id != NULL,
+                                      .done = on_done,
+                                      .data = message};
     enum channel_outcome refusal;
-    if (frame->kind == FRAME_SEND) message->call = channel_send(links->channels, &order, &refusal);
-    else message->call = channel_call(links->channels, &order, &refusal);
+    if (frame->kind == FRAME_SEND)
+        message->call = channel_send(links->channels, &request, &refusal);
+    else message->call = channel_call(links->channels, &request, &refusal);
     if (message->call != NULL) {
-        if (receipt_id != NULL) states_begin_call(links->states, &order, message->call, receipt_id);
+        if (receipt_id != NULL)
+            states_begin_call(links->states, &request, message->call, receipt_id);
         return;
     }
     if (refusal == CHANNEL_NONE && !links->runs(frame->name, frame->epoch, links->data))
@@ -137,7 +139,7 @@ static void deliver(struct server_link *link, const struct link_frame *frame)
     const char *receipt_id = is_idempotent ? frame->receipt_id : NULL;
     struct json_text reply = no_reply;
     enum admission admission = ADMISSION_NOT_READY;
-    if (accepts && !link_is_congested(link->link))
+    if (accepts && !call_link_is_congested(link->link))
         admission = states_admit(links->states, frame->name, frame->epoch, receipt_id, &reply);
     if (admission == ADMISSION_DELIVER) send_to_child(message, frame, receipt_id);
     else respond(message, results[admission], reply);
@@ -147,7 +149,7 @@ static void grant_lease(struct server_link *link, const struct link_frame *frame
 {
     bool is_granted = link->links->keep_awake(frame->name, frame->epoch, link->links->data);
     struct link_frame result = {.kind = is_granted ? FRAME_DONE : FRAME_NOT_READY, .id = frame->id};
-    link_send(link->link, &result);
+    call_link_send(link->link, &result);
 }
 
 /* A link may outlast the server's certificate, or the trust in its CA. */
@@ -185,7 +187,7 @@ struct link *link_accept(uv_loop_t *loop, struct MHD_Connection *connection,
     gnutls_session_t tls = NULL;
     if (connections_find(connection)->tls != NULL)
         tls = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
-    struct link *link = link_open(loop, fcntl(fd, F_DUPFD_CLOEXEC, 0), tls, NULL, hooks);
+    struct link *link = call_link_open(loop, fcntl(fd, F_DUPFD_CLOEXEC, 0), tls, NULL, hooks);
     if (link != NULL) MHD_suspend_connection(connection);
     return link;
 }
@@ -208,8 +210,8 @@ void server_link_end(struct server_link *link)
     g_autoptr(GList) messages = g_hash_table_get_values(link->messages);
     for (GList *item = messages; item != NULL; item = item->next)
         abandon(item->data);
-    link_send(link->link, &(struct link_frame){.kind = FRAME_GOODBYE});
-    link_close(g_steal_pointer(&link->link));
+    call_link_send(link->link, &(struct link_frame){.kind = FRAME_GOODBYE});
+    call_link_close(g_steal_pointer(&link->link));
     MHD_resume_connection(link->connection);
     link->links->wake(link->links->data);
 }

@@ -13,7 +13,7 @@
 struct states {
     uv_loop_t *loop;
     struct channels *channels;
-    const struct supervisor *supervisor;
+    const struct manager *manager;
     struct states_hooks hooks;
     GHashTable *entries; /* name → struct entry */
     GQueue unsent;       /* struct entry: those that have a request, the oldest first */
@@ -112,18 +112,18 @@ static void deliver_state(struct entry *entry)
     g_autoptr(GString) members = g_string_new(state_writer_text(entry->writer));
     uint64_t alarm_at_ms = state_writer_alarm_at_ms(entry->writer);
     if (alarm_at_ms != 0) g_string_append_printf(members, ",\"alarm_at\":%" PRIu64, alarm_at_ms);
-    struct channel_order order = {.name = entry->name,
-                                  .epoch = entry->epoch,
-                                  .type = "end_handoff",
-                                  .key = "state",
-                                  .value = {members->str, members->len},
-                                  .timeout_ms = UINT32_MAX, /* while the process lives */
-                                  .control = true,
-                                  .done = on_delivered,
-                                  .data = entry};
+    struct channel_request message = {.name = entry->name,
+                                      .epoch = entry->epoch,
+                                      .type = "end_handoff",
+                                      .key = "state",
+                                      .value = {members->str, members->len},
+                                      .timeout_ms = UINT32_MAX, /* while the process lives */
+                                      .control = true,
+                                      .done = on_delivered,
+                                      .data = entry};
     enum channel_outcome refusal; /* the process has exited, and the next one gets the state */
     entry->state_is_queued = true;
-    entry->delivery = channel_send(entry->states->channels, &order, &refusal);
+    entry->delivery = channel_send(entry->states->channels, &message, &refusal);
 }
 
 static void on_alarm_done(enum channel_outcome outcome, const struct channel_line *line, void *data)
@@ -144,14 +144,14 @@ static uint64_t follow_alarm(struct entry *entry)
     if (at_ms == 0 || entry->alarm != NULL || entry->incarnation == 0) return UINT64_MAX;
     uint64_t date_ms = states->hooks.date_ms(states->hooks.data);
     if (date_ms < at_ms) return clock_boot_ms() + MIN(at_ms - date_ms, ALARM_REVIEW_MS);
-    struct channel_order order = {.name = entry->name,
-                                  .epoch = entry->epoch,
-                                  .type = "alarm",
-                                  .timeout_ms = LIMIT_CALL_MS,
-                                  .done = on_alarm_done,
-                                  .data = entry};
+    struct channel_request message = {.name = entry->name,
+                                      .epoch = entry->epoch,
+                                      .type = "alarm",
+                                      .timeout_ms = LIMIT_CALL_MS,
+                                      .done = on_alarm_done,
+                                      .data = entry};
     enum channel_outcome refusal;
-    entry->alarm = channel_call(states->channels, &order, &refusal);
+    entry->alarm = channel_call(states->channels, &message, &refusal);
     if (entry->alarm == NULL) return clock_boot_ms() + ALARM_RETRY_MS;
     state_writer_begin_alarm(entry->writer, channel_call_id(entry->alarm));
     return UINT64_MAX;
@@ -248,11 +248,11 @@ static void on_timer(void *data)
     if (reason == NULL) return;
     Brood__ChildStatus__Failure class = is_failure ? BROOD__CHILD_STATUS__FAILURE__CRASH
                                                    : BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
-    struct supervisor_event event = {.kind = EVENT_UNHEALTHY,
-                                     .name = entry->name,
-                                     .epoch = entry->epoch,
-                                     .incarnation = entry->incarnation,
-                                     .failure = start_failure_of(class, true, "%s", reason)};
+    struct manager_event event = {.kind = EVENT_UNHEALTHY,
+                                  .name = entry->name,
+                                  .epoch = entry->epoch,
+                                  .incarnation = entry->incarnation,
+                                  .failure = start_failure_of(class, true, "%s", reason)};
     entry->states->hooks.feed(&event, entry->states->hooks.data);
 }
 
@@ -357,13 +357,13 @@ enum admission states_admit(struct states *states, const char *name, uint64_t ep
     return state_writer_admit(entry->writer, receipt_id, clock_boot_ms(), reply);
 }
 
-void states_begin_call(struct states *states, const struct channel_order *order,
+void states_begin_call(struct states *states, const struct channel_request *message,
                        const struct channel_call *call, const char *receipt_id)
 {
-    struct entry *entry = find_entry(states, order->name, order->epoch);
+    struct entry *entry = find_entry(states, message->name, message->epoch);
     g_assert(entry != NULL);
     state_writer_begin_call(entry->writer, channel_call_id(call), receipt_id,
-                            clock_boot_ms() + order->timeout_ms);
+                            clock_boot_ms() + message->timeout_ms);
 }
 
 static void on_attached(const struct channel_origin *origin, enum channel_mark mark, void *data)
@@ -402,7 +402,7 @@ bool states_have_requests(const struct states *states)
 /* The end of its epoch would fence the write, and a failed hand-off would declare it lost. */
 static bool must_precede_status(const struct entry *entry)
 {
-    const Brood__ChildStatus *status = supervisor_status(entry->states->supervisor, entry->name);
+    const Brood__ChildStatus *status = manager_status(entry->states->manager, entry->name);
     return status != NULL && (status->ended || status->handoff != NULL);
 }
 
@@ -485,7 +485,7 @@ static gboolean resynchronize_or_drop(void *name, void *value, void *data)
 {
     struct entry *entry = value;
     (void)data;
-    if (!supervisor_has_child(entry->states->supervisor, name)) return TRUE;
+    if (!manager_has_child(entry->states->manager, name)) return TRUE;
     state_writer_resynchronize(entry->writer);
     update(entry);
     return FALSE;
@@ -500,11 +500,11 @@ void states_begin_session(struct states *states)
 /* ------------------------------------------------------------------ opening and closing */
 
 struct states *states_open(uv_loop_t *loop, struct channels *channels,
-                           const struct supervisor *supervisor, const struct states_hooks *hooks)
+                           const struct manager *manager, const struct states_hooks *hooks)
 {
     struct states *states = g_new(struct states, 1);
-    *states = (struct states){
-        .loop = loop, .channels = channels, .supervisor = supervisor, .hooks = *hooks};
+    *states =
+        (struct states){.loop = loop, .channels = channels, .manager = manager, .hooks = *hooks};
     states->entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, entry_free);
     states->requests = g_ptr_array_new_with_free_func(message_free);
     deadline_open(&states->timer, loop, call_back, states);

@@ -5,8 +5,8 @@
 #ifndef BROOD_AGENT_MESSAGES_STATES_H
 #define BROOD_AGENT_MESSAGES_STATES_H
 
+#include "agent/decide/manager/manager.h"
 #include "agent/decide/state_writer.h"
-#include "agent/decide/supervisor/supervisor.h"
 #include "agent/messages/channel.h"
 
 struct states_hooks {
@@ -14,13 +14,13 @@ struct states_hooks {
     void (*report)(void *data);      /* states_have_requests has become true */
     uint64_t (*date_ms)(void *data); /* the cluster's time of day, in ms since 1970 */
     /* Called from the loop, never from one of these functions. */
-    void (*feed)(const struct supervisor_event *event, void *data);
+    void (*feed)(const struct manager_event *event, void *data);
 };
 
 struct states;
-/* Borrows `channels`, whose processes and lines it observes from now on, and `supervisor`. */
+/* Borrows `channels`, whose processes and lines it observes from now on, and `manager`. */
 struct states *states_open(uv_loop_t *loop, struct channels *channels,
-                           const struct supervisor *supervisor, const struct states_hooks *hooks);
+                           const struct manager *manager, const struct states_hooks *hooks);
 /* Call it after all waits are cancelled, and before channels_close. Freed by the loop. */
 void states_close(struct states *states);
 
@@ -41,7 +41,7 @@ bool states_are_busy(const struct states *states);
 enum admission states_admit(struct states *states, const char *name, uint64_t epoch,
                             const char *receipt_id, struct json_text *reply);
 /* Must follow at once if a call with a receipt id was admitted and queued. */
-void states_begin_call(struct states *states, const struct channel_order *order,
+void states_begin_call(struct states *states, const struct channel_request *request,
                        const struct channel_call *call, const char *receipt_id);
 
 /* A wait for a commit. The owner sets the first three fields, and zeroes the others. */

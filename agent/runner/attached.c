@@ -25,16 +25,16 @@ static _Noreturn void fail(const char *operation)
 
 static _Noreturn void become_command(struct exec_context *context, pid_t parent)
 {
-    const Brood__RunnerOrder *order = context->order;
+    const Brood__RunnerRequest *request = context->request;
     close(RUNNER_CONTROL_FD);
     close(RUNNER_INPUT_FD);
     setsid();
     if (isatty(STDIN_FILENO)) {
         if (ioctl(STDIN_FILENO, TIOCSCTTY, 0) != 0) fail("set the controlling terminal");
     }
-    if (order->has_uid) {
+    if (request->has_uid) {
         /* Otherwise the user could not open /dev/stdin. */
-        if (fchown(STDIN_FILENO, order->uid, order->gid) != 0)
+        if (fchown(STDIN_FILENO, request->uid, request->gid) != 0)
             fail("change the owner of the input");
     }
     Brood__Hook command = BROOD__HOOK__INIT;
@@ -44,7 +44,7 @@ static _Noreturn void become_command(struct exec_context *context, pid_t parent)
     struct start_failure failure;
     bool is_ready = true;
     if (command.privileges != BROOD__PRIVILEGES__FULL)
-        is_ready = sandbox_join(context, order->check_of, &failure);
+        is_ready = sandbox_join(context, request->check_of, &failure);
     if (is_ready) failure = exec_context_execute(context, &command, parent, 0);
     fprintf(stderr, "brood: %s\n", failure.reason);
     bool is_refused =
@@ -76,7 +76,7 @@ int attached_run(struct runner *runner)
 {
     if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) fail("become a subreaper");
     prctl(PR_SET_PDEATHSIG, 0); /* it must outlive the agent to kill the command */
-    int child = (int)syscall(SYS_pidfd_open, runner->context.order->check_of, 0);
+    int child = (int)syscall(SYS_pidfd_open, runner->context.request->check_of, 0);
     if (child < 0) fail("find the child's process");
     if (!handle_event(runner, child, 0)) return KILLED;
 

@@ -1,23 +1,25 @@
 #include "agent/runner/descendants.h"
+#include "lib/base/proc/proc.h"
 #include <signal.h>
 #include <stdlib.h>
 
 #define PASSES_MAX 8 /* a program that keeps making orphans must not delay the caller for ever */
 
-/* Appends the children that are not in the set `seen`. Each thread has children of its own. */
+struct walk {
+    GArray *pids;
+    GHashTable *seen;
+};
+
+static void add_if_new(pid_t pid, void *data)
+{
+    struct walk *walk = data;
+    if (g_hash_table_add(walk->seen, GINT_TO_POINTER(pid))) g_array_append_val(walk->pids, pid);
+}
+
+/* Appends the children that are not in the set `seen`. */
 static void add_children(GArray *pids, GHashTable *seen, pid_t parent)
 {
-    g_autofree char *path = g_strdup_printf("/proc/%d/task", parent);
-    g_autoptr(GDir) threads = g_dir_open(path, 0, NULL);
-    const char *thread;
-    while (threads != NULL && (thread = g_dir_read_name(threads)) != NULL) {
-        g_autofree char *file = g_build_filename(path, thread, "children", NULL);
-        g_autofree char *text = NULL;
-        if (!g_file_get_contents(file, &text, NULL, NULL)) continue;
-        char *at = text;
-        for (pid_t pid; (pid = (pid_t)strtol(at, &at, 10)) > 0;)
-            if (g_hash_table_add(seen, GINT_TO_POINTER(pid))) g_array_append_val(pids, pid);
-    }
+    proc_each_child(parent, add_if_new, &(struct walk){pids, seen});
 }
 
 unsigned descendants_count_children(pid_t pid)
@@ -62,10 +64,9 @@ char *descendants_describe(pid_t pid)
     g_autoptr(GArray) pids = descendants_of(pid);
     if (pids->len == 0) return NULL;
     pid_t first = g_array_index(pids, pid_t, 0);
-    g_autofree char *file = g_strdup_printf("/proc/%d/comm", first);
-    g_autofree char *text = NULL;
-    g_autofree char *name = g_utf8_make_valid(
-        g_file_get_contents(file, &text, NULL, NULL) ? g_strchomp(text) : "a process", -1);
+    char raw_name[PROC_NAME_SIZE];
+    proc_read_name(first, raw_name);
+    g_autofree char *name = g_utf8_make_valid(raw_name, -1);
     if (pids->len == 1) return g_strdup_printf("%s (pid %d)", name, first);
     return g_strdup_printf("%s (pid %d) and %u more", name, first, pids->len - 1);
 }

@@ -30,7 +30,7 @@
  * NULL if all keys share the directory, or if it cannot hold files of an earlier key. */
 static char *path_of_key(const struct exec_context *context, const Brood__Directory *directory)
 {
-    if (context->order->key_index == 0) return NULL;
+    if (context->request->key_index == 0) return NULL;
     if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION) return NULL;
     if (geteuid() != 0 && directory->type != BROOD__DIRECTORY__TYPE__STATE)
         return NULL; /* it is inside BROOD_DATA_DIR */
@@ -67,9 +67,9 @@ static bool claim_for_key(const struct exec_context *context, const Brood__Direc
         return true; /* check_relocated decides whether it may be shared */
     }
     bool as_child = directory_is_left_to_user(context, directory) || file_user_is_denied(parent);
-    file_user_select(context->order, as_child);
-    bool claimed = tenancy_claim(parent, name, context->spec->name, context->order->key_index);
-    file_user_select(context->order, false);
+    file_user_select(context->request, as_child);
+    bool claimed = tenancy_claim(parent, name, context->spec->name, context->request->key_index);
+    file_user_select(context->request, false);
     close(parent);
     return claimed;
 }
@@ -81,7 +81,7 @@ static bool add_to_inventory(const struct exec_context *context, const char *pat
     g_autofree char *inventory = g_canonicalize_filename("../../" KEY_DIRECTORIES, data_dir);
     g_autofree char *entry = g_strdup_printf(
         "%s/%s@%" G_GUINT64_FORMAT "+%" G_GINT64_MODIFIER "x", inventory, context->spec->name,
-        context->order->key_index, hash_string(HASH_INIT, path));
+        context->request->key_index, hash_string(HASH_INIT, path));
     if (g_mkdir_with_parents(inventory, 0700) != 0) return false;
     if (symlink(path, entry) == 0) return true;
     return errno == EEXIST;
@@ -125,10 +125,10 @@ static bool claim(struct exec_context *context, const Brood__Directory *director
     if (directory->type != BROOD__DIRECTORY__TYPE__RUNTIME || geteuid() != 0) return true;
     if (!open_locks(context)) return false;
     const char *path = directory->path;
-    for (size_t size = 1; size <= strlen(path); size++)
-        if ((path[size] == '/' || path[size] == '\0') &&
-            !lock_path(context->directory_locks, F_OFD_SETLKW, F_RDLCK, path, size))
-            return false;
+    for (size_t size = 1; size <= strlen(path); size++) {
+        if (path[size] != '/' && path[size] != '\0') continue;
+        if (!lock_path(context->directory_locks, F_OFD_SETLKW, F_RDLCK, path, size)) return false;
+    }
     return true;
 }
 
@@ -150,9 +150,9 @@ static bool claim_for_user(struct exec_context *context, const Brood__Directory 
     off_t range = (off_t)(1 + hash % (INT32_MAX - 1)) * UID_COUNT, own = range + wanted->uid;
     struct flock lock = {.l_type = F_RDLCK, .l_start = own, .l_len = 1};
     struct stat status;
-    if (!open_locks(context) || fcntl(context->directory_locks, F_OFD_SETLK, &lock) != 0 ||
-        fstat(made, &status) != 0)
-        return false;
+    if (!open_locks(context)) return false;
+    if (fcntl(context->directory_locks, F_OFD_SETLK, &lock) != 0) return false;
+    if (fstat(made, &status) != 0) return false;
     if (!ownership_differs(made, wanted)) return true;
     /* A child that runs as root loses nothing, unless it has given the directory away itself. */
     off_t other = find_lock(context->directory_locks, status.st_uid == 0 ? range + 1 : range, own);
@@ -177,9 +177,10 @@ struct making {
 /* A program that starts as root may give its directories away, and that must be preserved. */
 static struct ownership wanted_ownership(const struct exec_context *context)
 {
-    const Brood__RunnerOrder *order = context->order;
-    struct ownership wanted = {
-        .takes_back = order->uid == 0 && order->gid == 0, .uid = order->uid, .gid = order->gid};
+    const Brood__RunnerRequest *request = context->request;
+    struct ownership wanted = {.takes_back = request->uid == 0 && request->gid == 0,
+                               .uid = request->uid,
+                               .gid = request->gid};
     g_strlcpy(wanted.holder, context->spec->name, sizeof wanted.holder);
     return wanted;
 }
@@ -187,12 +188,12 @@ static struct ownership wanted_ownership(const struct exec_context *context)
 /* A file server may map owners, or grant access through a group. */
 static bool is_usable_as_found(const struct making *making)
 {
-    const Brood__RunnerOrder *order = making->context->order;
-    if (making->found.st_uid == order->uid) return true;
+    const Brood__RunnerRequest *request = making->context->request;
+    if (making->found.st_uid == request->uid) return true;
     if (!making->directory->shared) return false;
-    bool was_child = file_user_select(order, true);
+    bool was_child = file_user_select(request, true);
     bool is_denied = file_user_is_denied(making->opened);
-    file_user_select(order, was_child);
+    file_user_select(request, was_child);
     return !is_denied;
 }
 
@@ -202,7 +203,7 @@ static bool refuse_foreign(const struct making *making)
         BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
         "directory '%.200s' belongs to uid %u, not to the child's user (uid %u), and a confined "
         "directory is not taken over; use a different path, or change its owner on the node",
-        making->path, (unsigned)making->found.st_uid, making->context->order->uid);
+        making->path, (unsigned)making->found.st_uid, making->context->request->uid);
     return false;
 }
 
@@ -222,10 +223,10 @@ static bool refuse_untrusted(const struct making *making)
  * child. */
 static bool check_relocated(struct making *making)
 {
-    const Brood__RunnerOrder *order = making->context->order;
-    bool is_replica = order->spec->service != NULL && order->key_index == 0;
-    const char *name = is_replica ? order->spec->service : order->spec->name;
-    g_autofree char *child = g_strdup_printf("%s@%" G_GUINT64_FORMAT, name, order->create_index);
+    const Brood__RunnerRequest *request = making->context->request;
+    bool is_replica = request->spec->service != NULL && request->key_index == 0;
+    const char *name = is_replica ? request->spec->service : request->spec->name;
+    g_autofree char *child = g_strdup_printf("%s@%" G_GUINT64_FORMAT, name, request->create_index);
     making->is_new = making->directory->confined && making->found.st_uid == 0 &&
                      (making->found.st_mode & ACCESSPERMS) == DIRECTORY_MODE_UNFINISHED;
     if (making->is_new) {
@@ -235,15 +236,15 @@ static bool check_relocated(struct making *making)
     }
     char creator[128] = "";
     fgetxattr(making->opened, DIRECTORY_CHILD_ATTRIBUTE, creator, sizeof creator - 1);
-    if (order->create_index != 0 && strcmp(creator, child) == 0) return true;
-    if (order->uid == 0 && !making->directory->confined) return refuse_untrusted(making);
-    if (making->found.st_uid == order->uid) {
+    if (request->create_index != 0 && strcmp(creator, child) == 0) return true;
+    if (request->uid == 0 && !making->directory->confined) return refuse_untrusted(making);
+    if (making->found.st_uid == request->uid) {
         /* A child that is created again with the same user succeeds the removed one. */
-        if (order->create_index != 0 && strncmp(creator, child, strlen(name) + 1) == 0)
+        if (request->create_index != 0 && strncmp(creator, child, strlen(name) + 1) == 0)
             fsetxattr(making->opened, DIRECTORY_CHILD_ATTRIBUTE, child, strlen(child), 0);
         return true;
     }
-    if (order->uid == 0) return true;
+    if (request->uid == 0) return true;
     return refuse_foreign(making);
 }
 
@@ -273,9 +274,9 @@ static bool is_job_on_foreign_data(const struct making *making)
 {
     const struct exec_context *context = making->context;
     if (context->spec->restart != BROOD__RESTART_POLICY__TEMPORARY) return false;
-    if (context->spec->user != NULL || context->order->uid == 0) return false;
+    if (context->spec->user != NULL || context->request->uid == 0) return false;
     if (making->directory->type != BROOD__DIRECTORY__TYPE__STATE) return false;
-    if (making->found.st_uid == context->order->uid) return false;
+    if (making->found.st_uid == context->request->uid) return false;
     if (state_marks_include(context, making->directory)) return false;
     return directory_has_files(making->opened, ".");
 }
@@ -289,7 +290,7 @@ static bool set_owner(const struct making *making)
             BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
             "directory '%.200s' has files of uid %u, and a job without 'user' (here uid %u) does "
             "not take them over; set 'user' to their owner or to root",
-            making->path, (unsigned)making->found.st_uid, making->context->order->uid);
+            making->path, (unsigned)making->found.st_uid, making->context->request->uid);
         return false;
     }
     struct ownership wanted = wanted_ownership(making->context);
@@ -316,20 +317,20 @@ static mode_t wanted_mode(const Brood__ChildSpec *spec, const Brood__Directory *
 
 static bool set_mode(const struct making *making)
 {
-    const Brood__RunnerOrder *order = making->context->order;
-    mode_t mode = wanted_mode(order->spec, making->directory);
+    const Brood__RunnerRequest *request = making->context->request;
+    mode_t mode = wanted_mode(request->spec, making->directory);
     bool is_default = making->directory->mode == NULL;
     struct stat status;
     if (fstat(making->opened, &status) != 0)
         return exec_context_fail(making->failure, "cannot examine directory '%s'", making->path);
     if ((status.st_mode & ALLPERMS) == mode) return true;
     /* A backup job that runs as root must not lock other users out of their data. */
-    bool is_users = status.st_uid != 0 && (status.st_uid == order->uid || geteuid() != 0);
+    bool is_users = status.st_uid != 0 && (status.st_uid == request->uid || geteuid() != 0);
     if (is_default && !making->is_new && !is_users) return true;
     if (fchmod(making->opened, mode) == 0) return true;
-    bool was_child = file_user_select(order, true);
+    bool was_child = file_user_select(request, true);
     int result = fchmod(making->opened, mode);
-    file_user_select(order, was_child);
+    file_user_select(request, was_child);
     if (result == 0) return true;
     if (!is_default)
         return exec_context_fail(making->failure, "cannot change the mode of directory '%s'",
@@ -348,7 +349,7 @@ static bool create_and_adjust(struct making *making)
         return exec_context_fail(making->failure,
                                  "the child's user (uid %u) cannot create or open the confined "
                                  "directory '%s'",
-                                 context->order->uid, making->path);
+                                 context->request->uid, making->path);
     if (making->opened < 0)
         return exec_context_fail(making->failure, "cannot create directory '%s'", making->path);
     if (fstat(making->opened, &making->found) != 0)
@@ -367,7 +368,7 @@ static bool create_and_adjust(struct making *making)
 /* By the time of a late clean-up, a child with another user may share the directory. */
 static bool stays_as_it_is(const struct exec_context *context, const char *path)
 {
-    return context->order->cleanup_only && g_file_test(path, G_FILE_TEST_IS_DIR);
+    return context->request->cleanup_only && g_file_test(path, G_FILE_TEST_IS_DIR);
 }
 
 static bool make_one(struct exec_context *context, const Brood__Directory *directory,
@@ -375,7 +376,7 @@ static bool make_one(struct exec_context *context, const Brood__Directory *direc
 {
     g_autofree char *path = directory_path(context, directory);
     /* A clean-up must not bring back a directory for data that is no longer here. */
-    if (context->order->cleanup_only && directory->type != BROOD__DIRECTORY__TYPE__RUNTIME)
+    if (context->request->cleanup_only && directory->type != BROOD__DIRECTORY__TYPE__RUNTIME)
         return true;
     /* The administrator may have restricted its permissions on purpose. */
     if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
@@ -387,9 +388,9 @@ static bool make_one(struct exec_context *context, const Brood__Directory *direc
 
     struct making making = {context, directory, path, failure, .opened = -1};
     bool is_left_to_user = directory_is_left_to_user(context, directory);
-    file_user_select(context->order, is_left_to_user);
+    file_user_select(context->request, is_left_to_user);
     bool is_made = create_and_adjust(&making);
-    file_user_select(context->order, false);
+    file_user_select(context->request, false);
     if (is_made && is_left_to_user) {
         /* It takes nothing from others, so only the lock matters. */
         struct ownership wanted = wanted_ownership(context);
@@ -420,7 +421,7 @@ static bool may_remove(const struct exec_context *context, const Brood__Director
     if (!directory->confined || geteuid() != 0) return true;
     struct stat status;
     if (fstatat(parent, name, &status, AT_SYMLINK_NOFOLLOW) != 0) return false;
-    return status.st_uid == context->order->uid && !file_user_is_denied(parent);
+    return status.st_uid == context->request->uid && !file_user_is_denied(parent);
 }
 
 static void remove_one(const struct exec_context *context, const Brood__Directory *directory)
@@ -450,8 +451,8 @@ void directories_remove(const struct exec_context *context)
         if (locks >= 0 &&
             !lock_path(locks, F_OFD_SETLK, F_WRLCK, directory->path, strlen(directory->path)))
             continue;
-        file_user_select(context->order, directory_is_left_to_user(context, directory));
+        file_user_select(context->request, directory_is_left_to_user(context, directory));
         remove_one(context, directory);
-        file_user_select(context->order, false);
+        file_user_select(context->request, false);
     }
 }

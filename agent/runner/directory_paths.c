@@ -47,7 +47,7 @@ bool directory_is_relocated(const struct exec_context *context, const Brood__Dir
 bool directory_is_left_to_user(const struct exec_context *context,
                                const Brood__Directory *directory)
 {
-    if (geteuid() != 0 || context->order->uid == 0) return false;
+    if (geteuid() != 0 || context->request->uid == 0) return false;
     return directory->confined && !directory_is_relocated(context, directory);
 }
 
@@ -89,9 +89,9 @@ static struct walk walk_of(const struct exec_context *context, const Brood__Dire
 static bool create_entry(const struct walk *walk, int parent, const char *name, mode_t mode)
 {
     if (walk->directory->shared || mount_is_remote(parent)) {
-        bool was_child = file_user_select(walk->context->order, true);
+        bool was_child = file_user_select(walk->context->request, true);
         int result = mkdirat(parent, name, mode);
-        file_user_select(walk->context->order, was_child);
+        file_user_select(walk->context->request, was_child);
         if (result == 0) return true;
     }
     return mkdirat(parent, name, mode) == 0;
@@ -111,7 +111,7 @@ static bool is_of_child(int directory)
  * of a child that runs as root. */
 static bool may_contain(const struct walk *walk, int parent, const struct stat *status)
 {
-    uid_t uid = walk->context->order->uid;
+    uid_t uid = walk->context->request->uid;
     if (uid == 0 || status->st_uid == uid) return true;
     if (status->st_uid != 0 || (status->st_mode & S_IXOTH) == 0) return false;
     /* All directories of this type are root's, and the child cannot write to its own. */
@@ -133,11 +133,11 @@ static int descend(struct walk *walk, int parent, const char *name, mode_t mode)
     int flags = is_trusted && !walk->is_inside ? O_PATH : O_PATH | O_NOFOLLOW;
     if (walk->is_relocated && strcmp(name, RELOCATED) == 0) walk->is_inside = true;
     walk->is_new = false;
-    int next = file_user_open_directory(walk->context->order, parent, name, flags);
+    int next = file_user_open_directory(walk->context->request, parent, name, flags);
     if (next >= 0 || errno != ENOENT || walk->if_missing != MISSING_IS_CREATED) return next;
     walk->is_new = create_entry(walk, parent, name, mode);
     if (!walk->is_new && errno != EEXIST) return -1;
-    return file_user_open_directory(walk->context->order, parent, name, flags);
+    return file_user_open_directory(walk->context->request, parent, name, flags);
 }
 
 /* Returns an O_PATH descriptor, or -1 with errno. */
@@ -161,7 +161,7 @@ static int open_for_reading(struct walk *walk)
 {
     int place = walk_to(walk, walk->directory->path);
     if (place < 0) return -1;
-    int opened = file_user_open_directory(walk->context->order, place, ".", O_RDONLY);
+    int opened = file_user_open_directory(walk->context->request, place, ".", O_RDONLY);
     close(place);
     return opened;
 }
@@ -259,7 +259,7 @@ static bool needs_relocation(const struct exec_context *context, const Brood__Di
     if (find_owner(context, directory, true) < 0)
         return directory->confined && adds_name_to_base(directory);
     int64_t usual_owner = find_owner(context, directory, false);
-    if (directory->confined) return usual_owner != context->order->uid;
+    if (directory->confined) return usual_owner != context->request->uid;
     /* A path names the same data whichever token has deployed it, as for a backup job. */
     return usual_owner < 0;
 }
@@ -267,7 +267,7 @@ static bool needs_relocation(const struct exec_context *context, const Brood__Di
 static bool spec_sets_variable(const struct exec_context *context, const char *name)
 {
     g_autofree char *prefix = g_strconcat(name, "=", NULL);
-    EACH_REPEATED (const char, variable, context->order, variables)
+    EACH_REPEATED (const char, variable, context->request, variables)
         if (g_str_has_prefix(variable, prefix)) return true;
     return false;
 }

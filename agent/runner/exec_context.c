@@ -6,15 +6,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-void exec_context_open(struct exec_context *context, const Brood__RunnerOrder *order)
+void exec_context_open(struct exec_context *context, const Brood__RunnerRequest *request)
 {
-    *context = (struct exec_context){.order = order,
-                                     .spec = order->spec,
+    *context = (struct exec_context){.request = request,
+                                     .spec = request->spec,
                                      .variables = variables_new(),
                                      .outside = {-1, -1},
                                      .directory_locks = -1};
-    for (size_t i = 0; i < order->n_variables; i++) {
-        g_auto(GStrv) pair = g_strsplit(order->variables[i], "=", 2);
+    for (size_t i = 0; i < request->n_variables; i++) {
+        g_auto(GStrv) pair = g_strsplit(request->variables[i], "=", 2);
         g_hash_table_replace(context->variables, g_strdup(pair[0]), g_strdup(pair[1]));
     }
 }
@@ -46,7 +46,9 @@ char *exec_context_read_file(const char *path, size_t size_max)
     struct stat status;
     if (stat(path, &status) != 0) return NULL;
     if (!S_ISREG(status.st_mode) || (uint64_t)status.st_size > size_max) {
-        errno = S_ISREG(status.st_mode) ? EFBIG : S_ISDIR(status.st_mode) ? EISDIR : EINVAL;
+        if (S_ISREG(status.st_mode)) errno = EFBIG;
+        else if (S_ISDIR(status.st_mode)) errno = EISDIR;
+        else errno = EINVAL;
         return NULL;
     }
     int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);

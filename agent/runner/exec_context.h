@@ -21,7 +21,7 @@ struct private_tmp {
 #define PRIVATE_TMPS 2
 
 struct exec_context {
-    const Brood__RunnerOrder *order;
+    const Brood__RunnerRequest *request;
     const Brood__ChildSpec *spec;
     GHashTable *variables; /* name → value; without those of env_files */
     struct view outside;   /* outside the sandbox; -1: no sandbox, or it cannot be left */
@@ -32,8 +32,8 @@ struct exec_context {
     bool is_cleaning_up; /* commands run even without their working directory or env_files */
 };
 
-/* exec_context.c. Borrows `order`, and lasts as long as the process. */
-void exec_context_open(struct exec_context *context, const Brood__RunnerOrder *order);
+/* exec_context.c. Borrows `request`, and lasts as long as the process. */
+void exec_context_open(struct exec_context *context, const Brood__RunnerRequest *request);
 /* Writes a line into the child's log. */
 void exec_context_log(const char *format, ...) G_GNUC_PRINTF(1, 2);
 /* Sets a failure that a retry on this node would not fix. The reason is the text followed by the

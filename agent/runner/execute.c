@@ -2,9 +2,10 @@
  * command, limits, priorities, user and capabilities. */
 #include "agent/decide/environment.h"
 #include "agent/runner/exec_context.h"
-#include "agent/warden/kernel/kernel_files.h"
 #include "agent/warden/kernel/spawn.h"
 #include "lib/base/files/interpreter.h"
+#include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/proc.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/attributes.h"
@@ -68,7 +69,7 @@ static char **list_variables(GHashTable *variables)
 static char **list_arguments(const struct exec_context *context, const Brood__ChildSpec *spec,
                              char *const *variables)
 {
-    if (context->order->attached) {
+    if (context->request->attached) {
         char **literal = g_new0(char *, spec->n_command + 1);
         for (size_t i = 0; i < spec->n_command; i++)
             literal[i] = g_strdup(spec->command[i]);
@@ -97,15 +98,17 @@ static bool set_rlimit(const Brood__StringEntry *entry, bool verbose)
 {
     int resource = rlimit_from_name(entry->key);
     struct rlimit limit, own;
-    char most[32];
     errno = EINVAL;
-    if (!rlimit_parse(entry->value, &limit) || getrlimit((unsigned)resource, &own) != 0)
-        return false;
+    if (!rlimit_parse(entry->value, &limit)) return false;
+    if (getrlimit((unsigned)resource, &own) != 0) return false;
     if (set_at_most(resource, &limit, RLIM_INFINITY)) return true;
-    bool set = resource == RLIMIT_NOFILE &&
-               kernel_file_read(AT_FDCWD, "/proc/sys/fs/nr_open", most, sizeof most) &&
-               set_at_most(resource, &limit, strtoul(most, NULL, 10));
-    if (!set && !set_at_most(resource, &limit, own.rlim_max)) return false;
+    bool is_set = false;
+    if (resource == RLIMIT_NOFILE) {
+        uint64_t most = proc_sysctl("fs/nr_open");
+        if (most > 0) is_set = set_at_most(resource, &limit, most);
+    }
+    if (!is_set) is_set = set_at_most(resource, &limit, own.rlim_max);
+    if (!is_set) return false;
     if (verbose)
         exec_context_log("rlimits.%s is %s, but this node allows only %ju", entry->key,
                          entry->value, (uintmax_t)limit.rlim_max);
@@ -117,14 +120,17 @@ static bool set_attributes(const Brood__Process *process, bool verbose,
                            struct start_failure *failure)
 {
     g_autofree char *score = g_strdup_printf("%d", process->oom_score_adjust);
-    if (process->oom_score_adjust != 0 &&
-        !kernel_file_write(AT_FDCWD, "/proc/self/oom_score_adj", score) && verbose)
-        exec_context_log("cannot set oom_score_adjust to %s: %s", score, g_strerror(errno));
+    if (process->oom_score_adjust != 0) {
+        bool is_set = kernel_file_write(AT_FDCWD, "/proc/self/oom_score_adj", score);
+        if (!is_set && verbose)
+            exec_context_log("cannot set oom_score_adjust to %s: %s", score, g_strerror(errno));
+    }
     for (size_t i = 0; i < process->n_rlimits; i++)
         if (!set_rlimit(process->rlimits[i], verbose))
             return exec_context_fail(failure, "cannot set rlimits.%s", process->rlimits[i]->key);
-    return process->nice == 0 || setpriority(PRIO_PROCESS, 0, process->nice) == 0 ||
-           exec_context_fail(failure, "cannot set nice to %d", process->nice);
+    if (process->nice == 0) return true;
+    if (setpriority(PRIO_PROCESS, 0, process->nice) == 0) return true;
+    return exec_context_fail(failure, "cannot set nice to %d", process->nice);
 }
 
 static bool add_group(struct warden_start *start, const char *name, struct start_failure *failure)
@@ -143,15 +149,15 @@ static bool add_group(struct warden_start *start, const char *name, struct start
     return true;
 }
 
-static bool find_user(const Brood__RunnerOrder *order, struct warden_start *start,
+static bool find_user(const Brood__RunnerRequest *request, struct warden_start *start,
                       struct start_failure *failure)
 {
-    const Brood__Process *process = spec_process(order->spec);
-    start->set_user = order->has_uid || process->n_supplementary_groups > 0;
-    start->uid = order->has_uid ? order->uid : geteuid();
-    start->gid = order->has_uid ? order->gid : getegid();
-    for (size_t i = 0; i < MIN(order->n_groups, WARDEN_GROUPS_MAX); i++)
-        start->groups[start->group_count++] = order->groups[i];
+    const Brood__Process *process = spec_process(request->spec);
+    start->set_user = request->has_uid || process->n_supplementary_groups > 0;
+    start->uid = request->has_uid ? request->uid : geteuid();
+    start->gid = request->has_uid ? request->gid : getegid();
+    for (size_t i = 0; i < MIN(request->n_groups, WARDEN_GROUPS_MAX); i++)
+        start->groups[start->group_count++] = request->groups[i];
     for (size_t i = 0; i < process->n_supplementary_groups; i++)
         if (!add_group(start, process->supplementary_groups[i], failure)) return false;
     return true;
@@ -176,8 +182,9 @@ static bool set_privileges(const Brood__ChildSpec *spec, struct start_failure *f
         if (!raise_ambient(capability_from_name(name)))
             return exec_context_fail(failure, "cannot grant capability %s", name);
     }
-    return !spec_sandbox(spec)->no_new_privileges || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 ||
-           exec_context_fail(failure, "cannot set no_new_privileges");
+    if (!spec_sandbox(spec)->no_new_privileges) return true;
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0) return true;
+    return exec_context_fail(failure, "cannot set no_new_privileges");
 }
 
 static bool enter_as_user(const struct exec_context *context, const struct warden_start *start,
@@ -201,7 +208,7 @@ static bool become(const struct exec_context *context, const Brood__Hook *hook, 
     struct warden_start start = {.set_user = 0};
     enum warden_step step;
     if (privileges == BROOD__PRIVILEGES__FULL && !sandbox_leave(context, failure)) return false;
-    if (privileges == BROOD__PRIVILEGES__USER && !find_user(context->order, &start, failure))
+    if (privileges == BROOD__PRIVILEGES__USER && !find_user(context->request, &start, failure))
         return false;
     if (!set_attributes(process, hook == NULL, failure)) return false;
     /* Keep capabilities across the change of user. exec drops all but the ambient ones. */
@@ -210,7 +217,8 @@ static bool become(const struct exec_context *context, const Brood__Hook *hook, 
         *failure = start_failure_from_warden(spec, step, errno);
         return false;
     }
-    return privileges == BROOD__PRIVILEGES__FULL || set_privileges(spec, failure);
+    if (privileges == BROOD__PRIVILEGES__FULL) return true;
+    return set_privileges(spec, failure);
 }
 
 struct start_failure exec_context_execute(struct exec_context *context, const Brood__Hook *hook,

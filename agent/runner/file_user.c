@@ -34,10 +34,10 @@ static bool set_ids(uid_t uid, gid_t gid, const gid_t *groups, size_t group_coun
     return (uid_t)setfsuid(uid) == uid;
 }
 
-bool file_user_select(const Brood__RunnerOrder *order, bool as_child)
+bool file_user_select(const Brood__RunnerRequest *request, bool as_child)
 {
     bool was_child = is_child;
-    if (as_child == was_child || geteuid() != 0 || order->uid == 0) return was_child;
+    if (as_child == was_child || geteuid() != 0 || request->uid == 0) return was_child;
     int saved_errno = errno;
     pid_t parent = getppid();
     int death_signal = 0;
@@ -45,10 +45,10 @@ bool file_user_select(const Brood__RunnerOrder *order, bool as_child)
     save_own_groups();
 
     bool changed;
-    if (as_child) changed = set_ids(order->uid, order->gid, order->groups, order->n_groups);
+    if (as_child) changed = set_ids(request->uid, request->gid, request->groups, request->n_groups);
     else changed = set_ids(0, getegid(), own_groups, own_group_count);
     if (!changed) {
-        fprintf(stderr, "brood: cannot access files as the child's user (uid %u)\n", order->uid);
+        fprintf(stderr, "brood: cannot access files as the child's user (uid %u)\n", request->uid);
         _exit(EXIT_FAILURE);
     }
     is_child = as_child;
@@ -61,15 +61,15 @@ bool file_user_select(const Brood__RunnerOrder *order, bool as_child)
     return was_child;
 }
 
-int file_user_open_directory(const Brood__RunnerOrder *order, int parent, const char *name,
+int file_user_open_directory(const Brood__RunnerRequest *request, int parent, const char *name,
                              int flags)
 {
     flags |= O_DIRECTORY | O_CLOEXEC;
     int opened = openat(parent, name, flags);
     if (opened >= 0 || errno != EACCES) return opened;
-    bool was_child = file_user_select(order, true);
+    bool was_child = file_user_select(request, true);
     opened = openat(parent, name, flags);
-    file_user_select(order, was_child);
+    file_user_select(request, was_child);
     return opened;
 }
 

@@ -11,10 +11,10 @@
 /* Selects the child's user and groups, or the runner's own, and returns the previous selection.
  * Has no effect if the runner is unprivileged or the child runs as root. Preserves errno. Exits the
  * process if the kernel refuses the change. */
-bool file_user_select(const Brood__RunnerOrder *order, bool as_child);
+bool file_user_select(const Brood__RunnerRequest *request, bool as_child);
 
 /* Like openat, but tries again as the child's user if access is denied. -1 with errno. */
-int file_user_open_directory(const Brood__RunnerOrder *order, int parent, const char *name,
+int file_user_open_directory(const Brood__RunnerRequest *request, int parent, const char *name,
                              int flags);
 
 /* Whether the selected user is denied full access to the open directory. */

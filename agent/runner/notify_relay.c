@@ -41,7 +41,9 @@ static void forward(struct runner *runner)
     g_autofree char *text = notify_message_format(&runner->unforwarded);
     Brood__RunnerReport envelope = BROOD__RUNNER_REPORT__INIT;
     MESSAGE_SET(&envelope, notification, ((ProtobufCBinaryData){strlen(text), (uint8_t *)text}));
-    if (*text != '\0' && !runner_send(runner, &envelope)) return;
+    if (*text != '\0') {
+        if (!runner_send(runner, &envelope)) return;
+    }
     runner->unforwarded = (struct notify_message){.ready = false};
     runner->has_unforwarded = false;
 }

@@ -13,6 +13,8 @@
 #include <unistd.h>
 
 #define DIRECTORY_FLAGS (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+/* A directory cannot be created and locked in one step, so a sweep may remove it in between. */
+#define ATTEMPTS_MAX 100
 #define RANDOM_PART "XXXXXX"
 
 static char *name_prefix(const struct exec_context *context)
@@ -34,9 +36,12 @@ static void remove_if_unused(int parent, const char *name)
 {
     int outer = openat(parent, name, DIRECTORY_FLAGS);
     if (outer < 0) return;
-    if (is_private(outer) && flock(outer, LOCK_EX | LOCK_NB) == 0 &&
-        !folder_remove_at(parent, name))
-        exec_context_log("cannot remove private directory '%s': %s", name, g_strerror(errno));
+    bool is_unused = false;
+    if (is_private(outer)) is_unused = flock(outer, LOCK_EX | LOCK_NB) == 0;
+    if (is_unused) {
+        if (!folder_remove_at(parent, name))
+            exec_context_log("cannot remove private directory '%s': %s", name, g_strerror(errno));
+    }
     close(outer);
 }
 
@@ -53,6 +58,22 @@ static void sweep(const struct exec_context *context, int parent)
     closedir(entries);
 }
 
+/* False with errno, which is ENOENT if another runner has removed the new directory. */
+static bool make_locked(const struct exec_context *context, struct private_tmp *tmp)
+{
+    g_autofree char *prefix = name_prefix(context);
+    g_autofree char *outer = g_strconcat(tmp->target, "/", prefix, RANDOM_PART, NULL);
+    if (mkdtemp(outer) == NULL) return false;
+    tmp->source = g_build_filename(outer, "tmp", NULL);
+    tmp->lock = open(outer, DIRECTORY_FLAGS);
+    /* Until it is locked, another runner may remove it, and then anyone could take its name. */
+    if (tmp->lock < 0) return false;
+    if (!is_private(tmp->lock)) return false;
+    if (flock(tmp->lock, LOCK_EX) != 0) return false;
+    if (mkdirat(tmp->lock, "tmp", 0700) != 0) return false;
+    return fchmodat(tmp->lock, "tmp", 01777, 0) == 0;
+}
+
 /* False with errno. */
 static bool make_one(const struct exec_context *context, const char *path, struct private_tmp *tmp)
 {
@@ -62,14 +83,14 @@ static bool make_one(const struct exec_context *context, const char *path, struc
     tmp->parent = open(tmp->target, DIRECTORY_FLAGS);
     if (tmp->parent < 0) return false;
     sweep(context, tmp->parent);
-    g_autofree char *prefix = name_prefix(context);
-    g_autofree char *outer = g_strconcat(tmp->target, "/", prefix, RANDOM_PART, NULL);
-    if (mkdtemp(outer) == NULL) return false;
-    tmp->source = g_build_filename(outer, "tmp", NULL);
-    tmp->lock = open(outer, DIRECTORY_FLAGS);
-    /* Until it is locked, another runner may remove it, and then anyone could take its name. */
-    return tmp->lock >= 0 && is_private(tmp->lock) && flock(tmp->lock, LOCK_EX) == 0 &&
-           mkdirat(tmp->lock, "tmp", 0700) == 0 && fchmodat(tmp->lock, "tmp", 01777, 0) == 0;
+    for (int attempt = 1; attempt < ATTEMPTS_MAX; attempt++) {
+        if (make_locked(context, tmp)) return true;
+        if (errno != ENOENT) return false;
+        if (tmp->lock >= 0) close(tmp->lock);
+        tmp->lock = -1;
+        g_clear_pointer(&tmp->source, g_free);
+    }
+    return make_locked(context, tmp);
 }
 
 bool private_tmp_make(struct exec_context *context, struct start_failure *failure)

@@ -41,8 +41,8 @@ void task_signal(const struct task *task, int number)
 
 static void read_outcome(struct task *task)
 {
-    if (task->outcome >= 0 && read(task->outcome, &task->failure, sizeof task->failure) >= 0)
-        close_one(&task->outcome);
+    if (task->outcome < 0) return;
+    if (read(task->outcome, &task->failure, sizeof task->failure) >= 0) close_one(&task->outcome);
 }
 
 static void task_end(struct task *task, int status)
@@ -56,7 +56,7 @@ static void task_end(struct task *task, int status)
 static _Noreturn void run(struct runner *runner, const Brood__Hook *hook, pid_t parent, int outcome)
 {
     /* Without a cgroup, our process group is all that the warden can fence. */
-    if (!runner->context.order->weak) setsid();
+    if (!runner->context.request->weak) setsid();
     if (hook != NULL) dup2(runner->hook_errors[1], STDERR_FILENO);
     else if (runner->context.spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, 0);
     struct start_failure failure =
@@ -72,7 +72,7 @@ void runner_spawn(struct runner *runner, const Brood__Hook *hook)
     int outcome[2] = {-1, -1};
     pid_t parent = getpid();
     task_reset(task);
-    runner->words = (struct last_words){.size = 0};
+    runner->words = (struct error_line){.size = 0};
     pid_t pid = pipe2(outcome, O_CLOEXEC | O_NONBLOCK) == 0 ? fork() : -1;
     if (pid == 0) run(runner, hook, parent, outcome[1]);
     if (pid < 0) {
@@ -131,7 +131,7 @@ static void read_signals(struct runner *runner)
 {
     struct signalfd_siginfo info;
     while (read(runner->signals, &info, sizeof info) == sizeof info) {
-        if (info.ssi_signo == SIGTERM && runner->context.order->has_check_of) runner->kill = true;
+        if (info.ssi_signo == SIGTERM && runner->context.request->has_check_of) runner->kill = true;
         int request = (int)info.ssi_signo - SIGRTMIN;
         if (request >= 0 && request < RUNNER_REQUESTS && info.ssi_code == SI_QUEUE &&
             (pid_t)info.ssi_pid == getppid())
@@ -145,7 +145,7 @@ static void copy_hook_errors(struct runner *runner)
     static char bytes[PIPE_BYTES];
     ssize_t size = read(runner->hook_errors[0], bytes, sizeof bytes);
     if (size <= 0) return;
-    last_words_add(&runner->words, bytes, (size_t)size);
+    error_line_add(&runner->words, bytes, (size_t)size);
     ssize_t ignored = write(STDERR_FILENO, bytes, (size_t)size);
     (void)ignored; /* there is nowhere to report it */
 }
@@ -206,11 +206,12 @@ bool runner_connect(struct runner *runner)
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     g_strlcpy(address.sun_path, name != NULL ? name : "", sizeof address.sun_path);
     runner->socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    return connect(runner->socket, (struct sockaddr *)&address, sizeof address) == 0 &&
-           (!spec_process(runner->context.spec)->accept_main_pid || notify_relay_open(runner));
+    if (connect(runner->socket, (struct sockaddr *)&address, sizeof address) != 0) return false;
+    if (!spec_process(runner->context.spec)->accept_main_pid) return true;
+    return notify_relay_open(runner);
 }
 
-bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
+bool runner_open(struct runner *runner, const Brood__RunnerRequest *request)
 {
     sigset_t all;
     sigfillset(&all);
@@ -221,9 +222,9 @@ bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
                               .relay = -1,
                               .cleanup_folder = -1,
                               .report = BROOD__RUNNER_REPORT__INIT};
-    exec_context_open(&runner->context, order);
+    exec_context_open(&runner->context, request);
     directories_locate(&runner->context);
-    if (order->spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, FD_CLOEXEC);
+    if (request->spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, FD_CLOEXEC);
     runner->signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
     if (runner->signals < 0 || pipe2(runner->hook_errors, O_CLOEXEC) != 0 ||
         fcntl(runner->hook_errors[0], F_SETFL, O_NONBLOCK) != 0)
@@ -231,7 +232,7 @@ bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
     /* So that the user can open /dev/stdout. If we may not, becoming that user fails too, with a
      * better reason. */
     const int pipes[] = {STDOUT_FILENO, STDERR_FILENO, runner->hook_errors[1]};
-    for (size_t i = 0; order->has_uid && i < G_N_ELEMENTS(pipes); i++)
-        if (fchown(pipes[i], order->uid, order->gid) != 0 && errno != EPERM) return false;
+    for (size_t i = 0; request->has_uid && i < G_N_ELEMENTS(pipes); i++)
+        if (fchown(pipes[i], request->uid, request->gid) != 0 && errno != EPERM) return false;
     return true;
 }

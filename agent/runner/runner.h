@@ -4,8 +4,8 @@
 #ifndef BROOD_RUNNER_RUNNER_H
 #define BROOD_RUNNER_RUNNER_H
 
+#include "agent/decide/error_line.h"
 #include "agent/decide/formats/notify_message.h"
-#include "agent/decide/last_words.h"
 #include "agent/runner/exec_context.h"
 
 #define RUNNER_FOREVER UINT64_MAX
@@ -24,9 +24,10 @@ struct runner {
     struct exec_context context;
     struct task main, hook;
     bool has_children;
-    bool has_workers; /* a forking command has left several processes, and no pid file names one */
-    bool ended_well;  /* the program was stopped, or has exited with 0 */
-    struct last_words words; /* of the newest hook */
+    bool has_equal_processes; /* a forking command has left several processes, and no pid file names
+                                 one */
+    bool ended_well;          /* the program was stopped, or has exited with 0 */
+    struct error_line words;  /* of the newest hook */
 
     /* The warden's requests: see enum runner_request. */
     bool ready, last_call, kill;
@@ -36,7 +37,7 @@ struct runner {
     Brood__RunnerReport report;
     bool report_unsent;
     int signals, socket, hook_errors[2];
-    int cleanup_folder; /* of the order's cleanup_file; -1: none */
+    int cleanup_folder; /* of the request's cleanup_file; -1: none */
 
     int relay; /* the program's NOTIFY_SOCKET, with process.accept_main_pid; else -1 */
     struct notify_message unforwarded; /* received on the relay but not yet forwarded */
@@ -44,7 +45,7 @@ struct runner {
 };
 
 /* Blocks all signals. False with errno. */
-bool runner_open(struct runner *runner, const Brood__RunnerOrder *order);
+bool runner_open(struct runner *runner, const Brood__RunnerRequest *request);
 /* Connects to NOTIFY_SOCKET, for runner_report. False with errno. */
 bool runner_connect(struct runner *runner);
 /* Waits until anything happens. False if `until_ms` (CLOCK_BOOTTIME) had passed already. */

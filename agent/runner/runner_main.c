@@ -2,9 +2,9 @@
  * sandbox, hooks, the program, reloads, the stop. Then it exits as the program did.
  *
  * The warden starts it in the child's cgroup, so the fence and the at-most-once guarantee cover all
- * of that, and whatever blocks here delays this child alone. See docs/decisions/0018-runner.md.
+ * of that, and whatever blocks here delays this child alone. See docs/design/processes.md.
  *
- * If it is killed, another one is started only to clean up: docs/decisions/0031-cleanup.md.
+ * If it is killed, another one is started only to clean up: docs/design/processes.md#the-runner.
  *
  * The agent also starts it for a check command that needs the child's sandbox, or that has no
  * cgroup to contain it, and for `brood exec` (attached.c). */
@@ -13,10 +13,10 @@
 #include "agent/runner/descendants.h"
 #include "agent/runner/runner.h"
 #include "agent/runner/state_marks.h"
-#include "agent/warden/kernel/kernel_files.h"
-#include "agent/warden/kernel/own_cgroup.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/own_cgroup.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
@@ -71,12 +71,13 @@ static bool find_daemon(struct runner *runner)
 }
 
 /* A forking daemon that exits with 0 may have a successor: it has forked twice, or replaced its own
- * binary. Among equal workers any other one succeeds it, and a hook may be replacing them all. */
+ * binary. Among equal processes any other one succeeds it, and a hook may be replacing them all. */
 static bool main_lives(struct runner *runner)
 {
-    if (runner->main.pid > 0 || (runner->has_workers && runner->hook.pid > 0)) return true;
-    bool may_have_successor = runner->has_workers || (spec_process(runner->context.spec)->forking &&
-                                                      runner->main.status == 0);
+    if (runner->main.pid > 0 || (runner->has_equal_processes && runner->hook.pid > 0)) return true;
+    bool may_have_successor =
+        runner->has_equal_processes ||
+        (spec_process(runner->context.spec)->forking && runner->main.status == 0);
     if (!may_have_successor || !find_daemon(runner)) return false;
     enter(runner, runner->report.stage);
     return true;
@@ -126,10 +127,10 @@ static char *run_hook(struct runner *runner, const Brood__Hook *hook, hook_condi
     if (task->failure.class != BROOD__CHILD_STATUS__FAILURE__NONE)
         return g_strdup(task->failure.reason);
     if (task->status == 0) return NULL;
-    g_autofree char *words = last_words_line(&runner->words);
+    g_autofree char *words = error_line_text(&runner->words);
     struct child_exit exit = exit_of(task);
     Brood__ChildStatus__Failure class;
-    exit.last_words = words;
+    exit.error_line = words;
     return exit_reason(&plain, &exit, &class);
 }
 
@@ -154,22 +155,29 @@ static char *run_hooks(struct runner *runner, const char *list, Brood__Hook *con
  * may hide it. */
 static bool open_cleanup_file(struct runner *runner, struct start_failure *failure)
 {
-    const char *path = runner->context.order->cleanup_file;
+    const char *path = runner->context.request->cleanup_file;
     if (path == NULL) return true;
     g_autofree char *folder = g_path_get_dirname(path);
     runner->cleanup_folder = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int file = runner->cleanup_folder >= 0 ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-    bool synced = file >= 0 && (runner->context.order->cleanup_only ||
-                                (fsync(file) == 0 && fsync(runner->cleanup_folder) == 0));
+    if (runner->cleanup_folder < 0)
+        return exec_context_fail(failure, "cannot open the directory of clean-up record '%s'",
+                                 path);
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0) return exec_context_fail(failure, "cannot open clean-up record '%s'", path);
+    bool synced = true;
+    if (!runner->context.request->cleanup_only) {
+        synced = fsync(file) == 0;
+        if (synced) synced = fsync(runner->cleanup_folder) == 0;
+    }
     if (!synced) exec_context_fail(failure, "cannot write clean-up record '%s'", path);
-    if (file >= 0) close(file);
+    close(file);
     return synced;
 }
 
 static void remove_cleanup_file(const struct runner *runner)
 {
     if (runner->cleanup_folder < 0) return;
-    g_autofree char *name = g_path_get_basename(runner->context.order->cleanup_file);
+    g_autofree char *name = g_path_get_basename(runner->context.request->cleanup_file);
     if (unlinkat(runner->cleanup_folder, name, 0) != 0 && errno != ENOENT)
         exec_context_log("cannot remove the clean-up record: %s", g_strerror(errno));
 }
@@ -178,8 +186,9 @@ static void remove_cleanup_file(const struct runner *runner)
 
 static bool make_context(struct runner *runner, struct start_failure *failure)
 {
-    runner->context.is_made =
-        directories_make(&runner->context, failure) && sandbox_make(&runner->context, failure);
+    runner->context.is_made = false;
+    if (!directories_make(&runner->context, failure)) return false;
+    runner->context.is_made = sandbox_make(&runner->context, failure);
     return runner->context.is_made;
 }
 
@@ -199,17 +208,18 @@ static bool run_start_hooks(struct runner *runner, const char *list, Brood__Hook
                             size_t count, hook_condition *may_continue)
 {
     g_autofree char *why = run_hooks(runner, list, hooks, count, may_continue);
-    return may_continue(runner) &&
-           (why == NULL || fail(runner, BROOD__CHILD_STATUS__FAILURE__HOOK, why));
+    if (!may_continue(runner)) return false;
+    if (why == NULL) return true;
+    return fail(runner, BROOD__CHILD_STATUS__FAILURE__HOOK, why);
 }
 
 /* A process's nice value counts only within its cgroup. Between children, the cgroup's weight does.
  * The file is missing if the node has no cpu controller. */
-static void set_cpu_weight(const Brood__RunnerOrder *order)
+static void set_cpu_weight(const Brood__RunnerRequest *request)
 {
     char cgroup[PATH_MAX];
-    int nice = spec_process(order->spec)->nice;
-    if (nice == 0 || order->weak || own_cgroup_find(NULL, cgroup) == 0) return;
+    int nice = spec_process(request->spec)->nice;
+    if (nice == 0 || request->weak || own_cgroup_find(NULL, cgroup) == 0) return;
     g_autofree char *path = g_build_filename(cgroup, "cpu.weight.nice", NULL);
     g_autofree char *text = g_strdup_printf("%d", nice);
     if (!kernel_file_write(AT_FDCWD, path, text) && errno != ENOENT)
@@ -262,11 +272,11 @@ static bool await_data(struct runner *runner)
 static bool prepare(struct runner *runner)
 {
     struct start_failure failure;
-    set_cpu_weight(runner->context.order);
+    set_cpu_weight(runner->context.request);
     if (!open_cleanup_file(runner, &failure)) return fail(runner, failure.class, failure.reason);
     if (!await_data(runner)) return false;
-    if (!make_context(runner, &failure) ||
-        !state_marks_take(&runner->context, &runner->report, &failure))
+    if (!make_context(runner, &failure)) return fail(runner, failure.class, failure.reason);
+    if (!state_marks_take(&runner->context, &runner->report, &failure))
         return fail(runner, failure.class, failure.reason);
     if (runner->report.n_marks > 0) runner_report(runner); /* before a hook writes there */
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), before_start), is_wanted))
@@ -285,7 +295,7 @@ static bool await_daemon(struct runner *runner)
     while (runner->main.pid > 0 && is_wanted(runner) && runner_wait(runner, end_ms)) {}
     struct child_exit exit = exit_of(&runner->main);
     if (!child_exit_is_success(spec, &exit)) return false;
-    runner->has_workers =
+    runner->has_equal_processes =
         spec->process->pid_file == NULL && descendants_count_children(getpid()) > 1;
     while (is_wanted(runner) && clock_boot_ms() < end_ms) {
         if (find_daemon(runner)) return true;
@@ -298,7 +308,8 @@ static bool await_daemon(struct runner *runner)
         "not ready within %" G_GINT64_FORMAT " ms: %s", limit_ms,
         runner->main.pid > 0 ? "process.forking is set, but the command has not exited"
                              : "process.pid_file does not name a process of this child");
-    return is_wanted(runner) && fail(runner, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT, why);
+    if (!is_wanted(runner)) return false;
+    return fail(runner, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT, why);
 }
 
 static bool execute(struct runner *runner)
@@ -342,8 +353,8 @@ static void reload(struct runner *runner)
     uint32_t number = runner->reload; /* another request may come meanwhile */
     char *why = run_hooks(runner, "reload", how->commands, how->n_commands, is_running);
     if (why == NULL && !is_running(runner)) why = g_strdup("the child stopped during the reload");
-    g_free(runner->report.reload_trouble);
-    runner->report.reload_trouble = why;
+    g_free(runner->report.reload_error);
+    runner->report.reload_error = why;
     MESSAGE_SET(&runner->report, reloaded, number);
     runner_report(runner);
 }
@@ -367,7 +378,7 @@ static void serve(struct runner *runner)
 /* ---------------------------------------------------------------- the end:
  * docs/reference/stopping.md */
 
-/* No process gets the same stop signal twice: many take that as an order to abort. */
+/* No process gets the same stop signal twice: many take that as a request to abort. */
 struct stop {
     int signal;
     GArray *signalled; /* pid_t */
@@ -420,7 +431,7 @@ static void stop_leftovers(struct runner *runner, struct stop *stop)
         end_ms = clock_boot_ms() + rest_ms;
         runner->stop_signal = signal_from_name(spec->stop_signal);
     }
-    runner->report.left = descendants_describe(getpid());
+    runner->report.leftover_processes = descendants_describe(getpid());
     enter(runner, BROOD__RUNNER_REPORT__STAGE__ENDING);
     g_autoptr(GArray) present = descendants_of(getpid());
     do
@@ -434,7 +445,7 @@ static void stop_processes(struct runner *runner, bool started)
     struct stop stop = {.signalled = signalled};
     /* SIGABRT is sent to a hung program to show where it hangs, so the stop hooks are skipped. */
     if (started && runner->main.pid > 0 && runner->stop_signal != SIGABRT)
-        runner->report.hook_trouble =
+        runner->report.hook_error =
             run_hooks(runner, HOOKS(spec_hooks(runner->context.spec), stop), has_time_to_stop);
     stop_main(runner, &stop);
     if (runner->main.pid == 0) stop_leftovers(runner, &stop);
@@ -459,8 +470,7 @@ static void clean_up(struct runner *runner)
     if (runner->context.is_made) {
         g_autofree char *why =
             run_hooks(runner, HOOKS(spec_hooks(runner->context.spec), after_stop), always);
-        if (runner->report.hook_trouble == NULL)
-            runner->report.hook_trouble = g_steal_pointer(&why);
+        if (runner->report.hook_error == NULL) runner->report.hook_error = g_steal_pointer(&why);
     }
     runner_kill_all(runner);
     state_marks_refresh(&runner->context, &runner->report, runner->ended_well);
@@ -501,11 +511,11 @@ static _Noreturn void clean_up_late(struct runner *runner)
     struct start_failure failure;
     runner->main.status = W_EXITCODE(0, SIGKILL);
     g_hash_table_replace(runner->context.variables, g_strdup("BROOD_LATE_CLEANUP"), g_strdup("1"));
-    if (!open_cleanup_file(runner, &failure) || !make_context(runner, &failure))
-        runner->report.hook_trouble = g_strdup(failure.reason);
+    bool is_prepared = open_cleanup_file(runner, &failure);
+    if (is_prepared) is_prepared = make_context(runner, &failure);
+    if (!is_prepared) runner->report.hook_error = g_strdup(failure.reason);
     clean_up(runner);
-    if (runner->report.hook_trouble != NULL)
-        exit_with_error(EXIT_FAILURE, runner->report.hook_trouble);
+    if (runner->report.hook_error != NULL) exit_with_error(EXIT_FAILURE, runner->report.hook_error);
     _exit(EXIT_SUCCESS);
 }
 
@@ -518,7 +528,7 @@ static _Noreturn void become_check(struct exec_context *context, pid_t parent)
     Brood__Hook check = BROOD__HOOK__INIT;
     check.command = context->spec->command;
     check.n_command = context->spec->n_command;
-    if (sandbox_join(context, context->order->check_of, &failure))
+    if (sandbox_join(context, context->request->check_of, &failure))
         failure = exec_context_execute(context, &check, parent, 0);
     exit_with_error(RUNNER_EXIT_NOT_EXECUTED, failure.reason);
 }
@@ -528,8 +538,10 @@ static _Noreturn void become_check(struct exec_context *context, pid_t parent)
 static _Noreturn void supervise_check(struct runner *runner)
 {
     pid_t self = getpid();
-    if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || (runner->main.pid = fork()) < 0)
-        exit_with_errno(RUNNER_EXIT_NOT_EXECUTED, "start the check command");
+    if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0)
+        exit_with_errno(RUNNER_EXIT_NOT_EXECUTED, "set the parent-death signal");
+    runner->main.pid = fork();
+    if (runner->main.pid < 0) exit_with_errno(RUNNER_EXIT_NOT_EXECUTED, "start the check command");
     if (runner->main.pid == 0) become_check(&runner->context, self);
     runner->has_children = true;
     while (runner->main.pid > 0 && !runner->kill)
@@ -540,27 +552,27 @@ static _Noreturn void supervise_check(struct runner *runner)
 
 /* ---------------------------------------------------------------- main */
 
-static Brood__RunnerOrder *read_order(void)
+static Brood__RunnerRequest *read_request(void)
 {
-    const char *text = g_getenv(RUNNER_ORDER_VARIABLE);
+    const char *text = g_getenv(RUNNER_REQUEST_VARIABLE);
     gsize size = 0;
     g_autofree guchar *bytes = g_base64_decode(text != NULL ? text : "", &size);
-    return brood__runner_order__unpack(NULL, size, bytes);
+    return brood__runner_request__unpack(NULL, size, bytes);
 }
 
 int main(void)
 {
     struct runner runner;
-    const Brood__RunnerOrder *order = read_order();
-    if (order == NULL)
+    const Brood__RunnerRequest *request = read_request();
+    if (request == NULL)
         exit_with_error(EXIT_FAILURE, "this program must be started by the brood agent");
-    if (!runner_open(&runner, order))
+    if (!runner_open(&runner, request))
         exit_with_errno(EXIT_FAILURE, "set up signal handling and output pipes");
-    if (order->attached) exit_as(attached_run(&runner));
-    if (order->has_check_of && !order->weak) become_check(&runner.context, getppid());
+    if (request->attached) exit_as(attached_run(&runner));
+    if (request->has_check_of && !request->weak) become_check(&runner.context, getppid());
     if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) exit_with_errno(EXIT_FAILURE, "become a subreaper");
-    if (order->has_check_of) supervise_check(&runner);
-    if (order->cleanup_only) clean_up_late(&runner);
+    if (request->has_check_of) supervise_check(&runner);
+    if (request->cleanup_only) clean_up_late(&runner);
     if (!runner_connect(&runner)) exit_with_errno(EXIT_FAILURE, "set up the notification sockets");
     bool started = start(&runner);
     if (started) serve(&runner);

@@ -3,7 +3,8 @@
 #include "agent/runner/exec_context.h"
 #include "agent/runner/file_user.h"
 #include "agent/runner/mount_calls.h"
-#include "agent/warden/kernel/kernel_files.h"
+#include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/proc.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/dynamic_user.h"
 #include "lib/model/spec/spec.h"
@@ -33,22 +34,18 @@ static bool has_mounts(const struct exec_context *context)
 
 /* ---------------------------------------------------------------- namespaces */
 
-static int open_of(pid_t pid, const char *name)
-{
-    g_autofree char *path = g_strdup_printf("/proc/%d/%s", pid, name);
-    return open(path, O_RDONLY | O_CLOEXEC);
-}
-
 static bool view_open(struct view *view, pid_t pid)
 {
-    *view = (struct view){open_of(pid, "ns/mnt"), open_of(pid, "root")};
+    *view = (struct view){proc_open(pid, "ns/mnt", O_RDONLY), proc_open(pid, "root", O_RDONLY)};
     return view->mounts >= 0 && view->root >= 0;
 }
 
 /* setns alone would lead out of a chroot that the agent runs in. */
 static bool view_enter(const struct view *view)
 {
-    return setns(view->mounts, CLONE_NEWNS) == 0 && fchdir(view->root) == 0 && chroot(".") == 0;
+    if (setns(view->mounts, CLONE_NEWNS) != 0) return false;
+    if (fchdir(view->root) != 0) return false;
+    return chroot(".") == 0;
 }
 
 /* An unprivileged user may mount in a user namespace, in which it keeps its ids. */
@@ -56,10 +53,10 @@ static bool unshare_user(void)
 {
     g_autofree char *user = g_strdup_printf("%u %u 1", geteuid(), geteuid());
     g_autofree char *group = g_strdup_printf("%u %u 1", getegid(), getegid());
-    return unshare(CLONE_NEWUSER) == 0 &&
-           kernel_file_write(AT_FDCWD, "/proc/self/setgroups", "deny") &&
-           kernel_file_write(AT_FDCWD, "/proc/self/uid_map", user) &&
-           kernel_file_write(AT_FDCWD, "/proc/self/gid_map", group);
+    if (unshare(CLONE_NEWUSER) != 0) return false;
+    if (!kernel_file_write(AT_FDCWD, "/proc/self/setgroups", "deny")) return false;
+    if (!kernel_file_write(AT_FDCWD, "/proc/self/uid_map", user)) return false;
+    return kernel_file_write(AT_FDCWD, "/proc/self/gid_map", group);
 }
 
 bool sandbox_join(const struct exec_context *context, pid_t runner, struct start_failure *failure)
@@ -67,19 +64,23 @@ bool sandbox_join(const struct exec_context *context, pid_t runner, struct start
     struct view view;
     if (!has_mounts(context)) return true;
     if (context->spec->dynamic_user) {
-        if (setns(open_of(runner, "ns/ipc"), CLONE_NEWIPC) != 0)
-            return exec_context_fail(failure, "cannot enter the sandbox");
+        if (setns(proc_open(runner, "ns/ipc", O_RDONLY), CLONE_NEWIPC) != 0)
+            return exec_context_fail(failure, "cannot enter the sandbox's IPC namespace");
     }
-    bool joined = view_open(&view, runner) &&
-                  (geteuid() == 0 || setns(open_of(runner, "ns/user"), CLONE_NEWUSER) == 0) &&
-                  view_enter(&view);
-    return joined || exec_context_fail(failure, "cannot enter the sandbox");
+    if (!view_open(&view, runner)) return exec_context_fail(failure, "cannot open the sandbox");
+    if (geteuid() != 0) {
+        if (setns(proc_open(runner, "ns/user", O_RDONLY), CLONE_NEWUSER) != 0)
+            return exec_context_fail(failure, "cannot enter the sandbox's user namespace");
+    }
+    if (!view_enter(&view)) return exec_context_fail(failure, "cannot enter the sandbox");
+    return true;
 }
 
 bool sandbox_leave(const struct exec_context *context, struct start_failure *failure)
 {
-    return context->outside.mounts < 0 || view_enter(&context->outside) ||
-           exec_context_fail(failure, "cannot leave the sandbox");
+    if (context->outside.mounts < 0) return true;
+    if (view_enter(&context->outside)) return true;
+    return exec_context_fail(failure, "cannot leave the sandbox");
 }
 
 void sandbox_remove(const struct exec_context *context)
@@ -103,8 +104,8 @@ static void place_clear(void *data)
 static int compare_places(const void *a, const void *b)
 {
     const struct place *one = a, *other = b;
-    int order = strcmp(one->path, other->path);
-    return order != 0 ? order : (int)one->access - (int)other->access;
+    int request = strcmp(one->path, other->path);
+    return request != 0 ? request : (int)one->access - (int)other->access;
 }
 
 /* The child's user may insert a symbolic link into a path after realpath has resolved it. Following
@@ -132,8 +133,8 @@ static bool add(GArray *places, const char *path, enum access access, struct sta
         return errno == ENOENT || exec_context_fail(failure, "sandbox: cannot mount '%s'", path);
     bool copies = strcmp(place.path, "/") != 0 && access < HIDDEN;
     if (copies) place.tree = copy_tree(place.path);
-    bool good = !copies || place.tree >= 0 ||
-                exec_context_fail(failure, "sandbox: cannot mount '%s'", path);
+    bool good = !copies || place.tree >= 0;
+    if (!good) exec_context_fail(failure, "sandbox: cannot mount '%s'", path);
     g_array_append_val(places, place);
     return good;
 }
@@ -144,9 +145,9 @@ static bool add_private(GArray *places, const struct private_tmp *tmp,
     if (tmp->target == NULL) return true;
     struct place place = {g_strdup(tmp->target), PRIVATE, copy_tree(tmp->source)};
     struct mount_attr plain = {.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV};
-    bool good = (place.tree >= 0 &&
-                 mount_setattr(place.tree, "", AT_EMPTY_PATH, &plain, sizeof plain) == 0) ||
-                exec_context_fail(failure, "sandbox: cannot mount '%s'", tmp->source);
+    bool good = place.tree >= 0;
+    if (good) good = mount_setattr(place.tree, "", AT_EMPTY_PATH, &plain, sizeof plain) == 0;
+    if (!good) exec_context_fail(failure, "sandbox: cannot mount '%s'", tmp->source);
     g_array_append_val(places, place);
     return good;
 }
@@ -156,7 +157,7 @@ static void select_user_for(const struct exec_context *context, const char *path
 {
     struct stat status;
     if (stat(path, &status) == 0) return;
-    file_user_select(context->order, errno == EACCES);
+    file_user_select(context->request, errno == EACCES);
 }
 
 /* Covers /etc/NAME with a copy that also has `line`. The copy is kept beside the private /tmp,
@@ -182,7 +183,7 @@ static bool add_dynamic_user(GArray *places, const struct exec_context *context,
                              struct start_failure *failure)
 {
     const char *home = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
-    uint32_t id = context->order->uid;
+    uint32_t id = context->request->uid;
     g_autofree char *name = dynamic_user_name(id);
     g_autofree char *user = g_strdup_printf("%s:x:%u:%u:%s:%s:/bin/sh", name, id, id, name, home);
     g_autofree char *group = g_strdup_printf("%s:x:%u:", name, id);
@@ -220,7 +221,7 @@ static bool add_all(GArray *places, const struct exec_context *context,
         g_autofree char *path = directory_path(context, context->spec->directories[i]);
         select_user_for(context, path);
         good = add(places, path, WRITABLE, failure);
-        file_user_select(context->order, false);
+        file_user_select(context->request, false);
     }
     for (size_t i = 0; good && i < PRIVATE_TMPS; i++)
         good = add_private(places, &context->tmps[i], failure);
@@ -228,7 +229,9 @@ static bool add_all(GArray *places, const struct exec_context *context,
     if (!good || !sandbox->private_tmp) return good;
     const char *socket = g_hash_table_lookup(context->variables, "BROOD_CHANNEL_SOCKET");
     g_autofree char *directory = socket != NULL ? g_path_get_dirname(socket) : NULL;
-    if (directory != NULL && !add(places, directory, OWN_READ_ONLY, failure)) return false;
+    if (directory != NULL) {
+        if (!add(places, directory, OWN_READ_ONLY, failure)) return false;
+    }
     /* The agent replaces these files, so a mount of each file would keep its old content. */
     const char *token = g_hash_table_lookup(context->variables, "BROOD_TOKEN_FILE");
     if (token != NULL) {
@@ -236,7 +239,8 @@ static bool add_all(GArray *places, const struct exec_context *context,
         if (!add(places, api_directory, OWN_READ_ONLY, failure)) return false;
     }
     const char *artifacts = g_hash_table_lookup(context->variables, "BROOD_ARTIFACTS");
-    return artifacts == NULL || add(places, artifacts, OWN_READ_ONLY, failure);
+    if (artifacts == NULL) return true;
+    return add(places, artifacts, OWN_READ_ONLY, failure);
 }
 
 /* The user may also rename a directory that it cannot enter, and put one of its own there. */
@@ -254,26 +258,49 @@ static bool mount_tmpfs(const char *path, const char *options)
     return errno == ENOENT; /* a private /tmp hides it already */
 }
 
+static bool is_own(const struct place *place)
+{
+    return place->access == OWN || place->access == OWN_READ_ONLY;
+}
+
+/* `target` is the open path of `place`. */
+static bool mount_on(const struct place *place, int target)
+{
+    int tree = place->tree >= 0 ? place->tree : target;
+    if (!is_own(place) && place->access != PRIVATE && !is_still_there(tree, target)) return false;
+    if (place->access == READ_ONLY || place->access == OWN_READ_ONLY) {
+        struct mount_attr read_only = {.attr_set = MOUNT_ATTR_RDONLY};
+        if (mount_setattr(tree, "", AT_EMPTY_PATH | AT_RECURSIVE, &read_only, sizeof read_only) !=
+            0)
+            return false;
+    }
+    if (tree == target) return true;
+    return move_mount(tree, "", target, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0;
+}
+
 static bool mount_place(const struct place *place)
 {
     if (place->access == HIDDEN) return mount_tmpfs(place->path, "mode=0755");
     if (place->access == SCRATCH) return mount_tmpfs(place->path, "mode=1777");
-    struct mount_attr read_only = {.attr_set = MOUNT_ATTR_RDONLY};
     /* A private /tmp hides what was below it, except for what is the child's own. */
-    bool is_own = place->access == OWN || place->access == OWN_READ_ONLY;
-    if (is_own && g_mkdir_with_parents(place->path, 0755) != 0) return false;
+    if (is_own(place)) {
+        if (g_mkdir_with_parents(place->path, 0755) != 0) return false;
+    }
     int target = open_exactly(place->path);
     if (target < 0) return errno == ENOENT;
-    int tree = place->tree >= 0 ? place->tree : target;
-    bool is_read_only = place->access == READ_ONLY || place->access == OWN_READ_ONLY;
-    bool good =
-        (is_own || place->access == PRIVATE || is_still_there(tree, target)) &&
-        (!is_read_only || mount_setattr(tree, "", AT_EMPTY_PATH | AT_RECURSIVE, &read_only,
-                                        sizeof read_only) == 0) &&
-        (tree == target ||
-         move_mount(tree, "", target, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0);
+    bool good = mount_on(place, target);
     close(target);
     return good;
+}
+
+static bool unshare_mounts(struct exec_context *context)
+{
+    if (geteuid() == 0) {
+        if (!view_open(&context->outside, getpid())) return false;
+    } else {
+        if (!unshare_user()) return false;
+    }
+    return unshare(CLONE_NEWNS) == 0;
 }
 
 bool sandbox_make(struct exec_context *context, struct start_failure *failure)
@@ -285,9 +312,10 @@ bool sandbox_make(struct exec_context *context, struct start_failure *failure)
                 failure,
                 "'dynamic_user' requires an agent with CAP_SYS_ADMIN; cannot create a namespace");
     }
-    if (context->spec->sandbox->private_tmp && !private_tmp_make(context, failure)) return false;
-    bool allowed = geteuid() == 0 ? view_open(&context->outside, getpid()) : unshare_user();
-    if (!allowed || unshare(CLONE_NEWNS) != 0) {
+    if (context->spec->sandbox->private_tmp) {
+        if (!private_tmp_make(context, failure)) return false;
+    }
+    if (!unshare_mounts(context)) {
         context->outside.mounts = -1;
         return exec_context_fail(failure, "sandbox: cannot create a mount namespace");
     }
@@ -302,7 +330,7 @@ bool sandbox_make(struct exec_context *context, struct start_failure *failure)
         const struct place *place = &g_array_index(places, struct place, i);
         select_user_for(context, place->path);
         good = mount_place(place);
-        file_user_select(context->order, false);
+        file_user_select(context->request, false);
         if (!good) exec_context_fail(failure, "sandbox: cannot mount '%s'", place->path);
     }
     umask(mask);

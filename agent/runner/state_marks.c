@@ -55,24 +55,25 @@ static char *place_path(const struct exec_context *context, const struct place *
 static int open_data_directory(const struct exec_context *context)
 {
     const char *path = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
-    return file_user_open_directory(context->order, AT_FDCWD, path, O_RDONLY);
+    return file_user_open_directory(context->request, AT_FDCWD, path, O_RDONLY);
 }
 
 /* Until place_close, files are accessed as the child's user if root may not. -1 with errno. */
 static int place_open(const struct exec_context *context, const struct place *place)
 {
-    int opened =
-        place->state != NULL ? directory_open(context, place->state) : open_data_directory(context);
+    int opened;
+    if (place->state != NULL) opened = directory_open(context, place->state);
+    else opened = open_data_directory(context);
     if (opened < 0) return -1;
     bool as_child = file_user_is_denied(opened);
     if (place->state != NULL && directory_is_left_to_user(context, place->state)) as_child = true;
-    file_user_select(context->order, as_child);
+    file_user_select(context->request, as_child);
     return opened;
 }
 
 static void place_close(const struct exec_context *context, int opened)
 {
-    file_user_select(context->order, false);
+    file_user_select(context->request, false);
     close(opened);
 }
 
@@ -85,8 +86,8 @@ static Brood__DataMark *find_mark(Brood__DataMark *const *marks, size_t count, u
 
 bool state_marks_include(const struct exec_context *context, const Brood__Directory *directory)
 {
-    const Brood__RunnerOrder *order = context->order;
-    return find_mark(order->marks, order->n_marks, hash_of_state(directory)) != NULL;
+    const Brood__RunnerRequest *request = context->request;
+    return find_mark(request->marks, request->n_marks, hash_of_state(directory)) != NULL;
 }
 
 /* The mark that the directory must have; NULL if any directory will do. Every child has a
@@ -94,8 +95,8 @@ bool state_marks_include(const struct exec_context *context, const Brood__Direct
 static const Brood__DataMark *required_mark(const struct exec_context *context,
                                             const struct place *place)
 {
-    const Brood__RunnerOrder *order = context->order;
-    const Brood__DataMark *mark = find_mark(order->marks, order->n_marks, place->hash);
+    const Brood__RunnerRequest *request = context->request;
+    const Brood__DataMark *mark = find_mark(request->marks, request->n_marks, place->hash);
     if (place->state != NULL && place->state->shared) return mark;
     if (mark == NULL || !spec_is_bound(context->spec)) return NULL;
     return place->state != NULL || mark->filled ? mark : NULL;
@@ -203,26 +204,26 @@ char *state_marks_find_missing(const struct exec_context *context)
 }
 
 /* For a rollback to a spec with other paths. The list is ordered by last use, so the oldest go. */
-static void keep_former_marks(const Brood__RunnerOrder *order, Brood__RunnerReport *report)
+static void keep_former_marks(const Brood__RunnerRequest *request, Brood__RunnerReport *report)
 {
-    for (size_t i = 0; i < order->n_marks && report->n_marks < DATA_MARKS_MAX; i++)
-        if (find_mark(report->marks, report->n_marks, order->marks[i]->path_hash) == NULL)
-            report->marks[report->n_marks++] = message_copy(&order->marks[i]->base);
+    for (size_t i = 0; i < request->n_marks && report->n_marks < DATA_MARKS_MAX; i++)
+        if (find_mark(report->marks, report->n_marks, request->marks[i]->path_hash) == NULL)
+            report->marks[report->n_marks++] = message_copy(&request->marks[i]->base);
 }
 
 /* Records the kind of storage in the mark of a state directory, and warns if `shared` seems to be
  * missing from the spec. */
-static void note_storage(const struct exec_context *context, const struct place *place,
-                         Brood__RunnerReport *report)
+static void record_storage(const struct exec_context *context, const struct place *place,
+                           Brood__RunnerReport *report)
 {
-    const Brood__RunnerOrder *order = context->order;
+    const Brood__RunnerRequest *request = context->request;
     Brood__DataMark *mark = find_mark(report->marks, report->n_marks, place->hash);
     if (place->state == NULL || mark == NULL) return;
     enum storage storage = directory_storage(context, place->state);
     MESSAGE_SET(mark, remote, storage == STORAGE_REMOTE);
     MESSAGE_SET(mark, mounted, storage == STORAGE_REMOTE || storage == STORAGE_MOUNTED);
     if (place->state->shared || report->storage_warning != NULL) return;
-    const Brood__DataMark *previous = find_mark(order->marks, order->n_marks, place->hash);
+    const Brood__DataMark *previous = find_mark(request->marks, request->n_marks, place->hash);
     bool is_replaced = previous != NULL && strcmp(previous->mark, mark->mark) != 0;
     g_autofree char *shown = shown_path(context, place);
     if (mark->remote)
@@ -262,8 +263,8 @@ bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *r
         place_close(context, opened);
     }
     for (const struct place *place = places; place < places + count; place++)
-        note_storage(context, place, report);
-    keep_former_marks(context->order, report);
+        record_storage(context, place, report);
+    keep_former_marks(context->request, report);
     state_marks_refresh(context, report, false);
     return true;
 }

@@ -14,11 +14,11 @@ bool state_marks_include(const struct exec_context *context, const Brood__Direct
 /* NULL if the storage of all shared directories is mounted. Otherwise a reason, for g_free. This
  * needs no mark, so it also protects the first start. Changes nothing. */
 char *state_marks_find_unmounted(const struct exec_context *context);
-/* NULL if the shared directories, and all those of a bound child, match the marks of the order.
+/* NULL if the shared directories, and all those of a bound child, match the marks of the request.
  * Otherwise a reason that says what to do, for g_free. Changes nothing. */
 char *state_marks_find_missing(const struct exec_context *context);
 /* Marks the directories, which have been made, and adds their marks to the report, followed by the
- * order's marks of paths that the spec no longer has. May set the report's storage_warning. */
+ * request's marks of paths that the spec no longer has. May set the report's storage_warning. */
 bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *report,
                       struct start_failure *failure);
 /* Records in the report's marks which directories contain files now. A directory that has become

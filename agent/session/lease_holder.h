@@ -17,7 +17,7 @@ struct lease_view {
     bool in_outage; /* witnesses have made the last extension */
 };
 
-/* Decodes the note in a lease message. Returns NULL if it has none, or none with valid terms;
+/* Decodes the note in a lease message. Returns NULL if it has none, or none with valid parameters;
  * otherwise for message_free. Any thread. */
 Brood__LeaseNote *lease_note_unpack(const struct warden_lease *message);
 /* The lease in a message; all zero if it has no note. Any thread. */
@@ -44,15 +44,15 @@ void lease_holder_close(struct lease_holder *holder);
 bool lease_holder_give_up(struct lease_holder *holder);
 
 const struct lease *lease_holder_lease(const struct lease_holder *holder);
-/* The servers may now belong to another cluster or era, in which versions of the terms have a
+/* The servers may now belong to another cluster or era, in which versions of the parameters have a
  * different meaning. */
 void lease_holder_new_session(struct lease_holder *holder);
 /* Adds what the leader needs to know. `request` borrows from `report` and from the holder. */
 void lease_holder_fill_request(struct lease_holder *holder, Brood__LeaseRequest *request,
                                Brood__WitnessReport *report);
-/* Applies the response to a request that was sent at `sent_ms`. If it has terms, the responses to
- * all requests then in flight must be ignored, since they may be for older terms.
- * Returns false if the grant is invalid. */
+/* Applies the response to a request that was sent at `sent_ms`. If it has parameters, the responses
+ * to all requests then in flight must be ignored, since they may be for older parameters. Returns
+ * false if the grant is invalid. */
 bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGrant *grant,
                               uint64_t sent_ms);
 

@@ -11,7 +11,7 @@
 #include "lib/base/message.h"
 
 #define REPORTED_STALL_MS 1000 /* longer stalls are reported to the leader */
-#define ACKNOWLEDGE_MS 20      /* after new terms: time for the warden to read them */
+#define ACKNOWLEDGE_MS 20      /* after new parameters: time for the warden to read them */
 #define ONE_SYN_MS 950         /* TCP repeats a SYN after a second */
 
 /* From the owner to the thread. A newer instruction replaces an older one. */
@@ -22,6 +22,7 @@ struct instruction {
     struct lease_holder_options *start; /* NULL: none */
     char **servers;                     /* NULL: as before */
     char *cluster_id;                   /* likewise */
+    uint64_t era_id;                    /* 0: as before */
     bool close;
 };
 
@@ -31,7 +32,7 @@ struct result {
     Brood__LeaseGrant *grant; /* NULL: none */
     bool refused;
     char *failed; /* the error; NULL: no failure */
-    bool foreign; /* it has failed because the server belongs to another cluster */
+    enum request_failure failure;
     char *server;
 };
 
@@ -139,7 +140,7 @@ static void on_notified(uv_async_t *async)
     if (!renewer->closed && result.session != 0 && result.session == renewer->begun) {
         if (result.grant != NULL) hooks->granted(result.grant, result.server, hooks->data);
         if (result.failed != NULL)
-            hooks->failed(result.server, result.failed, result.foreign, hooks->data);
+            hooks->failed(result.server, result.failed, result.failure, hooks->data);
         if (result.refused) hooks->refused(hooks->data);
     }
     if (!renewer->closed && given_up) hooks->given_up(hooks->data);
@@ -174,11 +175,11 @@ static bool is_overdue(const struct renewer *renewer)
     return now_ms >= lease->granted_ms + lease_overdue_ms(lease) && now_ms < lease->end_ms;
 }
 
-static void supersede_others(const struct attempt *granted, bool has_terms)
+static void supersede_others(const struct attempt *granted, bool has_parameters)
 {
     EACH_IN (struct attempt, other, granted->renewer->attempts, LEASE_REQUESTS_MAX) {
         if (other->slot.call == NULL) continue;
-        other->is_superseded |= has_terms || other->slot.sent_ms <= granted->slot.sent_ms;
+        other->is_superseded |= has_parameters || other->slot.sent_ms <= granted->slot.sent_ms;
         if (granted->is_overdue && client_call_is_stalled(other->slot.call))
             request_slot_cancel(&other->slot);
     }
@@ -190,7 +191,7 @@ static void handle_grant(struct attempt *attempt, Brood__LeaseGrant *grant, cons
     const struct lease *lease = lease_holder_lease(renewer->holder);
     uint64_t now_ms = clock_boot_ms();
     uint64_t next_ms = lease_renew_at_ms(lease, hash_pair(renewer->node, ""));
-    trace_note(TRACE_LEASE, "renewed left_ms=%lld", (long long)(lease->end_ms - now_ms));
+    trace_record(TRACE_LEASE, "renewed left_ms=%lld", (long long)(lease->end_ms - now_ms));
     endpoints_select(renewer->servers, server);
     renewer->round_trip_ms = now_ms - attempt->slot.sent_ms;
     g_free(renewer->balancer);
@@ -204,7 +205,7 @@ static void handle_grant(struct attempt *attempt, Brood__LeaseGrant *grant, cons
     if (!g_str_equal(current, endpoints_current(renewer->servers)))
         next_ms -= MIN(next_ms, lease_limits(lease).hedge_ms);
     if (is_awaited(renewer->newest)) next_ms = MAX(next_ms, renewer->next.due_ms);
-    if (grant->terms != NULL) next_ms = now_ms + ACKNOWLEDGE_MS;
+    if (grant->parameters != NULL) next_ms = now_ms + ACKNOWLEDGE_MS;
     deadline_set(&renewer->next, next_ms);
     notify_owner(renewer, (struct result){.grant = grant, .server = current});
 }
@@ -213,11 +214,10 @@ static void handle_failure(struct attempt *attempt, const struct call_response *
 {
     struct renewer *renewer = attempt->renewer;
     struct lease timing = timing_of(renewer);
-    trace_note(TRACE_LEASE, "not renewed status=%u", response->status);
-    notify_owner(renewer,
-                 (struct result){.failed = request_slot_describe_error(response),
-                                 .foreign = call_failed_with(response, FAULT_WRONG_CLUSTER),
-                                 .server = g_strdup(response->server)});
+    trace_record(TRACE_LEASE, "not renewed status=%u", response->status);
+    notify_owner(renewer, (struct result){.failed = request_slot_describe_error(response),
+                                          .failure = request_slot_classify_error(response),
+                                          .server = g_strdup(response->server)});
     if (attempt != renewer->newest) return; /* it has been hedged already */
     uint64_t now_ms = clock_boot_ms(), hedge_ms = lease_limits(&timing).hedge_ms;
     bool awaits_election = attempt->is_overdue && call_failed_with(response, FAULT_NO_LEADER) &&
@@ -232,11 +232,13 @@ static void on_response(struct request_slot *slot, struct call_response *respons
     struct renewer *renewer = attempt->renewer;
     if (attempt->is_superseded) return;
     const Brood__LeaseGrant *grant = response->message;
-    if (grant != NULL && lease_holder_apply_grant(renewer->holder, grant, slot->sent_ms)) {
-        supersede_others(attempt, grant->terms != NULL);
+    bool is_granted = false;
+    if (grant != NULL) is_granted = lease_holder_apply_grant(renewer->holder, grant, slot->sent_ms);
+    if (is_granted) {
+        supersede_others(attempt, grant->parameters != NULL);
         handle_grant(attempt, g_steal_pointer(&response->message), response->server);
     } else if (response->status == 409) {
-        trace_note(TRACE_LEASE, "refused");
+        trace_record(TRACE_LEASE, "refused");
         stop(renewer);
         notify_owner(renewer, (struct result){.refused = true});
         renewer->session = 0;
@@ -396,6 +398,7 @@ static void on_instruction(uv_async_t *async)
         g_free(renewer->cluster_id);
         renewer->cluster_id = instruction.cluster_id;
     }
+    if (instruction.era_id != 0) client_set_era(renewer->client, instruction.era_id);
     if (instruction.start != NULL)
         renewer->holder = lease_holder_open(loop_thread_loop(renewer->thread), instruction.start);
     g_free(instruction.start);
@@ -444,13 +447,14 @@ void renewer_start(struct renewer *renewer, const struct warden_lease *inherited
     uv_async_send(&renewer->instructed);
 }
 
-void renewer_begin(struct renewer *renewer, const char *cluster_id, uint64_t session,
-                   uint64_t lease_ms)
+void renewer_begin(struct renewer *renewer, const char *cluster_id, uint64_t era_id,
+                   uint64_t session, uint64_t lease_ms)
 {
     g_assert(session != 0 && !renewer->closed);
     g_mutex_lock(&renewer->mutex);
     g_free(renewer->instruction.cluster_id);
     renewer->instruction.cluster_id = g_strdup(cluster_id);
+    renewer->instruction.era_id = era_id;
     g_mutex_unlock(&renewer->mutex);
     send_instruction(renewer, session, lease_ms);
 }
@@ -471,7 +475,7 @@ void renewer_set_assignments_index(struct renewer *renewer, uint64_t index)
     renewer->assignments_index = index;
 }
 
-void renewer_note_fence(struct renewer *renewer)
+void renewer_record_fence(struct renewer *renewer)
 {
     renewer->fenced_ms = clock_boot_ms();
 }

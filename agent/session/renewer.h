@@ -5,13 +5,14 @@
  * and report the stall (lease.h) and its cause (waits.h).
  *
  * A slow renewal is hedged, not cancelled (lease_limits), so grants arrive late and out of order.
- * A late grant is safe because a lease counts from when its request was sent. Terms stay in order
- * because a grant is applied only if no terms have arrived since then: it is either for the version
- * that its request named, which the node still holds, or it brings a later one. */
+ * A late grant is safe because a lease counts from when its request was sent. Parameters stay in
+ * order because a grant is applied only if no parameters have arrived since then: it is either for
+ * the version that its request named, which the node still holds, or it brings a later one. */
 #ifndef BROOD_AGENT_SESSION_RENEWER_H
 #define BROOD_AGENT_SESSION_RENEWER_H
 
 #include "agent/session/lease_holder.h"
+#include "agent/session/request_slot.h"
 #include "lib/tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>
@@ -27,8 +28,8 @@ struct renewer_hooks {
     /* The others concern the session that was begun last. `server` is "http://host:port". */
     void (*granted)(const Brood__LeaseGrant *grant, const char *server, void *data);
     void (*refused)(void *data); /* the session has ended and is no longer renewed */
-    /* The renewal will be retried. `foreign`: the server belongs to another cluster. */
-    void (*failed)(const char *server, const char *why, bool foreign, void *data);
+    /* The renewal will be retried. */
+    void (*failed)(const char *server, const char *why, enum request_failure failure, void *data);
     /* After renewer_leave: no later agent can continue the lease. Not called if that has failed. */
     void (*given_up)(void *data);
 };
@@ -46,9 +47,9 @@ void renewer_close(struct renewer *renewer);
 void renewer_start(struct renewer *renewer, const struct warden_lease *inherited,
                    struct witness_socket *socket);
 /* Renews for this session from now on, beginning at once. `lease_ms` sets the timeouts until the
- * first grant. `cluster_id` is copied, and may be NULL. */
-void renewer_begin(struct renewer *renewer, const char *cluster_id, uint64_t session,
-                   uint64_t lease_ms);
+ * first grant. `cluster_id` is copied, and may be NULL. `era_id` is for client_set_era. */
+void renewer_begin(struct renewer *renewer, const char *cluster_id, uint64_t era_id,
+                   uint64_t session, uint64_t lease_ms);
 /* Stops renewing. Witnesses may still extend the lease. */
 void renewer_stop(struct renewer *renewer);
 /* Releases the lease permanently. After this returns, the node no longer vouches for others. */
@@ -57,7 +58,7 @@ void renewer_leave(struct renewer *renewer);
  * notices if assignments do not arrive. */
 void renewer_set_assignments_index(struct renewer *renewer, uint64_t index);
 /* A child has just been fenced. Renewals say how long ago, for the leader's warning. */
-void renewer_note_fence(struct renewer *renewer);
+void renewer_record_fence(struct renewer *renewer);
 /* Whether the agent has statuses that no leader has acknowledged. Renewals say so, and the leader
  * then keeps a silent node's children `unknown`. */
 void renewer_set_reports_pending(struct renewer *renewer, bool pending);

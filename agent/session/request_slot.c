@@ -54,7 +54,7 @@ struct client_call *request_slot_call(const struct request_slot *slot, struct ca
     g_autofree char *cluster =
         slot->cluster_id != NULL ? g_strconcat("X-Brood-Cluster: ", slot->cluster_id, NULL) : NULL;
     g_autofree char *path = g_strconcat("/v1/agents/", slot->node, request.path, NULL);
-    request.server = endpoints_current(slot->endpoints);
+    if (request.server == NULL) request.server = endpoints_current(slot->endpoints);
     request.path = path;
     request.headers = (const char *[]){"Accept: application/json", cluster, NULL};
     request.connect_timeout_ms = HANDSHAKE_MS;
@@ -97,4 +97,11 @@ char *request_slot_describe_error(const struct call_response *response)
         return g_strdup_printf("%u: %s", response->status, response->problem.detail);
     return response->error != NULL ? g_strdup(response->error)
                                    : g_strdup_printf("%u", response->status);
+}
+
+enum request_failure request_slot_classify_error(const struct call_response *response)
+{
+    if (call_failed_with(response, FAULT_WRONG_CLUSTER)) return REQUEST_WRONG_CLUSTER;
+    if (call_failed_with(response, FAULT_UNAUTHORIZED)) return REQUEST_UNAUTHORIZED;
+    return response->untrusted ? REQUEST_UNTRUSTED : REQUEST_FAILED;
 }

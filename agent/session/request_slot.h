@@ -38,7 +38,8 @@ void request_slot_close(struct request_slot *slot);
  * so that a server of another one responds with FAULT_WRONG_CLUSTER and does nothing. */
 void request_slot_send(struct request_slot *slot, const char *method, const char *path,
                        const ProtobufCMessage *message, uint64_t timeout_ms);
-/* Sends a request in the same way, but with its own callback and without occupying the slot. */
+/* Sends a request in the same way, but with its own callback and without occupying the slot. It
+ * goes to the current server unless it names one. */
 struct client_call *request_slot_call(const struct request_slot *slot, struct call_request request);
 /* Cancels the request in flight and the timer. */
 void request_slot_cancel(struct request_slot *slot);
@@ -47,5 +48,14 @@ void request_slot_schedule(struct request_slot *slot, uint64_t wait_ms);
 
 /* Describes an unusable response for the log, such as "409: DETAIL". For g_free. */
 char *request_slot_describe_error(const struct call_response *response);
+
+/* The failures for which the agent does more than repeat the request. */
+enum request_failure {
+    REQUEST_FAILED,        /* any other */
+    REQUEST_WRONG_CLUSTER, /* the server belongs to another cluster */
+    REQUEST_UNAUTHORIZED,  /* the server rejects the node's certificate */
+    REQUEST_UNTRUSTED,     /* the node rejects the server's certificate */
+};
+enum request_failure request_slot_classify_error(const struct call_response *response);
 
 #endif

@@ -34,7 +34,8 @@ struct session {
     struct endpoints *poll_servers; /* for polls, which any server handles */
     char *known_servers;            /* as last received from the cluster; NULL: never */
     char *node;
-    char *cluster_id;    /* NULL: the node has never registered */
+    char *cluster_id; /* NULL: the node has never registered */
+    uint64_t era_id;
     char *wrong_cluster; /* see session_wrong_cluster */
     struct reports *reports;
     struct states *states;
@@ -271,7 +272,7 @@ static void session_poll_is_late(void *data)
 /* The leader knows of an assignment that we have not received. That is normal for a moment; if it
  * is still so at a later renewal, and a slow link does not explain it, the server that we poll is
  * behind. */
-static void session_note_newest(struct session *session, uint64_t index)
+static void session_record_newest(struct session *session, uint64_t index)
 {
     if (index <= session->index || session->index == 0 || session->leave == LEAVE_FINAL) {
         session->behind = 0;
@@ -295,7 +296,7 @@ static void session_note_newest(struct session *session, uint64_t index)
 
 /* ---------------------------------------------------------------- reports */
 
-/* The index is the revision that applied the reports: older states do not reflect them. */
+/* The index is the index that applied the reports: older states do not reflect them. */
 static void reported(struct session *session, const Brood__ReportResponse *result)
 {
     endpoints_succeeded(session->reporting.endpoints);
@@ -429,7 +430,7 @@ void session_hand_over(struct session *session, uint64_t limit_ms)
     g_assert(!session->awaits_announcement);
     struct lease_view view = renewer_view(session->renewer);
     message_autofree Brood__LeaseNote *note = lease_note_unpack(&view.message);
-    if (note == NULL || !lease_terms_may_hand_over(note->terms, session->node)) {
+    if (note == NULL || !lease_parameters_may_hand_over(note->parameters, session->node)) {
         finish_handover(session);
         return;
     }
@@ -503,7 +504,7 @@ static void on_granted(const Brood__LeaseGrant *grant, const char *server, void 
     g_clear_pointer(&session->wrong_cluster, g_free);
     session->failure_logged_ms = 0;
     session_update_servers(session, grant->servers, grant->n_servers);
-    session_note_newest(session, grant->assignments_index);
+    session_record_newest(session, grant->assignments_index);
     if (grant->renew_certificate && session->id != 0)
         session->hooks.certificate_due(session->hooks.data);
     if (session->handover_until_ms == 0) return;
@@ -523,9 +524,12 @@ static void on_given_up(void *data)
     session_report(session, 0);
 }
 
-static void on_renewal_failed(const char *server, const char *why, bool foreign, void *data)
+static void on_renewal_failed(const char *server, const char *why, enum request_failure failure,
+                              void *data)
 {
-    log_failure(data, "renewal", server, why, foreign);
+    struct session *session = data;
+    log_failure(session, "renewal", server, why, failure == REQUEST_WRONG_CLUSTER);
+    if (session->hooks.failed != NULL) session->hooks.failed(server, failure, session->hooks.data);
 }
 
 /* ---------------------------------------------------------------- registration */
@@ -542,7 +546,8 @@ static void begin_renewals(void *data)
         now_ms >= session->lease.end_ms && !session->hooks.warden_has_read(session->hooks.data);
     deadline_set(&session->renewals_begin, waits ? now_ms + UNREAD_RETRY_MS : UINT64_MAX);
     if (!waits)
-        renewer_begin(session->renewer, session->cluster_id, session->id, session->lease.lease_ms);
+        renewer_begin(session->renewer, session->cluster_id, session->era_id, session->id,
+                      session->lease.lease_ms);
 }
 
 /* Only the first id is kept. `id` may be NULL. */
@@ -557,6 +562,7 @@ static void adopt_cluster(struct session *session, const char *id)
 static void apply_registration(struct session *session, const Brood__AgentRegistered *registered)
 {
     adopt_cluster(session, registered->cluster_id);
+    session_raise_era(session, registered->era_id);
     session->id = registered->session;
     session->index = 0;
     renewer_set_assignments_index(session->renewer, 0);
@@ -607,6 +613,9 @@ static void on_registered(struct request_slot *slot, struct call_response *respo
         log_conflict(session, response);
         request_slot_schedule(slot, CONFLICT_RETRY_MS);
     } else {
+        if (session->hooks.failed != NULL)
+            session->hooks.failed(response->server, request_slot_classify_error(response),
+                                  session->hooks.data);
         uint64_t wait_ms = fail_over(slot, "registration", response);
         if (has_lease_to_lose(session)) wait_ms = lease_retry_ms(&session->lease, wait_ms);
         request_slot_schedule(slot, wait_ms);
@@ -623,7 +632,7 @@ static void send_registration(void *data)
     registration->has_shutting_down = registration->shutting_down = session->leave != LEAVE_NONE;
     if (session->witness != NULL) registration->witness = message_copy(&session->witness->base);
     if (note != NULL && registration->past != NULL)
-        registration->past->terms = g_steal_pointer(&note->terms);
+        registration->past->parameters = g_steal_pointer(&note->parameters);
     slot->stall_ms = has_lease_to_lose(session) ? lease_limits(&session->lease).stall_ms : 0;
     request_slot_send(slot, "PUT", "", &registration->base, REGISTER_TIMEOUT_MS);
     message_free(registration);
@@ -707,7 +716,8 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
     }
     endpoints_spread(session->servers, node);
     endpoints_spread(session->poll_servers, node);
-    if ((session->client = client_open(loop, error)) == NULL) goto fail;
+    session->client = client_open(loop, error);
+    if (session->client == NULL) goto fail;
     client_set_tls(session->client, tls);
     session->renewer = renewer_open(loop, servers, tls, node, lease_socket, &renewer_hooks, error);
     if (session->renewer == NULL) goto close_client;
@@ -761,6 +771,17 @@ const char *session_cluster_id(const struct session *session)
     return session->cluster_id;
 }
 
+uint64_t session_era_id(const struct session *session)
+{
+    return session->era_id;
+}
+
+void session_raise_era(struct session *session, uint64_t era_id)
+{
+    session->era_id = MAX(session->era_id, era_id);
+    client_set_era(session->client, session->era_id);
+}
+
 const char *session_wrong_cluster(const struct session *session)
 {
     return session->wrong_cluster;
@@ -792,7 +813,7 @@ static void client_closed(void *data)
 
 void session_send(struct session *session, struct call_request request)
 {
-    if (session->id != 0) request_slot_call(&session->reporting, request);
+    if (session->id != 0 || request.server != NULL) request_slot_call(&session->reporting, request);
 }
 
 void session_close(struct session *session)

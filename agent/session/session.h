@@ -34,6 +34,8 @@ struct session_hooks {
     void (*wrong_cluster)(void *data);   /* see session_wrong_cluster. It keeps trying */
     void (*handed_over)(void *data);     /* after session_hand_over */
     void (*certificate_due)(void *data); /* the leader asks for a renewal of the certificate */
+    /* A registration or a lease renewal has failed, and will be repeated. May be NULL. */
+    void (*failed)(const char *server, enum request_failure failure, void *data);
 };
 
 struct session;
@@ -47,17 +49,22 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
 uint64_t session_id(const struct session *session);
 /* Of the node's cluster. NULL: it has none yet. Borrowed, and constant once it is set. */
 const char *session_cluster_id(const struct session *session);
+/* The latest era in which the node has registered. Servers of earlier eras refuse its requests. */
+uint64_t session_era_id(const struct session *session);
+/* Makes `era_id` that era, unless a later one is known. */
+void session_raise_era(struct session *session, uint64_t era_id);
 /* The refusal by a server of another cluster, if there was one since the last grant; else NULL.
  * Borrowed until the loop's next turn. */
 const char *session_wrong_cluster(const struct session *session);
-/* The newest revision received from any server; 0: none yet. */
+/* The newest index received from any server; 0: none yet. */
 uint64_t session_newest_index(const struct session *session);
 /* The time of day in ms since 1970, for the dates in statuses. It is the server's if the node's
  * clock is clearly different, because clients compute ages by that. `session` may be NULL. */
 uint64_t session_date_ms(const struct session *session);
 /* Returns endpoints_urls for the servers, starting with the one that sent the last assignments. */
 char **session_urls(const struct session *session, const char *path);
-/* Sends a request once, with a path below /v1/agents/{node}. Does nothing unless registered. */
+/* Sends a request once, with a path below /v1/agents/{node}. Does nothing unless the node is
+ * registered or the request names a server. */
 void session_send(struct session *session, struct call_request request);
 /* Freed by the loop's later turns, which must still be run. No hook is called any more. */
 void session_close(struct session *session);

@@ -1,8 +1,8 @@
 #include "agent/session/waits.h"
 #include "lib/base/clock.h"
 #include "lib/base/lock_scope.h"
+#include "lib/base/proc/proc.h"
 #include <glib.h>
-#include <string.h>
 
 #define WAITS_MAX 64
 
@@ -54,20 +54,17 @@ uint64_t waits_longest(char text[static WAITS_TEXT_SIZE])
     return since_ms < now_ms ? now_ms - since_ms : 0;
 }
 
-/* The state follows the name, which is in parentheses and may contain any character. */
-static bool thread_is_uninterruptible(const char *thread)
+static void find_uninterruptible(pid_t thread, void *data)
 {
-    g_autofree char *path = g_build_filename("/proc/self/task", thread, "stat", NULL);
-    g_autofree char *text = NULL;
-    if (!g_file_get_contents(path, &text, NULL, NULL)) return false;
-    return g_str_has_prefix(strrchr(text, ')'), ") D");
+    bool *found = data;
+    struct process_stat stat;
+    if (!proc_read_stat(thread, &stat)) return;
+    if (stat.is_uninterruptible) *found = true;
 }
 
 bool waits_any_uninterruptible(void)
 {
-    g_autoptr(GDir) threads = g_dir_open("/proc/self/task", 0, NULL);
-    const char *thread;
-    while (threads != NULL && (thread = g_dir_read_name(threads)) != NULL)
-        if (thread_is_uninterruptible(thread)) return true;
-    return threads == NULL;
+    bool found = false;
+    if (!proc_each_thread(PROC_SELF, find_uninterruptible, &found)) return true;
+    return found;
 }

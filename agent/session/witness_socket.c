@@ -102,13 +102,13 @@ static char *public_address(const struct witness_socket *self, struct endpoint e
     return g_strdup_printf(strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host, self->port);
 }
 
-/* The address under which the terms know this node as a witness, or NULL. It spares an agent that
- * is restarted during an outage from waiting for the name service. */
+/* The address under which the parameters know this node as a witness, or NULL. It spares an agent
+ * that is restarted during an outage from waiting for the name service. */
 static const char *known_address(const struct witness_socket *self, const Brood__LeaseNote *note)
 {
-    if (note == NULL || note->terms == NULL || note->witness_port != self->port) return NULL;
+    if (note == NULL || note->parameters == NULL || note->witness_port != self->port) return NULL;
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
-        const Brood__Witness *witness = lease_terms_witness(note->terms, slot);
+        const Brood__Witness *witness = lease_parameters_witness(note->parameters, slot);
         if (witness != NULL && g_str_equal(witness->key, self->identity->key))
             return witness->address;
     }
@@ -150,8 +150,9 @@ struct witness_socket *witness_socket_open(const char *listen, const char *adver
     struct witness_socket *self = g_new0(struct witness_socket, 1);
     self->fd = -1;
     self->identity = message_new(&brood__witness__descriptor);
-    if (make_keys(self, note, error) && listen_on(self, listen, advertise, note, error))
-        return self;
+    if (make_keys(self, note, error)) {
+        if (listen_on(self, listen, advertise, note, error)) return self;
+    }
     socket_free(self);
     return NULL;
 }
@@ -193,7 +194,8 @@ static bool receive(struct witness_socket *self)
     ssize_t size = recvfrom(self->fd, bytes, sizeof bytes, MSG_TRUNC,
                             (struct sockaddr *)&from.address, &from.size);
     if (size < 0) return false;
-    if (!witness_packet_read(bytes, (size_t)size, &self->keys, hooks->terms(hooks->data), &packet))
+    if (!witness_packet_read(bytes, (size_t)size, &self->keys, hooks->parameters(hooks->data),
+                             &packet))
         return true;
     if (packet.kind == WITNESS_PROBE || packet.kind == WITNESS_REQUEST) {
         bool vouched = packet.kind == WITNESS_REQUEST && hooks->vouch(&packet, hooks->data);
@@ -225,15 +227,15 @@ void witness_socket_start(struct witness_socket *self, uv_loop_t *loop,
 
 void witness_socket_send(struct witness_socket *self, const struct witness_packet *request)
 {
-    const Brood__LeaseTerms *terms = self->hooks.terms(self->hooks.data);
-    const Brood__Witness *witness = lease_terms_witness(terms, request->slot);
+    const Brood__LeaseParameters *parameters = self->hooks.parameters(self->hooks.data);
+    const Brood__Witness *witness = lease_parameters_witness(parameters, request->slot);
     char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
     uint8_t bytes[WITNESS_PACKET_BYTES];
     struct endpoint to;
     /* A witness of another address family never responds, and is reported as unreachable. */
-    if (terms->request_key == NULL || !address_split(witness->address, host, port) ||
+    if (parameters->request_key == NULL || !address_split(witness->address, host, port) ||
         resolve(host, port, self->family, AI_NUMERICHOST | AI_V4MAPPED, &to) != 0)
         return;
-    witness_packet_write_request(request, &self->keys, terms, bytes);
+    witness_packet_write_request(request, &self->keys, parameters, bytes);
     send_to(self, bytes, &to);
 }

@@ -25,7 +25,7 @@ void witness_socket_fill_note(const struct witness_socket *socket, Brood__LeaseN
 
 struct witness_socket_hooks {
     void *data;
-    const Brood__LeaseTerms *(*terms)(void *data); /* the current ones; may be NULL */
+    const Brood__LeaseParameters *(*parameters)(void *data); /* the current ones; may be NULL */
     /* Another node asks this one to vouch; returns whether it does. */
     bool (*vouch)(const struct witness_packet *request, void *data);
     void (*response)(const struct witness_packet *response, void *data);

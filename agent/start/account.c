@@ -95,8 +95,12 @@ static bool find(const char *user, struct account *account, struct start_failure
     }
     if (found == NULL && user != NULL && (!by_number || (result != 0 && !is_absent(result))))
         return refuse(failure, "user", name, result);
-    gid = found != NULL ? found->pw_gid : user == NULL ? getegid() : uid;
-    if (colon != NULL && !find_group(colon + 1, &gid, failure)) return false;
+    if (found != NULL) gid = found->pw_gid;
+    else if (user == NULL) gid = getegid();
+    else gid = uid;
+    if (colon != NULL) {
+        if (!find_group(colon + 1, &gid, failure)) return false;
+    }
     *account = (struct account){
         .name = found != NULL ? g_strdup(found->pw_name) : g_strdup_printf("%u", uid),
         .home = g_strdup(found != NULL ? found->pw_dir : "/"),

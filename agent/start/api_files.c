@@ -198,19 +198,18 @@ bool api_files_grant(struct api_files *files, const Brood__Assignment *assignmen
 }
 
 /* Signs the token again, because the node's key may have been replaced. */
-static void recall_token(struct api_files *files, const struct supervisor *supervisor,
-                         const char *file)
+static void recall_token(struct api_files *files, const struct manager *manager, const char *file)
 {
     g_autofree char *path = g_strconcat(files->directory, "/", file, NULL);
     g_autofree char *name = g_strndup(file, strcspn(file, "@"));
-    const Brood__Assignment *assignment = supervisor_assignment(supervisor, name);
+    const Brood__Assignment *assignment = manager_assignment(manager, name);
     g_autofree char *wanted = assignment != NULL ? token_path(files->directory, assignment) : NULL;
     if (assignment == NULL || g_strcmp0(path, wanted) != 0) {
         remove_file(path);
         return;
     }
     track_token(files, assignment);
-    /* An order to stop may carry the spec of the next process, with other rights. */
+    /* A request to stop may carry the spec of the next process, with other rights. */
     if (assignment->want != BROOD__ASSIGNMENT__WANT__UP || assignment->spec->api == NULL) return;
     struct stat status;
     if (stat(path, &status) != 0) return;
@@ -219,7 +218,7 @@ static void recall_token(struct api_files *files, const struct supervisor *super
         g_warning("cannot renew the token name=%s error=%s", name, error->message);
 }
 
-static void recall_tokens(struct api_files *files, const struct supervisor *supervisor)
+static void recall_tokens(struct api_files *files, const struct manager *manager)
 {
     g_autoptr(GDir) directory = g_dir_open(files->directory, 0, NULL);
     if (directory == NULL) return;
@@ -230,7 +229,7 @@ static void recall_tokens(struct api_files *files, const struct supervisor *supe
         if (strchr(file, '@') != NULL) g_ptr_array_add(found, g_strdup(file));
     }
     EACH_POINTER (const char, file, found)
-        recall_token(files, supervisor, file);
+        recall_token(files, manager, file);
 }
 
 char *api_files_public_key(const struct api_files *files)
@@ -265,7 +264,7 @@ static struct child_token_keys derive_keys(struct tls_watch *tls)
 }
 
 struct api_files *api_files_open(uv_loop_t *loop, const char *runtime_dir, struct tls_watch *tls,
-                                 const struct session *session, const struct supervisor *supervisor)
+                                 const struct session *session, const struct manager *manager)
 {
     struct api_files *files = g_new0(struct api_files, 1);
     files->directory = g_build_filename(runtime_dir, DIRECTORY, NULL);
@@ -276,7 +275,7 @@ struct api_files *api_files_open(uv_loop_t *loop, const char *runtime_dir, struc
     files->pool = job_pool_open(loop, 1);
     uv_timer_init(loop, &files->timer);
     files->timer.data = files;
-    recall_tokens(files, supervisor);
+    recall_tokens(files, manager);
     return files;
 }
 

@@ -4,16 +4,15 @@
 #ifndef BROOD_AGENT_START_API_FILES_H
 #define BROOD_AGENT_START_API_FILES_H
 
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 #include "agent/session/session.h"
 #include <sys/types.h>
 
 struct api_files;
-/* Takes over the tokens of the children that `supervisor` has recalled, and removes all others.
+/* Takes over the tokens of the children that `manager` has recalled, and removes all others.
  * Borrows `tls`, which is NULL in an open cluster, and `session`. Errors are logged. */
 struct api_files *api_files_open(uv_loop_t *loop, const char *runtime_dir, struct tls_watch *tls,
-                                 const struct session *session,
-                                 const struct supervisor *supervisor);
+                                 const struct session *session, const struct manager *manager);
 /* Leaves the files for the next agent. The loop's next turn frees the object. Accepts NULL. */
 void api_files_close(struct api_files *files);
 

@@ -1,7 +1,7 @@
 #include "agent/start/cleanups.h"
 #include "agent/decide/exit_reason.h"
 #include "agent/start/launch.h"
-#include "agent/start/runner_order.h"
+#include "agent/start/runner_request.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
@@ -31,7 +31,7 @@ struct cleanup {
     unsigned attempts;
     uint64_t due_ms;
     struct child_exit exit; /* of the start; points to the next three strings */
-    char *last_words, *taken_port, *left_names;
+    char *error_line, *taken_port, *leftover_names;
 };
 
 struct cleanups {
@@ -50,9 +50,9 @@ static void cleanup_free(void *data)
 {
     struct cleanup *cleanup = data;
     message_free(cleanup->owed);
-    g_free(cleanup->last_words);
+    g_free(cleanup->error_line);
     g_free(cleanup->taken_port);
-    g_free(cleanup->left_names);
+    g_free(cleanup->leftover_names);
     g_free(cleanup);
 }
 
@@ -90,14 +90,13 @@ static struct warden_identity process_of(const struct cleanup *cleanup)
     return process;
 }
 
-static struct supervisor_event event_of(const struct cleanup *cleanup,
-                                        enum supervisor_event_kind kind)
+static struct manager_event event_of(const struct cleanup *cleanup, enum manager_event_kind kind)
 {
-    return (struct supervisor_event){.kind = kind,
-                                     .name = cleanup->start.name,
-                                     .epoch = cleanup->start.epoch,
-                                     .incarnation = cleanup->start.incarnation,
-                                     .exit = cleanup->exit};
+    return (struct manager_event){.kind = kind,
+                                  .name = cleanup->start.name,
+                                  .epoch = cleanup->start.epoch,
+                                  .incarnation = cleanup->start.incarnation,
+                                  .exit = cleanup->exit};
 }
 
 static void wake_at(struct cleanups *cleanups, uint64_t due_ms)
@@ -137,7 +136,7 @@ static void finish(struct cleanups *cleanups, struct cleanup *cleanup, const cha
     if (store_has_cleanup(cleanups->store, start->name)) remove_file(cleanups, start->name);
     g_hash_table_remove(cleanups->active, cleanup);
     g_hash_table_steal(cleanups->all, start->name);
-    struct supervisor_event event = event_of(cleanup, EVENT_EMPTY);
+    struct manager_event event = event_of(cleanup, EVENT_EMPTY);
     event.error_text = text;
     cleanups->hooks.ended(&event, cleanups->hooks.data);
     cleanup_free(cleanup);
@@ -156,23 +155,23 @@ static void retry_or_give_up(struct cleanups *cleanups, struct cleanup *cleanup,
 static void attempt(struct cleanups *cleanups, struct cleanup *cleanup)
 {
     const struct warden_identity *start = &cleanup->start;
-    const Brood__SecretEntry *missing = secrets_find_missing(cleanup->owed->order->spec);
+    const Brood__SecretEntry *missing = secrets_find_missing(cleanup->owed->request->spec);
     if (missing != NULL) {
         g_autofree char *why = g_strdup_printf("cannot decrypt secret '%.64s'", missing->key);
         finish(cleanups, cleanup, why);
         return;
     }
-    struct launch_order order;
+    struct launch_request request;
     g_autoptr(GError) error = NULL;
     g_autofree char *file = store_cleanup_path(cleanups->store, start->name);
     g_message("starting the clean-up name=%s epoch=%" PRIu64 " incarnation=%u", start->name,
               start->epoch, start->incarnation);
-    runner_order_of_cleanup(&order, cleanup->owed, cleanups->weak, file);
+    runner_request_of_cleanup(&request, cleanup->owed, cleanups->weak, file);
     cleanup->attempts += 1;
     activate(cleanups, cleanup, CLEANUP_RUNNING, NEVER);
-    if (!warden_link_start(cleanups->link, &order, &error))
+    if (!warden_link_start(cleanups->link, &request, &error))
         retry_or_give_up(cleanups, cleanup, error->message);
-    launch_order_clear(&order);
+    launch_request_clear(&request);
 }
 
 static void kill_late(struct cleanups *cleanups, struct cleanup *cleanup)
@@ -199,7 +198,7 @@ static void on_timer(void *data)
 
 static void begin(struct cleanups *cleanups, struct cleanup *cleanup)
 {
-    struct supervisor_event event = event_of(cleanup, EVENT_CLEANING);
+    struct manager_event event = event_of(cleanup, EVENT_CLEANING);
     if (cleanup->state != CLEANUP_RUNNING)
         activate(cleanups, cleanup, CLEANUP_WAITING, clock_boot_ms());
     cleanups->hooks.begun(&event, cleanups->hooks.data);
@@ -212,7 +211,7 @@ void cleanups_on_running(struct cleanups *cleanups, const struct warden_identity
     uint32_t incarnation = process->incarnation & ~WARDEN_CLEANUP;
     if (cleanup == NULL)
         cleanup = add(cleanups, process->name, process->epoch, incarnation, CLEANUP_RUNNING);
-    const Brood__ChildSpec *spec = cleanup->owed != NULL ? cleanup->owed->order->spec : NULL;
+    const Brood__ChildSpec *spec = cleanup->owed != NULL ? cleanup->owed->request->spec : NULL;
     uint64_t limit_ms = spec != NULL ? runner_cleanup_ms(spec) : 0;
     uint64_t since_ms = spec != NULL ? started_ms : clock_boot_ms();
     logs_attach(cleanups->logs, process->name, process->epoch, incarnation, output,
@@ -235,12 +234,12 @@ void cleanups_on_empty(struct cleanups *cleanups, const struct warden_exited *me
     if (cleanup == NULL) return;
     const struct warden_identity *start = &cleanup->start;
     g_autofree char *words =
-        logs_last_words(cleanups->logs, start->name, start->epoch, start->incarnation);
+        logs_error_line(cleanups->logs, start->name, start->epoch, start->incarnation);
     struct child_exit exit = {.known = true,
                               .started = true,
                               .code = message->code,
                               .signal = message->signal,
-                              .last_words = words};
+                              .error_line = words};
     Brood__ChildStatus__Failure class;
     g_autofree char *why = message->code != 0 ? exit_reason(&plain, &exit, &class) : NULL;
     if (why == NULL || !store_has_cleanup(cleanups->store, start->name))
@@ -259,11 +258,11 @@ void cleanups_on_unkillable(struct cleanups *cleanups, const struct warden_ident
 
 /* ---------------------------------------------------------------- the starts of children */
 
-bool cleanups_record(struct cleanups *cleanups, const struct launch_order *order,
+bool cleanups_record(struct cleanups *cleanups, const struct launch_request *request,
                      const Brood__ChildSpec *spec, char **file, GError **error)
 {
     g_assert(!cleanups_is_pending(cleanups, spec->name));
-    message_autofree Brood__OwedCleanup *owed = runner_order_owed_cleanup(order, spec);
+    message_autofree Brood__OwedCleanup *owed = runner_request_owed_cleanup(request, spec);
     *file = NULL;
     if (owed == NULL) return true;
     if (!store_save_cleanup(cleanups->store, owed, error)) return false;
@@ -282,7 +281,7 @@ void cleanups_cancel(struct cleanups *cleanups, const struct warden_identity *st
     g_hash_table_remove(cleanups->all, start->name);
 }
 
-bool cleanups_hold_end(struct cleanups *cleanups, const struct supervisor_event *event)
+bool cleanups_hold_end(struct cleanups *cleanups, const struct manager_event *event)
 {
     struct cleanup *cleanup = find(cleanups, event->name, event->epoch, event->incarnation);
     if (cleanup == NULL || cleanup->state != CLEANUP_OWED) return false;
@@ -291,9 +290,9 @@ bool cleanups_hold_end(struct cleanups *cleanups, const struct supervisor_event 
         return false;
     }
     cleanup->exit = event->exit;
-    cleanup->exit.last_words = cleanup->last_words = g_strdup(event->exit.last_words);
+    cleanup->exit.error_line = cleanup->error_line = g_strdup(event->exit.error_line);
     cleanup->exit.taken_port = cleanup->taken_port = g_strdup(event->exit.taken_port);
-    cleanup->exit.left_names = cleanup->left_names = g_strdup(event->exit.left_names);
+    cleanup->exit.leftover_names = cleanup->leftover_names = g_strdup(event->exit.leftover_names);
     begin(cleanups, cleanup);
     return true;
 }
@@ -313,7 +312,7 @@ bool cleanups_are_running(const struct cleanups *cleanups)
 static void recall_one(const Brood__OwedCleanup *owed, void *data)
 {
     struct cleanup *cleanup =
-        add(data, owed->order->spec->name, owed->epoch, owed->incarnation, CLEANUP_RECALLED);
+        add(data, owed->request->spec->name, owed->epoch, owed->incarnation, CLEANUP_RECALLED);
     cleanup->owed = message_copy(&owed->base);
 }
 
@@ -329,7 +328,7 @@ struct cleanups *cleanups_open(uv_loop_t *loop, struct store *store, struct logs
     return cleanups;
 }
 
-void cleanups_note_listed(struct cleanups *cleanups, const struct warden_identity *start)
+void cleanups_record_listed(struct cleanups *cleanups, const struct warden_identity *start)
 {
     struct cleanup *cleanup = find_process(cleanups, start);
     if (cleanup != NULL) cleanup->state = CLEANUP_OWED;

@@ -79,34 +79,37 @@ static void enter_cgroup(const char *cgroup)
     if (mkdir(cgroup, 0755) != 0 && errno != EEXIST) exit_with_error("cannot create the cgroup");
     int directory = open(cgroup, O_RDONLY | O_DIRECTORY);
     int processes = openat(directory, "cgroup.procs", O_WRONLY);
-    if (processes < 0 || write(processes, "0", 1) != 1) exit_with_error("cannot join the cgroup");
+    if (processes < 0) exit_with_error("cannot open the cgroup");
+    if (write(processes, "0", 1) != 1) exit_with_error("cannot join the cgroup");
     close(processes);
     close(directory);
 }
 
-static _Noreturn void become_command(const struct launch_order *order, pid_t parent)
+static _Noreturn void become_command(const struct launch_request *request, pid_t parent)
 {
     static const char *const steps[] = {[WARDEN_STEP_USER] = "cannot switch to the child's user",
                                         [WARDEN_STEP_DIRECTORY] =
                                             "cannot enter the working directory",
                                         [WARDEN_STEP_LIMITS] = "cannot set the resource limits",
                                         [WARDEN_STEP_CLONE] = "cannot start the process"};
-    const struct warden_start *start = &order->message;
-    const char *directory = order->directory != NULL ? order->directory : "/";
+    const struct warden_start *start = &request->message;
+    const char *directory = request->directory != NULL ? request->directory : "/";
     enum warden_step step;
     /* Otherwise that user could not open /dev/stderr. */
-    if (start->set_user && fchown(STDERR_FILENO, start->uid, start->gid) != 0 && errno != EPERM)
-        exit_with_error("cannot change the owner of the output pipe");
+    if (start->set_user) {
+        if (fchown(STDERR_FILENO, start->uid, start->gid) != 0 && errno != EPERM)
+            exit_with_error("cannot change the owner of the output pipe");
+    }
     for (int number = 1; number < NSIG; number++)
         signal(number, SIG_DFL); /* ignored signals would stay ignored after exec */
     if (!spawn_become(start, directory, parent, &step)) exit_with_error(steps[step]);
-    spawn_exec(order->arguments, order->variables);
+    spawn_exec(request->arguments, request->variables);
     exit_with_error("cannot execute the command");
 }
 
 /* Signals stay blocked in the new process: a handler that ran there would wake the agent's loop. */
-pid_t command_spawn(const struct launch_order *order, const char *cgroup, const int *descriptors,
-                    int count)
+pid_t command_spawn(const struct launch_request *request, const char *cgroup,
+                    const int *descriptors, int count)
 {
     g_assert(count <= COMMAND_DESCRIPTORS_MAX);
     reap();
@@ -116,10 +119,10 @@ pid_t command_spawn(const struct launch_order *order, const char *cgroup, const 
     pid_t agent = getpid(), pid = fork();
     if (pid == 0) {
         setsid();
-        process_tag_set(order->tag);
+        process_tag_set(request->tag);
         set_descriptors(descriptors, count);
         if (cgroup != NULL) enter_cgroup(cgroup);
-        become_command(order, agent);
+        become_command(request, agent);
     }
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return pid;

@@ -1,4 +1,4 @@
-/* command_spawn.h — starts the order of command_order.h as a process of the agent. Its cgroup is
+/* command_spawn.h — starts the request of command_launch.h as a process of the agent. Its cgroup is
  * below the child's, so the warden stops and fences it with the child. Loop thread only. */
 #ifndef BROOD_AGENT_START_COMMAND_SPAWN_H
 #define BROOD_AGENT_START_COMMAND_SPAWN_H
@@ -9,10 +9,10 @@
 
 /* Returns the pid, which the caller must reap, or -1 with errno. The process creates and enters the
  * directory `cgroup` unless that is NULL. It gets a copy of `descriptors[i]` as descriptor i, or
- * /dev/null for -1. If it cannot execute the order, it writes the reason to its standard error and
- * exits with 127. */
-pid_t command_spawn(const struct launch_order *order, const char *cgroup, const int *descriptors,
-                    int count);
+ * /dev/null for -1. If it cannot execute the request, it writes the reason to its standard error
+ * and exits with 127. */
+pid_t command_spawn(const struct launch_request *request, const char *cgroup,
+                    const int *descriptors, int count);
 /* Kills all processes in that cgroup. Accepts NULL. */
 void command_kill_cgroup(const char *cgroup);
 /* Reaps a killed process now or during a later call, without waiting for it. */

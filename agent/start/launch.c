@@ -1,7 +1,7 @@
 #include "agent/start/launch.h"
 #include "agent/decide/check_policy.h"
 #include "agent/decide/environment.h"
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 #include "agent/start/account.h"
 #include "agent/start/api_files.h"
 #include "agent/start/notify_path.h"
@@ -10,6 +10,7 @@
 #include "lib/base/files/tenancy.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
+#include "lib/base/proc/proc.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/manifest/worker_key.h"
 #include "lib/model/restart_policy.h"
@@ -103,10 +104,10 @@ static unsigned choose_port(struct launch *launch, const char *name, const char 
 {
     g_autofree char *owner = g_strjoin("/", name, label, NULL);
     unsigned number = port_pool_find(launch->ports, owner);
-    if (number != 0 && port_is_whole(number)) return number;
+    if (number != 0 && port_is_bindable(number)) return number;
     number = port_pool_choose(launch->ports, port_is_free);
     /* In a small range, every port may still have connections in TIME_WAIT. */
-    if (number == 0) number = port_pool_choose(launch->ports, port_is_whole);
+    if (number == 0) number = port_pool_choose(launch->ports, port_is_bindable);
     return number;
 }
 
@@ -146,7 +147,7 @@ char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *st
 {
     for (size_t i = 0; i < status->n_ports; i++) {
         unsigned number = status->ports[i]->value;
-        if (!port_is_whole(number) && port_owners_know(launch->owners, number))
+        if (!port_is_bindable(number) && port_owners_know(launch->owners, number))
             return describe_taken(launch, status->ports[i]->key, number);
     }
     return NULL;
@@ -166,7 +167,7 @@ static uint32_t choose_number(struct launch *launch, const Brood__ChildSpec *spe
     }
     if (number != 0) return number;
     number = port_in_status(status, label);
-    if (number != 0 && !port_is_whole(number)) number = 0;
+    if (number != 0 && !port_is_bindable(number)) number = 0;
     if (number == 0) number = choose_port(launch, spec->name, label);
     if (number == 0) {
         *failure =
@@ -196,10 +197,10 @@ Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__Child
     return ports;
 }
 
-void launch_release(struct launch *launch, const char *name)
+void launch_return_ports(struct launch *launch, const char *name)
 {
     g_autofree char *prefix = g_strconcat(name, "/", NULL);
-    port_pool_release(launch->ports, prefix);
+    port_pool_return(launch->ports, prefix);
 }
 
 /* ---------------------------------------------------------------- a child's BROOD_DATA_DIR */
@@ -296,7 +297,8 @@ static bool make_with_parents(const char *path)
     if (mkdir(path, 0700) == 0) return true;
     if (errno != ENOENT) return false;
     g_autofree char *parent = g_path_get_dirname(path);
-    return g_mkdir_with_parents(parent, 0711) == 0 && mkdir(path, 0700) == 0;
+    if (g_mkdir_with_parents(parent, 0711) != 0) return false;
+    return mkdir(path, 0700) == 0;
 }
 
 /* Sets aside the files of a deleted key. `key_index` is 0 unless the child is a worker. */
@@ -356,14 +358,16 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
     /* stat first: mkdir can block on a frozen disk even if the directory exists. */
     bool there = stat(path, &status) == 0;
     int cause = ENOTDIR; /* if the path exists, but is not a directory */
-    if (!there && !make_with_parents(path)) {
-        cause = errno;
-    } else if (!there) {
-        if (!start->set_user) return true;
-        give_empty_directory(path, start);
-    }
-    there = (there || stat(path, &status) == 0) && S_ISDIR(status.st_mode);
     if (!there) {
+        if (make_with_parents(path)) {
+            if (!start->set_user) return true;
+            give_empty_directory(path, start);
+        } else {
+            cause = errno;
+        }
+        there = stat(path, &status) == 0;
+    }
+    if (!there || !S_ISDIR(status.st_mode)) {
         *failure =
             start_failure_of(BAD_DIRECTORY, true, "cannot create the data directory '%s': %s", path,
                              g_strerror(cause));
@@ -371,12 +375,13 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
     }
     if (start->uid == 0 && start->gid == 0) return true; /* see launch_owner_mark */
     bool is_own = status.st_uid == start->uid && status.st_gid == start->gid;
-    if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM)
+    if (!start->set_user || is_own) return true;
+    if (chown(path, start->uid, start->gid) != 0 && errno != EPERM)
         return fail_directory(path, failure);
     return true;
 }
 
-/* ---------------------------------------------------------------- the launch order */
+/* ---------------------------------------------------------------- the launch request */
 
 static void copy_account(struct warden_start *start, const struct account *account)
 {
@@ -519,7 +524,7 @@ static bool check_key(const Brood__Assignment *assignment, struct start_failure 
 
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
-                    struct launch_order *order, struct start_failure *failure)
+                    struct launch_request *request, struct start_failure *failure)
 {
     g_assert(account != NULL || spec_uses_default_user(assignment->spec));
     const Brood__ChildSpec *spec = assignment->spec;
@@ -558,35 +563,36 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         .notify_socket = notify_socket,
         .watchdog_usec = check_watchdog_usec(spec),
     };
-    *order = (struct launch_order){.key_index = assignment->key_index,
-                                   .create_index = assignment->create_index};
-    struct warden_start *start = &order->message;
+    *request = (struct launch_request){.key_index = assignment->key_index,
+                                       .create_index = assignment->create_index};
+    struct warden_start *start = &request->message;
     g_strlcpy(start->identity.name, spec->name, sizeof start->identity.name);
     start->identity.epoch = assignment->epoch;
     start->identity.incarnation = status->incarnation;
     start->notify = notify_socket != NULL;
     launch_copy_spec(start, spec);
-    order->is_job = spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
+    request->is_job = spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
     if (spec->dynamic_user || is_another(spec->user ?: launch->default_user, account))
         copy_account(start, account);
     if (!data_directory_claim_for_key(data_dir, assignment->key_index, failure)) return false;
-    bool made = (!launch->secured || data_directory_claim(data_dir, start, failure)) &&
-                data_directory_make(data_dir, start, failure);
+    bool made = true;
+    if (launch->secured) made = data_directory_claim(data_dir, start, failure);
+    if (made) made = data_directory_make(data_dir, start, failure);
     if (made) {
         if (launch->secured) record_workload(data_dir, assignment);
-        order->variables = environment_variables(spec, &facts);
-        order->arguments = environment_arguments(spec, order->variables);
-        order->directory = environment_directory(spec, order->variables);
+        request->variables = environment_variables(spec, &facts);
+        request->arguments = environment_arguments(spec, request->variables);
+        request->directory = environment_directory(spec, request->variables);
     }
     return made;
 }
 
-void launch_order_clear(struct launch_order *order)
+void launch_request_clear(struct launch_request *request)
 {
-    g_strfreev(order->arguments);
-    g_strfreev(order->variables);
-    g_free(order->directory);
-    *order = (struct launch_order){.arguments = NULL};
+    g_strfreev(request->arguments);
+    g_strfreev(request->variables);
+    g_free(request->directory);
+    *request = (struct launch_request){.arguments = NULL};
 }
 
 /* ---------------------------------------------------------------- why a start has failed */
@@ -594,15 +600,12 @@ void launch_order_clear(struct launch_order *order)
 char *launch_find_refused_limit(const Brood__Limits *limits)
 {
     struct rlimit own; /* the warden has the same limit */
-    g_autofree char *text = NULL;
     if (limits == NULL || !limits->has_nofile) return NULL;
-    if (g_file_get_contents("/proc/sys/fs/nr_open", &text, NULL, NULL)) {
-        uint64_t most = g_ascii_strtoull(text, NULL, 10);
-        if (limits->nofile > most)
-            return g_strdup_printf("limits.nofile is %" PRIu64
-                                   ", which exceeds this node's limit of %" PRIu64 " (fs.nr_open)",
-                                   limits->nofile, most);
-    }
+    uint64_t most = proc_sysctl("fs/nr_open");
+    if (most > 0 && limits->nofile > most)
+        return g_strdup_printf("limits.nofile is %" PRIu64
+                               ", which exceeds this node's limit of %" PRIu64 " (fs.nr_open)",
+                               limits->nofile, most);
     if (getrlimit(RLIMIT_NOFILE, &own) != 0 || limits->nofile <= own.rlim_max) return NULL;
     return g_strdup_printf("limits.nofile is %" PRIu64
                            ", which exceeds the agent's own hard limit of %" PRIu64 " (ulimit -Hn)",

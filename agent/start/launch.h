@@ -43,7 +43,7 @@ char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *st
 /* Reserves the ports that the previous agent gave to a child. */
 void launch_recall_ports(struct launch *launch, const Brood__ChildStatus *status);
 /* Releases the ports of a child that has left the node. */
-void launch_release(struct launch *launch, const char *name);
+void launch_return_ports(struct launch *launch, const char *name);
 
 /* The child's BROOD_DATA_DIR, for g_free. */
 char *launch_data_directory(const struct launch *launch, const char *name);
@@ -59,11 +59,11 @@ struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct acc
 bool launch_needs_owner_change(const struct launch *launch, const Brood__Assignment *assignment,
                                const struct account *account);
 
-/* Fills `order`, for launch_order_clear, and makes the child's directory. `status` gives
+/* Fills `request`, for launch_request_clear, and makes the child's directory. `status` gives
  * incarnation and ports; `account` may be NULL for the default user. Any thread. */
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
-                    struct launch_order *order, struct start_failure *failure);
+                    struct launch_request *request, struct start_failure *failure);
 /* Fills in the fields that depend only on the spec: umask, stop, channel and limits. */
 void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec);
 /* Looks up the default user, unless an earlier call has found it. The account has no supplementary
@@ -71,7 +71,7 @@ void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec);
 const struct account *launch_find_default(struct launch *launch, struct start_failure *failure);
 /* Returns that account, or NULL if it has not been found yet. Never blocks. */
 const struct account *launch_known_default(const struct launch *launch);
-void launch_order_clear(struct launch_order *order);
+void launch_request_clear(struct launch_request *request);
 
 /* Describes a limit that this node cannot grant, such as a limits.nofile above fs.nr_open. For
  * g_free; NULL if no cause is found. Accepts NULL. Reads a file; any thread. */

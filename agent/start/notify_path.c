@@ -1,4 +1,5 @@
 #include "agent/start/notify_path.h"
+#include "lib/base/files/directory_files.h"
 #include <errno.h>
 #include <glib.h>
 #include <sys/socket.h>
@@ -26,19 +27,19 @@ char *notify_path_new(void)
 
 void notify_path_remove_stale(void)
 {
-    const char *directory = find_directory(), *name;
+    const char *directory = find_directory();
     g_autoptr(GDir) entries = g_dir_open(directory, 0, NULL);
     int probe = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (probe < 0) return;
-    while (entries != NULL && (name = g_dir_read_name(entries)) != NULL) {
+    EACH_FILE_NAME (name, entries) {
+        if (!g_str_has_prefix(name, PREFIX)) continue;
         struct sockaddr_un address = {.sun_family = AF_UNIX};
         struct stat status;
         g_snprintf(address.sun_path, sizeof address.sun_path, "%s/%s", directory, name);
-        if (g_str_has_prefix(name, PREFIX) && lstat(address.sun_path, &status) == 0 &&
-            S_ISSOCK(status.st_mode) && status.st_mtime < time(NULL) - STALE_SECONDS &&
-            connect(probe, (struct sockaddr *)&address, sizeof address) != 0 &&
-            errno == ECONNREFUSED)
-            unlink(address.sun_path);
+        if (lstat(address.sun_path, &status) != 0) continue;
+        if (!S_ISSOCK(status.st_mode) || status.st_mtime >= time(NULL) - STALE_SECONDS) continue;
+        if (connect(probe, (struct sockaddr *)&address, sizeof address) == 0) continue;
+        if (errno == ECONNREFUSED) unlink(address.sun_path);
     }
     close(probe);
 }

@@ -1,12 +1,11 @@
 #include "agent/start/port_owner.h"
 #include "agent/checks/port_listener.h"
+#include "lib/base/proc/proc.h"
+#include "lib/model/limits.h"
 #include <arpa/inet.h>
 #include <errno.h>
 #include <glib.h>
 #include <netinet/in.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -49,7 +48,7 @@ bool port_is_free(unsigned number)
     return try_ip4(INADDR_ANY, number, 0) == 0 && try_ip6(number, 0) == 0;
 }
 
-bool port_is_whole(unsigned number)
+bool port_is_bindable(unsigned number)
 {
     return try_ip4(INADDR_ANY, number, 1) != EADDRINUSE && try_ip6(number, 1) != EADDRINUSE;
 }
@@ -81,81 +80,51 @@ void port_owners_free(struct port_owners *owners)
     g_free(owners);
 }
 
-static void read_sockets(struct port_owners *owners, const char *path)
+static void record_socket(unsigned port, unsigned long inode, void *sockets)
 {
-    char line[512];
-    FILE *file = fopen(path, "re");
-    while (file != NULL && fgets(line, sizeof line, file) != NULL) {
-        unsigned port;
-        unsigned long inode;
-        if (sscanf(line, "%*s %*[0-9A-Fa-f]:%x %*s %*s %*s %*s %*s %*s %*s %lu", &port, &inode) !=
-                2 ||
-            inode == 0)
-            continue;
-        g_hash_table_insert(owners->sockets, GUINT_TO_POINTER(port), GSIZE_TO_POINTER(inode));
-    }
-    if (file != NULL) fclose(file);
+    g_hash_table_insert(sockets, GUINT_TO_POINTER(port), GSIZE_TO_POINTER(inode));
 }
 
-static void read_descriptors(struct port_owners *owners, const char *pid, unsigned *links)
+struct descriptor_scan {
+    GHashTable *pids; /* of struct port_owners */
+    pid_t current;
+    unsigned links_read;
+};
+
+static bool record_descriptor(unsigned long inode, void *data)
 {
-    g_autofree char *path = g_strdup_printf("/proc/%s/fd", pid);
-    g_autoptr(GDir) descriptors = g_dir_open(path, 0, NULL);
-    const char *descriptor;
-    while (descriptors != NULL && *links < LINKS_READ_MAX &&
-           (descriptor = g_dir_read_name(descriptors)) != NULL) {
-        char target[64];
-        unsigned long inode = 0;
-        g_autofree char *link = g_build_filename(path, descriptor, NULL);
-        ssize_t size = readlink(link, target, sizeof target - 1);
-        *links += 1;
-        if (size <= 0) continue;
-        target[size] = '\0';
-        if (sscanf(target, "socket:[%lu]", &inode) == 1 &&
-            !g_hash_table_contains(owners->pids, GSIZE_TO_POINTER(inode)))
-            g_hash_table_insert(owners->pids, GSIZE_TO_POINTER(inode),
-                                GUINT_TO_POINTER((unsigned)strtoul(pid, NULL, 10)));
-    }
+    struct descriptor_scan *scan = data;
+    if (inode != 0 && !g_hash_table_contains(scan->pids, GSIZE_TO_POINTER(inode)))
+        g_hash_table_insert(scan->pids, GSIZE_TO_POINTER(inode), GINT_TO_POINTER(scan->current));
+    scan->links_read++;
+    return scan->links_read < LINKS_READ_MAX;
+}
+
+static void scan_process(pid_t pid, void *data)
+{
+    struct descriptor_scan *scan = data;
+    scan->current = pid;
+    if (scan->links_read < LINKS_READ_MAX) proc_each_descriptor(pid, record_descriptor, scan);
 }
 
 static void scan(struct port_owners *owners)
 {
-    unsigned links = 0;
     int64_t began_us = g_get_monotonic_time();
     g_hash_table_remove_all(owners->sockets);
     g_hash_table_remove_all(owners->pids);
-    read_sockets(owners, "/proc/net/tcp");
-    read_sockets(owners, "/proc/net/tcp6");
-    g_autoptr(GDir) processes = g_dir_open("/proc", 0, NULL);
-    const char *pid;
-    while (processes != NULL && (pid = g_dir_read_name(processes)) != NULL)
-        if (g_ascii_isdigit(pid[0])) read_descriptors(owners, pid, &links);
+    proc_each_tcp_socket(record_socket, owners->sockets);
+    proc_each_process(scan_process, &(struct descriptor_scan){.pids = owners->pids});
     int64_t ended_us = g_get_monotonic_time();
     owners->fresh_until_us = ended_us + FRESH_TIMES * (ended_us - began_us);
 }
 
-/* The name of the child that a process belongs to; NULL: none that can be seen. */
-static char *child_of(unsigned pid)
-{
-    static const char variable[] = "BROOD_NAME=";
-    g_autofree char *path = g_strdup_printf("/proc/%u/environ", pid);
-    g_autofree char *text = NULL;
-    gsize size = 0;
-    if (!g_file_get_contents(path, &text, &size, NULL)) return NULL;
-    for (const char *at = text; at < text + size; at += strlen(at) + 1)
-        if (g_str_has_prefix(at, variable)) return g_strdup(at + strlen(variable));
-    return NULL;
-}
-
 static char *describe(unsigned pid)
 {
-    g_autofree char *path = g_strdup_printf("/proc/%u/comm", pid);
-    g_autofree char *program = NULL;
-    g_autofree char *child = child_of(pid);
-    if (!g_file_get_contents(path, &program, NULL, NULL)) program = g_strdup("?");
-    g_strchomp(program);
-    return child != NULL ? g_strdup_printf("child '%.64s' (pid %u, %s)", child, pid, program)
-                         : g_strdup_printf("pid %u (%s)", pid, program);
+    char program[PROC_NAME_SIZE], child[LIMIT_NAME_SIZE + 1];
+    proc_read_name((pid_t)pid, program);
+    if (proc_read_variable((pid_t)pid, "BROOD_NAME", child, sizeof child))
+        return g_strdup_printf("child '%s' (pid %u, %s)", child, pid, program);
+    return g_strdup_printf("pid %u (%s)", pid, program);
 }
 
 /* 0: no visible process. Scans again for a socket that the cache does not have. */

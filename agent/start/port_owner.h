@@ -7,7 +7,7 @@
 /* Whether the port is unused at every address. */
 bool port_is_free(unsigned number);
 /* Could a server with SO_REUSEADDR bind it at every address? */
-bool port_is_whole(unsigned number);
+bool port_is_bindable(unsigned number);
 /* Is it bound at the IPv4 wildcard address? A port that is bound at one address only (a resolver at
  * 127.0.0.53), or that we lack the right to bind, does not count. */
 bool port_is_taken(unsigned number);

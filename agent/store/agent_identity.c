@@ -45,6 +45,17 @@ static bool is_here(const struct place *place, const struct identity *identity,
            (strcmp(place->boot_id, identity->boot_id) != 0 || place->device == status->st_dev);
 }
 
+/* Returns false with errno set. */
+static bool print_place(const struct identity *identity, int file)
+{
+    struct stat status;
+    if (fstat(file, &status) != 0) return false;
+    int size = dprintf(file, "%s %s %ju %s %ju\n", identity->id, identity->machine,
+                       (uintmax_t)status.st_ino, identity->boot_id, (uintmax_t)status.st_dev);
+    if (size <= 0) return false;
+    return fsync(file) == 0;
+}
+
 /* Replaces the file durably, so that a reboot cannot restore an older version. The file contains
  * its own inode number. */
 static bool write_place(const struct identity *identity, const char *path, GError **error)
@@ -52,18 +63,13 @@ static bool write_place(const struct identity *identity, const char *path, GErro
     g_autofree char *new_path = g_strconcat(path, ".new", NULL);
     int file = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (file < 0) return fail_errno(error, "create", new_path);
-    struct stat status;
-    bool written =
-        fstat(file, &status) == 0 &&
-        dprintf(file, "%s %s %ju %s %ju\n", identity->id, identity->machine,
-                (uintmax_t)status.st_ino, identity->boot_id, (uintmax_t)status.st_dev) > 0 &&
-        fsync(file) == 0;
+    bool written = print_place(identity, file);
     if (!written) fail_errno(error, "write", new_path);
     close(file);
     if (!written) return false;
     g_autofree char *directory = g_path_get_dirname(path);
-    return rename(new_path, path) == 0 ? new_file_sync_folder(directory, error)
-                                       : fail_errno(error, "rename to", path);
+    if (rename(new_path, path) != 0) return fail_errno(error, "rename to", path);
+    return new_file_sync_folder(directory, error);
 }
 
 static bool read_place(struct identity *identity, const char *path, struct place *place)
@@ -125,14 +131,40 @@ static bool write_instances(struct identity *identity, const char *directory, GE
 
 /* ---------------------------------------------------------------- its cluster */
 
+/* The file names its cluster, so that it has no effect once the node has joined another one. */
+static bool read_era(struct identity *identity, const char *directory, GError **error)
+{
+    g_autofree char *path = g_build_filename(directory, "era", NULL);
+    if (access(path, F_OK) != 0 && errno == ENOENT) return true;
+    g_autofree char *text = small_file_read(path, error);
+    if (text == NULL) return false;
+    g_auto(GStrv) words = g_strsplit(text, " ", 2);
+    const char *number = g_strv_length(words) == 2 ? words[1] : "";
+    guint64 era_id;
+    if (!g_ascii_string_to_unsigned(number, 10, 0, G_MAXUINT64, &era_id, NULL))
+        return error_set(error, ERROR_INVALID, "'%s' does not contain a valid era", path);
+    if (g_strcmp0(words[0], identity->cluster_id) == 0) identity->era_id = era_id;
+    return true;
+}
+
+bool identity_save_era(const char *directory, const char *cluster_id, uint64_t era_id,
+                       GError **error)
+{
+    g_autofree char *path = g_build_filename(directory, "era", NULL);
+    g_autofree char *text = g_strdup_printf("%s %" G_GUINT64_FORMAT "\n", cluster_id, era_id);
+    return new_file_replace(path, text, strlen(text), error);
+}
+
 /* An unreadable file is an error: without an id, the agent would join any cluster. */
 static bool read_cluster(struct identity *identity, const char *directory, GError **error)
 {
     g_autofree char *path = g_build_filename(directory, "cluster-id", NULL);
     if (access(path, F_OK) != 0 && errno == ENOENT) return true;
-    if ((identity->cluster_id = small_file_read(path, error)) == NULL) return false;
-    return name_is_valid(identity->cluster_id) ||
-           error_set(error, ERROR_INVALID, "'%s' does not contain a valid cluster id", path);
+    identity->cluster_id = small_file_read(path, error);
+    if (identity->cluster_id == NULL) return false;
+    if (!name_is_valid(identity->cluster_id))
+        return error_set(error, ERROR_INVALID, "'%s' does not contain a valid cluster id", path);
+    return read_era(identity, directory, error);
 }
 
 bool identity_save_cluster(const char *directory, const char *cluster_id, GError **error)
@@ -149,22 +181,26 @@ bool identity_read(struct identity *identity, const char *directory, GError **er
     *identity = (struct identity){.machine = machine_digest(),
                                   .boot_id = small_file_read(BOOT_ID_FILE, NULL)};
     if (identity->boot_id == NULL) return fail_errno(error, "read", BOOT_ID_FILE);
-    return read_cluster(identity, directory, error) && read_id(identity, directory, error) &&
-           read_instances(identity, directory, error);
+    if (!read_cluster(identity, directory, error)) return false;
+    if (!read_id(identity, directory, error)) return false;
+    return read_instances(identity, directory, error);
 }
 
 bool identity_open(struct identity *identity, const char *directory, GError **error)
 {
     g_autofree char *path = g_build_filename(directory, "agent-id", NULL);
-    return identity_read(identity, directory, error) &&
-           (identity->is_new || identity->same_boot || write_place(identity, path, error)) &&
-           write_instances(identity, directory, error);
+    if (!identity_read(identity, directory, error)) return false;
+    if (!identity->is_new && !identity->same_boot) {
+        if (!write_place(identity, path, error)) return false;
+    }
+    return write_instances(identity, directory, error);
 }
 
 bool identity_settle(const struct identity *identity, const char *directory, GError **error)
 {
     g_autofree char *path = g_build_filename(directory, "agent-id", NULL);
-    return !identity->is_new || write_place(identity, path, error);
+    if (!identity->is_new) return true;
+    return write_place(identity, path, error);
 }
 
 void identity_close(struct identity *identity)

@@ -9,6 +9,7 @@
 
 #include <glib.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 struct identity {
     char *id;          /* of the agent: 32 hexadecimal digits */
@@ -17,6 +18,7 @@ struct identity {
     char *instance;    /* of this start */
     GPtrArray *former; /* the starts before it, newest first; at most LIMIT_AGENT_STARTS */
     char *cluster_id;  /* as stored at this start; NULL: it had never registered */
+    uint64_t era_id;   /* the latest era of that cluster in which it had registered */
     bool is_new;       /* the id is new, so other files in the directory are not ours */
     bool was_copied;   /* … because the stored id belongs to another location */
     bool same_boot;    /* the last start was on this boot */
@@ -31,6 +33,9 @@ bool identity_open(struct identity *identity, const char *directory, GError **er
 bool identity_settle(const struct identity *identity, const char *directory, GError **error);
 /* Durably stores the id of the agent's cluster. Blocks; any thread. */
 bool identity_save_cluster(const char *directory, const char *cluster_id, GError **error);
+/* Durably stores the latest era of that cluster. Blocks; any thread. */
+bool identity_save_era(const char *directory, const char *cluster_id, uint64_t era_id,
+                       GError **error);
 void identity_close(struct identity *identity);
 
 #endif

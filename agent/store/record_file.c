@@ -47,7 +47,8 @@ static size_t size_in_file(const struct header *header)
 static bool ensure_open(struct record_file *file, GError **error)
 {
     if (file->fd < 0) file->fd = open(file->path, O_RDWR | O_CLOEXEC);
-    return file->fd >= 0 || fail_errno(error, "open", file->path);
+    if (file->fd >= 0) return true;
+    return fail_errno(error, "open", file->path);
 }
 
 /* Notes where the newest record of `name` is. `size` 0: there is none. */
@@ -152,7 +153,8 @@ static void compact_if_due(struct record_file *file)
     if (old <= file->old_max || old <= file->live) return;
     file->old_max = old + OLD_BYTES_MAX;
     g_autofree uint8_t *text = read_live(file, NULL);
-    if (text == NULL || !small_file_replace(file->path, text, file->live, NULL)) return;
+    if (text == NULL) return;
+    if (!small_file_replace(file->path, text, file->live, NULL)) return;
     close(file->fd);
     file->fd = -1;
     scan(file, text, file->live);
@@ -167,8 +169,11 @@ static bool write_at(struct record_file *file, size_t at, const void *bytes, siz
     if (written >= 0) errno = ENOSPC;
     fail_errno(error, "write", file->path);
     /* If this fails too, the next record overwrites the torn one. */
-    if (written > 0 && ftruncate(file->fd, (off_t)file->size) != 0)
-        g_prefix_error(error, "a write failed, and the partly written record cannot be removed: ");
+    if (written > 0) {
+        if (ftruncate(file->fd, (off_t)file->size) != 0)
+            g_prefix_error(error,
+                           "a write failed, and the partly written record cannot be removed: ");
+    }
     return false;
 }
 
@@ -214,8 +219,9 @@ static bool load(struct record_file *file, GError **error)
     gsize size = 0;
     if (!g_file_get_contents(file->path, &text, &size, error)) return false;
     scan(file, (const uint8_t *)text, size);
-    return file->size == size || ftruncate(file->fd, (off_t)file->size) == 0 ||
-           fail_errno(error, "truncate", file->path);
+    if (file->size == size) return true;
+    if (ftruncate(file->fd, (off_t)file->size) == 0) return true;
+    return fail_errno(error, "truncate", file->path);
 }
 
 struct record_file *record_file_open(const char *path, GError **error)

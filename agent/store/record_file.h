@@ -1,6 +1,6 @@
 /* record_file.h — an append-only file of named, checksummed records; the newest of a name counts.
  * It is compacted into a new file, which replaces it by rename, so no failure loses a record.
- * Nothing is fsynced. One thread at a time. Why it exists: docs/decisions/0013-record-file.md. */
+ * Nothing is fsynced. One thread at a time. Why it exists: docs/design/processes.md. */
 #ifndef BROOD_AGENT_STORE_RECORD_FILE_H
 #define BROOD_AGENT_STORE_RECORD_FILE_H
 

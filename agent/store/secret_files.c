@@ -1,5 +1,6 @@
 #include "agent/store/secret_files.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/small_file.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
@@ -25,7 +26,7 @@ static char *path_of(const struct secret_files *files, const char *name)
     return g_strconcat(files->directory, "/", name, SUFFIX, NULL);
 }
 
-static void note_file(const struct record *record, void *data)
+static void track_file(const struct record *record, void *data)
 {
     struct secret_files *files = data;
     g_hash_table_insert(files->epochs, g_strdup(record->name), NULL);
@@ -39,11 +40,11 @@ struct secret_files *secret_files_open(const char *data_dir, const struct secret
     files->keys = keys;
     files->epochs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     g_autoptr(GDir) directory = g_dir_open(files->directory, 0, NULL);
-    for (const char *file; directory != NULL && (file = g_dir_read_name(directory)) != NULL;) {
+    EACH_FILE_NAME (file, directory) {
         g_autofree char *path = g_build_filename(files->directory, file, NULL);
         g_autofree char *name =
             g_strndup(file, g_str_has_suffix(file, SUFFIX) ? strlen(file) - strlen(SUFFIX) : 0);
-        record_file_find(records, name, note_file, files, NULL);
+        record_file_find(records, name, track_file, files, NULL);
         if (!g_hash_table_contains(files->epochs, name)) unlink(path);
     }
     return files;
@@ -81,9 +82,10 @@ bool secret_files_put(struct secret_files *files, Brood__Assignment *assignment,
     Brood__ChildSpec *spec = assignment->spec;
     const uint64_t *epoch = g_hash_table_lookup(files->epochs, spec->name);
     /* Secrets do not change within an epoch. */
-    bool kept = (epoch != NULL && *epoch == assignment->epoch) ||
-                secrets_find_missing(spec) != NULL ||
-                write_file(files, spec, assignment->epoch, error);
+    bool is_written = epoch != NULL && *epoch == assignment->epoch;
+    bool kept = true;
+    if (!is_written && secrets_find_missing(spec) == NULL)
+        kept = write_file(files, spec, assignment->epoch, error);
     secrets_drop_values(spec);
     return kept;
 }
@@ -122,7 +124,7 @@ char *secret_files_find_unreadable(const char *data_dir, const struct secret_key
 {
     g_autofree char *folder = g_build_filename(data_dir, FOLDER, NULL);
     g_autoptr(GDir) directory = g_dir_open(folder, 0, NULL);
-    for (const char *file; directory != NULL && (file = g_dir_read_name(directory)) != NULL;) {
+    EACH_FILE_NAME (file, directory) {
         if (!g_str_has_suffix(file, SUFFIX)) continue;
         g_autofree char *path = g_build_filename(folder, file, NULL);
         message_autofree Brood__Assignment *content = read_file(path, keys);

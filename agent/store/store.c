@@ -6,6 +6,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/small_file.h"
 #include "lib/base/message.h"
@@ -80,8 +81,9 @@ static bool open_identity(struct store *store, GError **error)
 {
     struct identity *identity = &store->identity;
     if (!identity_open(identity, store->directory, error)) return false;
-    return !identity->is_new || (remove_foreign(store->directory, error) &&
-                                 identity_settle(identity, store->directory, error));
+    if (!identity->is_new) return true;
+    if (!remove_foreign(store->directory, error)) return false;
+    return identity_settle(identity, store->directory, error);
 }
 
 struct store *store_open(const char *directory, const struct secret_keys *keys, GError **error)
@@ -95,14 +97,14 @@ struct store *store_open(const char *directory, const struct secret_keys *keys, 
     store->keys = keys;
     store->warden = getppid();
     g_autofree char *records = g_build_filename(directory, "children.records", NULL);
-    if (open_identity(store, error) &&
-        (store->records = record_file_open(records, error)) != NULL) {
-        store->secrets = secret_files_open(directory, keys, store->records);
-        store->disk = job_pool_open(NULL, JOB_POOL_DEDICATED);
-        return store;
+    if (open_identity(store, error)) store->records = record_file_open(records, error);
+    if (store->records == NULL) {
+        store_close(store);
+        return NULL;
     }
-    store_close(store);
-    return NULL;
+    store->secrets = secret_files_open(directory, keys, store->records);
+    store->disk = job_pool_open(NULL, JOB_POOL_DEDICATED);
+    return store;
 }
 
 static void clear_write(struct store *store)
@@ -272,7 +274,7 @@ bool store_forget(struct store *store, const char *name, GError **error)
     return submit(store, (struct write){WRITE_GONE, .name = name}, error);
 }
 
-bool store_note_end(struct store *store, const Brood__ChildStatus *status, GError **error)
+bool store_record_end(struct store *store, const Brood__ChildStatus *status, GError **error)
 {
     struct write end = {WRITE_END, status->name, .epoch = status->epoch,
                         .mark = end_mark_of(status)};
@@ -310,10 +312,10 @@ char *store_cleanup_path(const struct store *store, const char *name)
 bool store_save_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error)
 {
     message_autofree Brood__OwedCleanup *sealed = message_copy(&owed->base);
-    secret_keys_seal(store->keys, sealed->order->spec);
+    secret_keys_seal(store->keys, sealed->request->spec);
     size_t size;
     g_autofree uint8_t *bytes = message_pack(&sealed->base, &size);
-    g_autofree char *path = store_cleanup_path(store, owed->order->spec->name);
+    g_autofree char *path = store_cleanup_path(store, owed->request->spec->name);
     return submit(store, (struct write){WRITE_CLEANUP, path, bytes, .size = size}, error);
 }
 
@@ -331,8 +333,8 @@ bool store_has_cleanup(const struct store *store, const char *name)
 
 static bool belongs_in(const struct store *store, const Brood__OwedCleanup *owed, const char *path)
 {
-    if (owed == NULL || owed->order->spec->name == NULL) return false;
-    g_autofree char *own = store_cleanup_path(store, owed->order->spec->name);
+    if (owed == NULL || owed->request->spec->name == NULL) return false;
+    g_autofree char *own = store_cleanup_path(store, owed->request->spec->name);
     return strcmp(own, path) == 0;
 }
 
@@ -341,7 +343,7 @@ void store_each_cleanup(struct store *store,
 {
     g_autofree char *folder = g_strconcat(store->directory, "/" CLEANUPS, NULL);
     g_autoptr(GDir) directory = g_dir_open(folder, 0, NULL);
-    for (const char *file; directory != NULL && (file = g_dir_read_name(directory)) != NULL;) {
+    EACH_FILE_NAME (file, directory) {
         g_autofree char *path = g_strconcat(folder, "/", file, NULL), *bytes = NULL;
         g_autoptr(GError) error = NULL;
         gsize size;
@@ -354,7 +356,7 @@ void store_each_cleanup(struct store *store,
         message_autofree Brood__OwedCleanup *owed =
             brood__owed_cleanup__unpack(NULL, size, (const uint8_t *)bytes);
         if (belongs_in(store, owed, path)) {
-            secret_keys_open(store->keys, owed->order->spec);
+            secret_keys_open(store->keys, owed->request->spec);
             found(owed, data);
         } else {
             g_warning("removing an incomplete clean-up record path=%s", path);
@@ -368,18 +370,17 @@ static char *find_unreadable_cleanup(const char *data_dir, const struct secret_k
 {
     g_autofree char *folder = g_build_filename(data_dir, CLEANUPS, NULL);
     g_autoptr(GDir) directory = g_dir_open(folder, 0, NULL);
-    for (const char *file; directory != NULL && (file = g_dir_read_name(directory)) != NULL;) {
+    EACH_FILE_NAME (file, directory) {
         g_autofree char *path = g_build_filename(folder, file, NULL), *bytes = NULL;
         gsize size;
-        if (!g_str_has_suffix(file, CLEANUP_SUFFIX) ||
-            !g_file_get_contents(path, &bytes, &size, NULL))
-            continue;
+        if (!g_str_has_suffix(file, CLEANUP_SUFFIX)) continue;
+        if (!g_file_get_contents(path, &bytes, &size, NULL)) continue;
         message_autofree Brood__OwedCleanup *owed =
             brood__owed_cleanup__unpack(NULL, size, (const uint8_t *)bytes);
         if (owed == NULL) continue;
-        secret_keys_open(keys, owed->order->spec);
-        if (secrets_find_missing(owed->order->spec) != NULL)
-            return g_strdup(owed->order->spec->name);
+        secret_keys_open(keys, owed->request->spec);
+        if (secrets_find_missing(owed->request->spec) != NULL)
+            return g_strdup(owed->request->spec->name);
     }
     return NULL;
 }
@@ -390,8 +391,8 @@ bool store_check_keys(const char *directory, const struct secret_keys *keys, GEr
 {
     g_autofree char *name = secret_files_find_unreadable(directory, keys);
     if (name == NULL) name = find_unreadable_cleanup(directory, keys);
-    return name == NULL ||
-           error_set(error, ERROR_FAILED,
+    if (name == NULL) return true;
+    return error_set(error, ERROR_FAILED,
                      "--secrets-key-file has no key that decrypts the stored secrets of '%s': "
                      "add the previous key to the file, on a line of its own",
                      name);
@@ -439,7 +440,9 @@ bool store_take_lease(struct store *store, struct warden_lease *lease)
     g_autofree char *path = g_build_filename(store->directory, "lease", NULL);
     g_autofree char *text = small_file_read(path, NULL);
     g_autofree char *boot = g_strconcat(store->identity.boot_id, " ", NULL);
-    if (text == NULL || unlink(path) != 0 || !g_str_has_prefix(text, boot)) return false;
+    if (text == NULL) return false;
+    if (unlink(path) != 0) return false;
+    if (!g_str_has_prefix(text, boot)) return false;
     char *rest = NULL;
     if (g_ascii_strtoull(text + strlen(boot), &rest, 10) <= clock_boot_ms()) return false;
     gsize size = 0;

@@ -44,7 +44,7 @@ size_t store_save_many(struct store *store, GPtrArray *records, GError **error);
 bool store_forget(struct store *store, const char *name, GError **error);
 /* Marks the child's record as ended (end_mark.h), or deletes it if it is of another epoch. Works on
  * a full disk. */
-bool store_note_end(struct store *store, const Brood__ChildStatus *status, GError **error);
+bool store_record_end(struct store *store, const Brood__ChildStatus *status, GError **error);
 /* Calls `found` with the newest record of each name, sorted by name; not at all on an error. It
  * reads in the calling thread, so it is for the agent's start. */
 bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *record, void *data),

@@ -5,7 +5,7 @@
  * A program of its own, because libarchive is large and its input may be hostile. It prints errors
  * to stderr, and exits with ENOSPC if the disk is full. The agent does not trust the
  * result: see agent/artifacts/tree.h. */
-#include "lib/base/files/disk_room.h"
+#include "lib/base/files/disk_space.h"
 #include "lib/model/limits.h"
 #include <archive.h>
 #include <archive_entry.h>
@@ -75,8 +75,9 @@ static void leave_root(void)
     where_allowed(setgroups(0, NULL), "setgroups");
     int given = chown(".", NOBODY, NOBODY);
     where_allowed(given, "chown");
-    if (given == 0 && (setgid(NOBODY) != 0 || setuid(NOBODY) != 0))
-        err(1, "cannot switch to user nobody");
+    if (given != 0) return;
+    if (setgid(NOBODY) != 0) err(1, "cannot switch to the group of user nobody");
+    if (setuid(NOBODY) != 0) err(1, "cannot switch to user nobody");
 }
 
 static void drop_capabilities(void)
@@ -160,9 +161,9 @@ static void count_bytes(struct unpacking *unpacking, uint64_t more)
 
 /* Called before each write, because other processes use the disk too. The archive is on the same
  * disk. */
-static void expect_room(const struct unpacking *unpacking, uint64_t bytes)
+static void expect_capacity(const struct unpacking *unpacking, uint64_t bytes)
 {
-    if (!disk_has_room(STDIN_FILENO, bytes + unpacking->reserve_bytes))
+    if (!disk_has_space(STDIN_FILENO, bytes + unpacking->reserve_bytes))
         fail(ENOSPC, "%s", strerror(ENOSPC));
 }
 
@@ -195,7 +196,7 @@ static void copy_data(struct unpacking *unpacking, uint64_t counted)
         uint64_t end = MAX(counted, (uint64_t)offset + size);
         count_bytes(unpacking, end - counted);
         counted = end;
-        expect_room(unpacking, size);
+        expect_capacity(unpacking, size);
         if (size > 0)
             expect_ok(unpacking->out,
                       archive_write_data_block(unpacking->out, block, size, offset));
@@ -215,7 +216,7 @@ static void unpack_entry(struct unpacking *unpacking, struct archive_entry *entr
         entry, type == AE_IFDIR || (archive_entry_perm(entry) & 0111) != 0 ? 0755 : 0644);
     uint64_t size = (uint64_t)archive_entry_size(entry);
     count_bytes(unpacking, size);
-    expect_room(unpacking, size);
+    expect_capacity(unpacking, size);
     expect_ok(unpacking->out, archive_write_header(unpacking->out, entry));
     copy_data(unpacking, size);
     expect_ok(unpacking->out, archive_write_finish_entry(unpacking->out));

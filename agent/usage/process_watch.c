@@ -3,6 +3,7 @@
 #include "lib/base/each.h"
 #include "lib/base/replaced_code.h"
 #include "lib/base/threads/job_pool.h"
+#include "lib/model/spec/spec.h"
 #include <unistd.h>
 
 #define ROUND_MS 5000
@@ -28,9 +29,9 @@ struct round {
 };
 
 struct process_watch {
-    const struct supervisor *supervisor;
+    const struct manager *manager;
     struct process_watch_hooks hooks;
-    const char *cgroup, *prefix; /* interned, because a round may outlive the watch */
+    const char *cgroup; /* interned, because a round may outlive the watch */
     struct job_pool *pool;
     uv_timer_t timer;
     bool is_examining;
@@ -82,7 +83,7 @@ static void examine(void *data)
 static void record(struct process_watch *watch, const struct finding *finding)
 {
     const char *name = finding->subject.name;
-    const Brood__ChildStatus *status = supervisor_status(watch->supervisor, name);
+    const Brood__ChildStatus *status = manager_status(watch->manager, name);
     if (!concerns(finding, status)) return;
     /* Another path alone is not worth a write on every server. */
     bool was_outdated = process_watch_replaced_file(watch, status) != NULL;
@@ -111,7 +112,7 @@ static void on_examined(void *data, bool abandoned)
     publish(watch);
 }
 
-static bool has_process(const struct supervisor_child_view *view)
+static bool has_process(const struct manager_child_view *view)
 {
     return view->live && view->status != NULL && view->status->has_pid;
 }
@@ -121,7 +122,7 @@ static GArray *next_targets(const struct process_watch *watch, unsigned count)
 {
     GArray *targets = g_array_new(FALSE, FALSE, sizeof(struct sampler_target));
     unsigned seen = 0;
-    EACH_LOCAL_CHILD (view, watch->supervisor) {
+    EACH_LOCAL_CHILD (view, watch->manager) {
         if (!has_process(view)) continue;
         seen++;
         if (seen <= watch->position) continue;
@@ -129,7 +130,7 @@ static GArray *next_targets(const struct process_watch *watch, unsigned count)
                                                     .incarnation = view->incarnation,
                                                     .pid = view->status->pid},
                                         .cgroup = watch->cgroup,
-                                        .prefix = watch->prefix};
+                                        .ends_with_lease = spec_ends_with_lease(view->spec)};
         g_strlcpy(target.subject.name, view->name, sizeof target.subject.name);
         g_array_append_val(targets, target);
         if (targets->len == count) break;
@@ -140,7 +141,7 @@ static GArray *next_targets(const struct process_watch *watch, unsigned count)
 static gboolean has_exited(void *name, void *finding, void *data)
 {
     const struct process_watch *watch = data;
-    return !concerns(finding, supervisor_status(watch->supervisor, name));
+    return !concerns(finding, manager_status(watch->manager, name));
 }
 
 static void begin_round(struct process_watch *watch, unsigned children)
@@ -164,7 +165,7 @@ static void on_timer(uv_timer_t *timer)
     struct process_watch *watch = timer->data;
     unsigned children = 0;
     g_clear_pointer(&watch->unkillable_child, g_free);
-    EACH_LOCAL_CHILD (view, watch->supervisor) {
+    EACH_LOCAL_CHILD (view, watch->manager) {
         if (has_process(view)) children++;
         if (view->unkillable && watch->unkillable_child == NULL)
             watch->unkillable_child = g_strdup(view->name);
@@ -175,11 +176,11 @@ static void on_timer(uv_timer_t *timer)
 
 /* ---------------------------------------------------------------- opening and closing */
 
-struct process_watch *process_watch_open(uv_loop_t *loop, const struct supervisor *supervisor,
+struct process_watch *process_watch_open(uv_loop_t *loop, const struct manager *manager,
                                          const struct process_watch_hooks *hooks)
 {
     struct process_watch *watch = g_new0(struct process_watch, 1);
-    watch->supervisor = supervisor;
+    watch->manager = manager;
     watch->hooks = *hooks;
     watch->pool = job_pool_open(loop, 1);
     watch->outdated = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
@@ -188,10 +189,9 @@ struct process_watch *process_watch_open(uv_loop_t *loop, const struct superviso
     return watch;
 }
 
-void process_watch_start(struct process_watch *watch, const char *cgroup, const char *prefix)
+void process_watch_start(struct process_watch *watch, const char *cgroup)
 {
     watch->cgroup = g_intern_string(cgroup);
-    watch->prefix = g_intern_string(prefix);
     uv_timer_start(&watch->timer, on_timer, 0, ROUND_MS);
 }
 

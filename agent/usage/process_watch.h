@@ -6,7 +6,7 @@
 #ifndef BROOD_AGENT_USAGE_PROCESS_WATCH_H
 #define BROOD_AGENT_USAGE_PROCESS_WATCH_H
 
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 #include <uv.h>
 
 /* Arguments are borrowed. */
@@ -19,14 +19,14 @@ struct process_watch_hooks {
 };
 
 struct process_watch;
-/* Borrows `supervisor`, and copies `hooks`. */
-struct process_watch *process_watch_open(uv_loop_t *loop, const struct supervisor *supervisor,
+/* Borrows `manager`, and copies `hooks`. */
+struct process_watch *process_watch_open(uv_loop_t *loop, const struct manager *manager,
                                          const struct process_watch_hooks *hooks);
 /* Does not wait for a round in progress. The loop must run once more to free it. Accepts NULL. */
 void process_watch_close(struct process_watch *watch);
 
-/* Begins to watch; call it once. `cgroup` and `prefix` are as in struct process_owner. */
-void process_watch_start(struct process_watch *watch, const char *cgroup, const char *prefix);
+/* Begins to watch; call it once. `cgroup` is as in struct process_owner. */
+void process_watch_start(struct process_watch *watch, const char *cgroup);
 
 /* A replaced file that this start of the child runs, or NULL. Valid until the loop continues. */
 const char *process_watch_replaced_file(const struct process_watch *watch,

@@ -1,12 +1,12 @@
 #include "agent/usage/sampler.h"
 #include "agent/decide/usage/process_sums.h"
 #include "agent/process_owner.h"
-#include "agent/warden/kernel/kernel_files.h"
-#include "agent/warden/kernel/own_cgroup.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
+#include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/own_cgroup.h"
+#include "lib/base/proc/proc.h"
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -59,13 +59,6 @@ static bool read_file(const char *directory, const char *name, char text[static 
     return kernel_file_read(AT_FDCWD, path, text, TEXT_SIZE);
 }
 
-static bool read_process_file(pid_t pid, const char *name, char text[static TEXT_SIZE])
-{
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, name);
-    return kernel_file_read(AT_FDCWD, path, text, TEXT_SIZE);
-}
-
 static bool parse_sum(const char *text, const char *first_key, const char *second_key,
                       uint64_t *sum)
 {
@@ -85,14 +78,11 @@ static uint64_t ticks_to_us(uint64_t ticks)
 struct usage_sample sampler_read_node(void)
 {
     struct usage_sample sample = usage_sample_unknown(&(struct usage_subject){0}, clock_boot_ms());
-    char text[TEXT_SIZE];
     uint64_t ticks, total, available;
-    if (read_file("/proc", "stat", text) && kernel_text_busy_ticks(text, &ticks))
-        sample.values[USAGE_CPU_US] = ticks_to_us(ticks);
+    if (proc_read_busy_ticks(&ticks)) sample.values[USAGE_CPU_US] = ticks_to_us(ticks);
     long processors = sysconf(_SC_NPROCESSORS_ONLN);
     if (processors > 0) sample.values[USAGE_PROCESSORS] = (uint64_t)processors;
-    if (read_file("/proc", "meminfo", text) && kernel_text_value(text, "MemTotal:", &total) &&
-        kernel_text_value(text, "MemAvailable:", &available)) {
+    if (proc_read_memory("MemTotal:", &total) && proc_read_memory("MemAvailable:", &available)) {
         sample.values[USAGE_MEMORY_CAPACITY_BYTES] = total;
         sample.values[USAGE_MEMORY_BYTES] = total - MIN(available, total);
     }
@@ -105,7 +95,7 @@ struct usage_sample sampler_read_node(void)
 static bool read_resident(pid_t pid, uint64_t *bytes)
 {
     char text[TEXT_SIZE];
-    return read_process_file(pid, "status", text) &&
+    return proc_read(pid, "status", text, sizeof text) &&
            parse_sum(text, "RssAnon:", "RssShmem:", bytes);
 }
 
@@ -113,9 +103,10 @@ static bool read_resident(pid_t pid, uint64_t *bytes)
 static bool read_proportional(pid_t pid, uint64_t *bytes)
 {
     char text[TEXT_SIZE];
-    return (read_process_file(pid, "smaps_rollup", text) &&
-            parse_sum(text, "Pss_Anon:", "Pss_Shmem:", bytes)) ||
-           read_resident(pid, bytes);
+    if (proc_read(pid, "smaps_rollup", text, sizeof text)) {
+        if (parse_sum(text, "Pss_Anon:", "Pss_Shmem:", bytes)) return true;
+    }
+    return read_resident(pid, bytes);
 }
 
 /* USAGE_UNKNOWN if no process could be read. */
@@ -160,7 +151,7 @@ static void read_io(struct meter *meter, const GArray *pids, struct usage_sample
     for (guint i = 0; i < pids->len; i++) {
         pid_t pid = g_array_index(pids, pid_t, i);
         struct process_count input = {.pid = pid}, output = {.pid = pid};
-        if (!read_process_file(pid, "io", text) ||
+        if (!proc_read(pid, "io", text, sizeof text) ||
             !kernel_text_value(text, "read_bytes:", &input.reaped) ||
             !kernel_text_value(text, "write_bytes:", &output.reaped))
             continue;
@@ -179,7 +170,7 @@ static void read_io(struct meter *meter, const GArray *pids, struct usage_sample
 static struct process_owner owner_of(const struct sampler_target *target)
 {
     return (struct process_owner){.cgroup = target->cgroup,
-                                  .prefix = target->prefix,
+                                  .ends_with_lease = target->ends_with_lease,
                                   .name = target->subject.name,
                                   .epoch = target->subject.epoch,
                                   .incarnation = target->subject.incarnation,
@@ -215,10 +206,10 @@ static GArray *read_cgroup(const struct sampler_target *target, struct usage_sam
  * agent shares. */
 static char *find_cpu_stat1(pid_t pid)
 {
-    char text[TEXT_SIZE], own[PATH_MAX];
-    if (!read_process_file(pid, "cgroup", text) || own_cgroup_find("cpu", own) == 0) return NULL;
-    g_autofree char *path = kernel_text_cgroup1_path(text, "cpu");
-    const char *last = path != NULL ? strrchr(path, '/') : NULL;
+    char path[PATH_MAX], own[PATH_MAX];
+    if (!own_cgroup_read(pid, "cpu", path)) return NULL;
+    if (own_cgroup_find("cpu", own) == 0) return NULL;
+    const char *last = strrchr(path, '/');
     const char *below = last != NULL ? g_strrstr_len(path, last - path, "/") : NULL;
     bool is_childs = below != NULL && g_str_has_prefix(below, "/brood.");
     return is_childs ? g_strconcat(own, below, "/cpu.stat", NULL) : NULL;
@@ -237,19 +228,10 @@ static void read_throttling1(struct meter *meter, struct usage_sample *sample)
 
 /* ---------------------------------------------------------------- without a cgroup */
 
-static GArray *read_all_processes(void)
+static void add_process(pid_t pid, void *processes)
 {
-    GArray *processes = g_array_new(FALSE, FALSE, sizeof(struct process_stat));
-    g_autoptr(GDir) directory = g_dir_open("/proc", 0, NULL);
-    char text[TEXT_SIZE];
-    const char *name;
-    while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
-        struct process_stat stat;
-        if (g_ascii_isdigit(name[0]) && read_process_file(atoi(name), "stat", text) &&
-            kernel_text_process_stat(text, &stat))
-            g_array_append_val(processes, stat);
-    }
-    return processes;
+    struct process_stat stat;
+    if (proc_read_stat(pid, &stat)) g_array_append_val(processes, stat);
 }
 
 /* The pid of each target without a cgroup → GArray of its struct process_stat. /proc is read once
@@ -263,7 +245,8 @@ static GHashTable *find_members(const GArray *targets)
                                 g_array_new(FALSE, FALSE, sizeof(struct process_stat)));
     }
     if (g_hash_table_size(members) > 0) {
-        g_autoptr(GArray) processes = read_all_processes();
+        g_autoptr(GArray) processes = g_array_new(FALSE, FALSE, sizeof(struct process_stat));
+        proc_each_process(add_process, processes);
         process_sums_assign(processes, members);
     }
     return members;

@@ -9,8 +9,8 @@
 
 struct sampler_target {
     struct usage_subject subject;
-    /* As in struct process_owner. They must stay valid during the call. */
-    const char *cgroup, *prefix;
+    const char *cgroup; /* as in struct process_owner; must stay valid during the call */
+    bool ends_with_lease;
     bool has_cpu_limit;  /* its spec has one */
     bool is_cpu_cgroup1; /* and cgroup v1 enforces it */
 };

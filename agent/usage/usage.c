@@ -3,6 +3,7 @@
 #include "agent/usage/sampler.h"
 #include "lib/base/clock.h"
 #include "lib/base/threads/job_pool.h"
+#include "lib/model/spec/spec.h"
 #include <string.h>
 
 /* All that the sampling thread touches. It outlives the `usage` if that is closed during a round.
@@ -10,7 +11,7 @@
 struct job {
     struct usage *usage; /* for the loop only */
     struct sampler *sampler;
-    char *cgroup, *prefix;
+    char *cgroup;
     GArray *targets; /* struct sampler_target */
     uint64_t at;
     struct usage_sample node;
@@ -19,7 +20,7 @@ struct job {
 
 struct usage {
     const char *node;
-    const struct supervisor *supervisor;
+    const struct manager *manager;
     struct usage_table *table;
     struct job_pool *pool;
     struct job *job; /* NULL before usage_start, and during a round */
@@ -27,7 +28,7 @@ struct usage {
 };
 
 /* False if the child is not to be reported. */
-static bool describe_child(const struct supervisor_child_view *view, struct usage_child *child)
+static bool describe_child(const struct manager_child_view *view, struct usage_child *child)
 {
     if (!view->live || view->status == NULL || view->spec == NULL) return false;
     *child = (struct usage_child){
@@ -46,18 +47,17 @@ static void free_job(struct job *job)
 {
     sampler_free(job->sampler);
     g_free(job->cgroup);
-    g_free(job->prefix);
     g_free(job);
 }
 
-static void add_target(const struct supervisor_child_view *view, struct job *job)
+static void add_target(const struct manager_child_view *view, struct job *job)
 {
     struct usage_child child;
     if (!describe_child(view, &child)) return;
     struct sampler_target target = {
         .subject = child.subject,
         .cgroup = job->cgroup,
-        .prefix = job->prefix,
+        .ends_with_lease = spec_ends_with_lease(child.spec),
         .has_cpu_limit = child.spec->limits != NULL && child.spec->limits->has_cpu_millis,
     };
     for (size_t i = 0; i < view->status->n_limits_in_force; i++)
@@ -93,7 +93,7 @@ static void on_timer(uv_timer_t *timer)
     struct job *job = g_steal_pointer(&usage->job);
     if (job == NULL) return; /* the previous round has not finished */
     job->targets = g_array_new(FALSE, FALSE, sizeof(struct sampler_target));
-    EACH_LOCAL_CHILD (view, usage->supervisor)
+    EACH_LOCAL_CHILD (view, usage->manager)
         add_target(view, job);
     job_pool_submit(usage->pool, run_round, on_round_done, job);
 }
@@ -103,7 +103,7 @@ static void on_timer(uv_timer_t *timer)
 static GArray *list_children(const struct usage *usage, const char *name)
 {
     GArray *children = g_array_new(FALSE, FALSE, sizeof(struct usage_child));
-    EACH_LOCAL_CHILD (view, usage->supervisor) {
+    EACH_LOCAL_CHILD (view, usage->manager) {
         struct usage_child child;
         if ((name == NULL || strcmp(name, view->name) == 0) && describe_child(view, &child))
             g_array_append_val(children, child);
@@ -125,11 +125,11 @@ char *usage_metrics(const struct usage *usage)
 
 /* ---------------------------------------------------------------- opening and closing */
 
-struct usage *usage_open(uv_loop_t *loop, const char *node, const struct supervisor *supervisor)
+struct usage *usage_open(uv_loop_t *loop, const char *node, const struct manager *manager)
 {
     struct usage *usage = g_new0(struct usage, 1);
     usage->node = node;
-    usage->supervisor = supervisor;
+    usage->manager = manager;
     usage->table = usage_table_new();
     usage->pool = job_pool_open(loop, 1);
     uv_timer_init(loop, &usage->timer);
@@ -137,13 +137,10 @@ struct usage *usage_open(uv_loop_t *loop, const char *node, const struct supervi
     return usage;
 }
 
-void usage_start(struct usage *usage, const char *cgroup, const char *prefix)
+void usage_start(struct usage *usage, const char *cgroup)
 {
     g_assert(!uv_is_active((uv_handle_t *)&usage->timer));
-    struct job job = {.usage = usage,
-                      .sampler = sampler_new(),
-                      .cgroup = g_strdup(cgroup),
-                      .prefix = g_strdup(prefix)};
+    struct job job = {.usage = usage, .sampler = sampler_new(), .cgroup = g_strdup(cgroup)};
     usage->job = g_memdup2(&job, sizeof job);
     uv_timer_start(&usage->timer, on_timer, 0, USAGE_PERIOD_MS);
 }

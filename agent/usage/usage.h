@@ -3,19 +3,19 @@
 #ifndef BROOD_AGENT_USAGE_USAGE_H
 #define BROOD_AGENT_USAGE_USAGE_H
 
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 #include "lib/model/schema/api.pb-c.h"
 #include <uv.h>
 
 struct usage;
-/* Borrows `node`, the node's name, and `supervisor`. */
-struct usage *usage_open(uv_loop_t *loop, const char *node, const struct supervisor *supervisor);
+/* Borrows `node`, the node's name, and `manager`. */
+struct usage *usage_open(uv_loop_t *loop, const char *node, const struct manager *manager);
 /* Does not wait for a sample in progress. The loop must run once more to free it. Accepts NULL. */
 void usage_close(struct usage *usage);
 
-/* Begins to sample; call it once. `cgroup` and `prefix` are as in struct process_owner, and are
+/* Begins to sample; call it once. `cgroup` is as in struct process_owner, and is
  * copied. */
-void usage_start(struct usage *usage, const char *cgroup, const char *prefix);
+void usage_start(struct usage *usage, const char *cgroup);
 
 /* The usage of the node and its children; if `name` is not NULL, of that child only. For
  * message_free. */

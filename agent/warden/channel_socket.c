@@ -1,15 +1,13 @@
 #include "agent/warden/channel_socket.h"
 #include "agent/warden/files.h"
-#include "agent/warden/kernel/kernel_files.h"
 #include "agent/warden/kernel/spawn.h"
 #include "agent/warden/link.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/warden_log.h"
+#include "lib/base/proc/proc.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -21,19 +19,10 @@ void channel_socket_open(void)
 {
     if (files_make_public_directory(WARDEN_CHANNEL_DIRECTORY))
         listener = files_listen(WARDEN_CHANNEL_SOCKET, 0666);
-    if (listener < 0 || !loop_add(listener, EPOLLIN | EPOLLET, SOURCE_CHANNEL, 0))
-        log_warning("BROOD_CHANNEL_SOCKET will not work: %s", log_why(errno));
-}
-
-/* Returns the number after `label` in /proc/PID/status, or -1. Unlike /proc/PID/stat, this file
- * does not block while the process is in exec. */
-static long long read_status(pid_t pid, const char *label)
-{
-    char path[32], text[512];
-    snprintf(path, sizeof path, "/proc/%d/status", pid);
-    const char *at =
-        kernel_file_read(AT_FDCWD, path, text, sizeof text) ? strstr(text, label) : NULL;
-    return at != NULL ? strtoll(at + strlen(label), NULL, 10) : -1;
+    if (listener >= 0) {
+        if (loop_add(listener, EPOLLIN | EPOLLET, SOURCE_CHANNEL, 0)) return;
+    }
+    log_warning("BROOD_CHANNEL_SOCKET will not work: %s", log_why(errno));
 }
 
 /* Returns the entry from whose session the client descends, or NULL. */
@@ -43,13 +32,13 @@ static struct process *find_owner(int client)
     if (getsockopt(client, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof peer}) != 0)
         return NULL;
     /* Another user's process may have connected and exited, and left its pid to a child. */
-    if (peer.uid != 0 && read_status(peer.pid, "\nUid:") != peer.uid) return NULL;
+    if (peer.uid != 0 && !proc_has_user(peer.pid, peer.uid)) return NULL;
     pid_t pid = peer.pid;
     for (unsigned i = 0; i < ANCESTORS_MAX && pid > 1; i++) {
         pid_t session = getsid(pid);
         struct process *process = session > 0 ? table_find_pid(session) : NULL;
         if (process != NULL) return process;
-        pid = (pid_t)read_status(pid, "\nPPid:");
+        pid = proc_parent(pid);
     }
     return NULL;
 }

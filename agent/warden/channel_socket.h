@@ -1,6 +1,6 @@
 /* channel_socket.h — the socket path at which a child reaches its channel if a launcher has not
  * passed on the descriptor. The warden accepts and holds the connections, so that they do not
- * depend on a running agent. See docs/decisions/0052-channel.md. */
+ * depend on a running agent. See docs/design/workers.md#calls. */
 #ifndef BROOD_WARDEN_CHANNEL_SOCKET_H
 #define BROOD_WARDEN_CHANNEL_SOCKET_H
 

@@ -63,7 +63,7 @@ static void set_lease(const struct warden_lease *message)
     if (lease.end_ms == former.end_ms && same_rules) return;
     fence_reported = false;
     loop_wake_at(lease_clock_kill_ms(&lease));
-    trace_note(TRACE_LEASE, "extended left_ms=%lld", (long long)(lease.end_ms - now_ms));
+    trace_record(TRACE_LEASE, "extended left_ms=%lld", (long long)(lease.end_ms - now_ms));
     guardian_set_deadline(lease_clock_guard_ms(&lease), message->fence_suspended != 0);
     /* An earlier end, or other rules, may bring a deadline forward. */
     if (lease.end_ms < former.end_ms || !same_rules) stop_on_tick(now_ms);
@@ -151,7 +151,7 @@ void fence_on_tick(uint64_t now_ms)
     }
     if (!fence_reported) {
         fence_reported = true;
-        trace_note(TRACE_LEASE, "ended");
+        trace_record(TRACE_LEASE, "ended");
         log_warning("the lease has expired");
         link_notify_fenced();
     }

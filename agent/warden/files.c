@@ -39,7 +39,8 @@ static bool store(const char *path, const char *text)
     if (file < 0) return false;
     bool written = write(file, text, strlen(text)) == (ssize_t)strlen(text);
     close(file);
-    return written && rename(temporary, path) == 0;
+    if (!written) return false;
+    return rename(temporary, path) == 0;
 }
 
 static bool acquire_lock(const char *path)
@@ -101,8 +102,9 @@ void files_directory_id(char id[static 13])
 bool files_make_public_directory(const char *name)
 {
     char path[PATH_MAX];
-    return join(path, data_dir, name) && (mkdir(path, 0755) == 0 || errno == EEXIST) &&
-           chmod(path, 0755) == 0;
+    if (!join(path, data_dir, name)) return false;
+    if (mkdir(path, 0755) != 0 && errno != EEXIST) return false;
+    return chmod(path, 0755) == 0;
 }
 
 int files_listen(const char *name, mode_t mode)
@@ -114,9 +116,10 @@ int files_listen(const char *name, mode_t mode)
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", directory, name);
     unlinkat(directory, name, 0);
     int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    bool listens = listener >= 0 &&
-                   bind(listener, (struct sockaddr *)&address, sizeof address) == 0 &&
-                   fchmodat(directory, name, mode, 0) == 0 && listen(listener, SOMAXCONN) == 0;
+    bool listens = listener >= 0;
+    if (listens) listens = bind(listener, (struct sockaddr *)&address, sizeof address) == 0;
+    if (listens) listens = fchmodat(directory, name, mode, 0) == 0;
+    if (listens) listens = listen(listener, SOMAXCONN) == 0;
     int saved = errno;
     close(directory);
     if (!listens && listener >= 0) close(listener);

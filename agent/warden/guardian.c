@@ -115,8 +115,10 @@ static void fence(const int descriptors[static KEPT])
 {
     bool suspended = atomic_load(&shared->fence_suspended);
     bool late = cgroup_has_fenced(descriptors[KEPT_BASE], ".", suspended);
-    if (!cgroup_kill_fenced(descriptors[KEPT_BASE], suspended) &&
-        write(descriptors[KEPT_KILL], "1", 1) == 1)
+    bool has_killed_all = false;
+    if (!cgroup_kill_fenced(descriptors[KEPT_BASE], suspended))
+        has_killed_all = write(descriptors[KEPT_KILL], "1", 1) == 1;
+    if (has_killed_all)
         log_error("guardian: killed all children, because the children that must be fenced could "
                   "not be killed separately");
     else if (late)
@@ -207,7 +209,7 @@ static void start(void)
     pid_t warden = getpid();
     guardian.restart_ms = NEVER_MS;
     guardian.started_ms = clock_boot_ms();
-    pid_t pid = _Fork(); /* see worker_start */
+    pid_t pid = _Fork(); /* see agent_process_start */
     if (pid == 0) guard(warden);
     if (pid > 0) {
         guardian.pid = pid;
@@ -243,7 +245,7 @@ void guardian_set_deadline(uint64_t deadline_ms, bool fence_suspended)
     (void)ignored;
 }
 
-void guardian_note_turn(void)
+void guardian_record_turn(void)
 {
     if (shared != NULL) atomic_store(&shared->turn_ms, clock_boot_ms());
 }

@@ -20,7 +20,7 @@ void guardian_open(char **arguments);
  * for the suspendable ones if `fence_suspended`. A later call replaces both. */
 void guardian_set_deadline(uint64_t deadline_ms, bool fence_suspended);
 /* The warden's heartbeat: call it at each turn of the loop. */
-void guardian_note_turn(void);
+void guardian_record_turn(void);
 /* Kills the guardian and waits for it to exit. */
 void guardian_close(void);
 /* Returns whether the reaped `pid` was the guardian. If so, starts another, after a delay if the

@@ -129,9 +129,9 @@ static bool send_exited(const struct process *process, enum warden_message_kind 
         .limit_ms =
             process->end->late ? (int64_t)(process->end->kill_ms - process->end->stop_ms) : 0,
         .sent_signal = process->end->sent_signal,
-        .left = process->end->left,
+        .leftover_count = process->end->leftover_count,
     };
-    memcpy(message.left_names, process->end->left_names, sizeof message.left_names);
+    memcpy(message.leftover_names, process->end->leftover_names, sizeof message.leftover_names);
     return send_message(&message, sizeof message, NULL);
 }
 
@@ -151,7 +151,8 @@ static bool send_notify(const struct process *process)
         .header = warden_header(WARDEN_NOTIFY, sizeof message),
         .identity = process->identity,
     };
-    return process->notify < 0 || send_with(&message, sizeof message, &process->notify, 1);
+    if (process->notify < 0) return true;
+    return send_with(&message, sizeof message, &process->notify, 1);
 }
 
 static bool send_connected(const struct process *process)
@@ -161,7 +162,8 @@ static bool send_connected(const struct process *process)
         .identity = process->identity,
     };
     const int descriptors[2] = {process->connection, process->channel_peer};
-    return process->connection < 0 || send_with(&message, sizeof message, descriptors, 2);
+    if (process->connection < 0) return true;
+    return send_with(&message, sizeof message, descriptors, 2);
 }
 
 static bool send_lost(struct process *process)
@@ -176,34 +178,44 @@ static bool send_lost(struct process *process)
     return true;
 }
 
-/* In the order of a child's life. False: the socket is full. */
+/* Sends the message of one UNSENT_ flag if it is due. Returns false if the socket is full. */
+static bool send_if_due(struct process *process, unsigned flag)
+{
+    if (flag == UNSENT_LOST) {
+        /* Report lost output before the exit: afterwards the agent may ignore it. */
+        bool is_due = process->end->lost > 0 && process->unsent & (UNSENT_LOST | UNSENT_EXITED);
+        if (!is_due) return true;
+        return send_lost(process);
+    }
+    switch (process->unsent & flag) {
+    case UNSENT_STARTED: return send_started(process);
+    case UNSENT_CONNECTED: return send_connected(process);
+    case UNSENT_NOTIFY: return send_notify(process);
+    case UNSENT_NOT_STARTED: return send_not_started(process);
+    case UNSENT_EXITED: return send_exited(process, WARDEN_EXITED);
+    case UNSENT_UNKILLABLE: return send_unkillable(process);
+    case UNSENT_EMPTY: return send_exited(process, WARDEN_EMPTY);
+    default: return true;
+    }
+}
+
+/* Sends in the order of a child's life. Returns false if the socket is full. */
 static bool send_unsent(struct process *process)
 {
-    if (process->unsent & UNSENT_STARTED && !send_started(process)) return false;
-    process->unsent &= (uint16_t)~UNSENT_STARTED;
-    if (process->unsent & UNSENT_CONNECTED && !send_connected(process)) return false;
-    process->unsent &= (uint16_t)~UNSENT_CONNECTED;
-    if (process->unsent & UNSENT_NOTIFY && !send_notify(process)) return false;
-    process->unsent &= (uint16_t)~UNSENT_NOTIFY;
-    /* Report lost output before the exit: afterwards the agent may ignore it. */
-    bool is_due = process->end->lost > 0 && process->unsent & (UNSENT_LOST | UNSENT_EXITED);
-    if (is_due && !send_lost(process)) return false;
-    process->unsent &= (uint16_t)~UNSENT_LOST;
-    if (process->unsent & UNSENT_NOT_STARTED && !send_not_started(process)) return false;
-    process->unsent &= (uint16_t)~UNSENT_NOT_STARTED;
-    if (process->unsent & UNSENT_EXITED && !send_exited(process, WARDEN_EXITED)) return false;
-    process->unsent &= (uint16_t)~UNSENT_EXITED;
-    if (process->unsent & UNSENT_UNKILLABLE && !send_unkillable(process)) return false;
-    process->unsent &= (uint16_t)~UNSENT_UNKILLABLE;
-    if (process->unsent & UNSENT_EMPTY && !send_exited(process, WARDEN_EMPTY)) return false;
-    process->unsent &= (uint16_t)~UNSENT_EMPTY;
+    static const uint16_t order[] = {UNSENT_STARTED,    UNSENT_CONNECTED,   UNSENT_NOTIFY,
+                                     UNSENT_LOST,       UNSENT_NOT_STARTED, UNSENT_EXITED,
+                                     UNSENT_UNKILLABLE, UNSENT_EMPTY};
+    for (size_t i = 0; i < sizeof order / sizeof order[0]; i++) {
+        if (!send_if_due(process, order[i])) return false;
+        process->unsent &= (uint16_t)~order[i];
+    }
     return true;
 }
 
 static bool send_watchdog(void)
 {
-    if (agent.watchdog_unsent && !send_message(&agent.watchdog, sizeof agent.watchdog, NULL))
-        return false;
+    if (!agent.watchdog_unsent) return true;
+    if (!send_message(&agent.watchdog, sizeof agent.watchdog, NULL)) return false;
     agent.watchdog_unsent = false;
     return true;
 }
@@ -230,8 +242,10 @@ static bool introduce(void)
     }
     if (!send_watchdog()) return false;
     if (agent.phase == PHASE_CHILDREN) {
-        TABLE_EACH (process)
-            if (process->unsent & UNSENT_CHILD && !send_child(process)) return false;
+        TABLE_EACH (process) {
+            if ((process->unsent & UNSENT_CHILD) == 0) continue;
+            if (!send_child(process)) return false;
+        }
         agent.phase = PHASE_READY;
     }
     if (agent.phase == PHASE_READY) {
@@ -244,8 +258,8 @@ static bool introduce(void)
 
 static bool send_refusal(void)
 {
-    if (agent.refusal_unsent && !send_message(&agent.refusal, sizeof agent.refusal, NULL))
-        return false;
+    if (!agent.refusal_unsent) return true;
+    if (!send_message(&agent.refusal, sizeof agent.refusal, NULL)) return false;
     agent.refusal_unsent = false;
     return true;
 }
@@ -253,16 +267,22 @@ static bool send_refusal(void)
 static bool send_fenced(void)
 {
     struct warden_header message = warden_header(WARDEN_FENCED, sizeof message);
-    if (agent.fenced_unsent && !send_message(&message, sizeof message, NULL)) return false;
+    if (!agent.fenced_unsent) return true;
+    if (!send_message(&message, sizeof message, NULL)) return false;
     agent.fenced_unsent = false;
     return true;
 }
 
 void link_flush(void)
 {
-    if (agent.socket < 0 || !introduce() || !send_refusal() || !send_fenced()) return;
-    TABLE_EACH (process)
-        if (process->unsent != 0 && !send_unsent(process)) return;
+    if (agent.socket < 0) return;
+    if (!introduce()) return;
+    if (!send_refusal()) return;
+    if (!send_fenced()) return;
+    TABLE_EACH (process) {
+        if (process->unsent == 0) continue;
+        if (!send_unsent(process)) return;
+    }
     if (agent.blocked) set_blocked(false, EPOLLIN);
 }
 

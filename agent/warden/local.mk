@@ -1,7 +1,7 @@
 # brood-warden: libc alone. Static where that is possible: half the memory.
 pkglibexec_PROGRAMS += brood-warden
 brood_warden_SOURCES = $(WARDEN_SOURCES)
-WARDEN_SOURCES = lib/base/log/log_format.c lib/base/log/trace.c lib/libbrood/notify.c lib/libbrood/brood.h \
+WARDEN_SOURCES = $(PROC_SOURCES) lib/base/log/log_format.c lib/base/log/trace.c lib/libbrood/notify.c lib/libbrood/brood.h \
 	agent/warden/channel_socket.c agent/warden/channel_socket.h \
 	agent/warden/dispatch.c agent/warden/dispatch.h \
 	agent/warden/fence.c agent/warden/fence.h \
@@ -21,16 +21,14 @@ WARDEN_SOURCES = lib/base/log/log_format.c lib/base/log/trace.c lib/libbrood/not
 	agent/warden/warden.c \
 	agent/warden/warden_log.c agent/warden/warden_log.h \
 	agent/warden/watchdog.c agent/warden/watchdog.h \
-	agent/warden/worker.c agent/warden/worker.h \
+	agent/warden/agent_process.c agent/warden/agent_process.h \
 	agent/warden/kernel/cgroup.c agent/warden/kernel/cgroup.h \
 	agent/warden/kernel/escaped.c agent/warden/kernel/escaped.h \
-	agent/warden/kernel/kernel_files.c agent/warden/kernel/kernel_files.h \
 	agent/warden/kernel/limits.c agent/warden/kernel/limits.h \
 	agent/warden/kernel/members.c agent/warden/kernel/members.h \
 	agent/warden/kernel/memory_lock.c agent/warden/kernel/memory_lock.h \
 	agent/warden/kernel/node_memory.c agent/warden/kernel/node_memory.h \
 	agent/warden/kernel/notify_bind.c agent/warden/kernel/notify_bind.h \
-	agent/warden/kernel/own_cgroup.c agent/warden/kernel/own_cgroup.h \
 	agent/warden/kernel/process_tag.c agent/warden/kernel/process_tag.h \
 	agent/warden/kernel/spawn.c agent/warden/kernel/spawn.h
 brood_warden_LDFLAGS = $(AM_LDFLAGS) $(STATIC_LDFLAGS)

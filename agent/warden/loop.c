@@ -11,7 +11,8 @@ bool loop_open(void)
     epoll = epoll_create1(EPOLL_CLOEXEC);
     if (epoll < 0) return false;
     timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
-    return timer >= 0 && loop_add(timer, EPOLLIN, SOURCE_TIMER, 0);
+    if (timer < 0) return false;
+    return loop_add(timer, EPOLLIN, SOURCE_TIMER, 0);
 }
 
 static bool control(int operation, int descriptor, uint32_t events, enum loop_source source,

@@ -9,6 +9,7 @@
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"
 #include "agent/warden/warden_log.h"
+#include "lib/base/exit_text.h"
 #include "lib/base/log/trace.h"
 #include <errno.h>
 #include <signal.h>
@@ -75,9 +76,9 @@ void process_enter(struct process *process, enum process_state state)
                                         [PROCESS_ENDED] = "ended"};
     warden_assert(state != PROCESS_FREE);
     process->state = (uint8_t)state;
-    trace_note(TRACE_CHILD, "%s %s epoch=%llu incarnation=%u pid=%d", process->identity.name,
-               names[state], (unsigned long long)process->identity.epoch,
-               process->identity.incarnation, process->pid);
+    trace_record(TRACE_CHILD, "%s %s epoch=%llu incarnation=%u pid=%d", process->identity.name,
+                 names[state], (unsigned long long)process->identity.epoch,
+                 process->identity.incarnation, process->pid);
 }
 
 void process_begin(struct process *process, pid_t pid)
@@ -138,7 +139,9 @@ static bool remove_cgroup_if_empty(const struct process *process)
 static bool has_emptied(struct process *process)
 {
     if (cgroup_is_weak()) return session_is_empty(process);
-    if (!process->cgroup_emptied && !remove_cgroup_if_empty(process)) return false;
+    if (!process->cgroup_emptied) {
+        if (!remove_cgroup_if_empty(process)) return false;
+    }
     process->cgroup_emptied = true;
     process_close_one(&process->events);
     return !escaped_may_remain(process);
@@ -147,9 +150,9 @@ static bool has_emptied(struct process *process)
 static void watch(struct process *process)
 {
     if (!cgroup_is_weak()) process->events = cgroup_watch(process);
-    if (process->events >= 0 &&
-        !loop_add(process->events, EPOLLPRI | EPOLLERR, SOURCE_EVENTS, process->identity.slot)) {
-        process_close_one(&process->events);
+    if (process->events >= 0) {
+        if (!loop_add(process->events, EPOLLPRI | EPOLLERR, SOURCE_EVENTS, process->identity.slot))
+            process_close_one(&process->events);
     }
     if (process->events < 0) loop_wake_at(clock_boot_ms() + EMPTY_POLL_MS);
 }
@@ -187,9 +190,7 @@ bool process_on_end(pid_t pid, int code, int signal)
     process_enter(process, PROCESS_EXITED);
     process->end->oom = (uint8_t)limits_find_oom(process);
     if (process->failed_step == 0) {
-        log_about(LOG_LEVEL_INFO, &process->identity, "%s %d%s%s",
-                  signal != 0 ? "killed by signal" : "exited with code",
-                  signal != 0 ? signal : code,
+        log_about(LOG_LEVEL_INFO, &process->identity, "%s%s%s", exit_text(code, signal, NULL).text,
                   process->end->oom != WARDEN_OOM_NONE ? " (out of memory)" : "",
                   process->fenced ? " (lease expired)" : "");
     }

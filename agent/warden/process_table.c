@@ -38,8 +38,8 @@ static struct process *oldest_ended(void)
     return oldest;
 }
 
-struct process *table_add(const struct warden_identity *identity,
-                          void (*evict)(struct process *process))
+struct process *table_insert(const struct warden_identity *identity,
+                             void (*evict)(struct process *process))
 {
     warden_assert(table_find_name(identity->name) == NULL);
     if (table.freed == 0 && table.used == LIMIT_NODE_CHILDREN) {
@@ -48,7 +48,14 @@ struct process *table_add(const struct warden_identity *identity,
         evict(oldest);
         table_remove(oldest);
     }
-    uint32_t slot = table.freed > 0 ? table.free_slots[--table.freed] : ++table.used;
+    uint32_t slot;
+    if (table.freed > 0) {
+        table.freed--;
+        slot = table.free_slots[table.freed];
+    } else {
+        table.used++;
+        slot = table.used;
+    }
     struct process *process = &table.processes[slot - 1];
     *process = (struct process){
         .identity = *identity,

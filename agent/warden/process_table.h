@@ -41,10 +41,10 @@ struct process_end {
     int32_t failed_error;
     /* The rest is as in struct warden_exited. */
     int32_t sent_signal, code, signal;
-    uint32_t left;
+    uint32_t leftover_count;
     bool late;
     uint8_t oom;
-    char left_names[WARDEN_LEFT_SIZE];
+    char leftover_names[WARDEN_LEFTOVER_SIZE];
 };
 
 struct process {
@@ -87,8 +87,8 @@ static inline bool process_is_live(const struct process *process)
 
 /* A new entry in state PROCESS_FREE; the name must not be in the table. If the table is full, calls
  * `evict` on the entry that ended first and reuses it. NULL if all entries are live. */
-struct process *table_add(const struct warden_identity *identity,
-                          void (*evict)(struct process *process));
+struct process *table_insert(const struct warden_identity *identity,
+                             void (*evict)(struct process *process));
 /* Frees the slot. */
 void table_remove(struct process *process);
 /* For table_find_pid, until table_unset_pid. */

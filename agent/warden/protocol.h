@@ -28,7 +28,7 @@
 #define WARDEN_GROUPS_MAX 64
 #define WARDEN_CGROUP_SIZE 256
 #define WARDEN_NOTE_SIZE 2560
-#define WARDEN_LEFT_SIZE 96
+#define WARDEN_LEFTOVER_SIZE 96
 #define WARDEN_CHANNEL_FD 3 /* in a child that has a channel: its end of it */
 /* The warden writes this to the agent in place of a child that has exited. The number is how many
  * bytes of its channel the child has left unread. */
@@ -54,10 +54,6 @@
 /* A process's cgroup is <warden_hello.cgroup>/<prefix><name>.<epoch>.<incarnation>. The prefix is
  * empty unless the process ends with the lease. */
 #define WARDEN_FENCED_PREFIX "fenced@"
-static inline const char *warden_fenced_prefix(uint32_t protocol)
-{
-    return protocol >= 4 ? WARDEN_FENCED_PREFIX : "fenced/";
-}
 
 /* The kill margin M: how long before the end of a lease of length T the fence kills. A process does
  * not die more slowly under a longer lease, so M is 750 ms, within the range of T/20 to T/10. */
@@ -241,7 +237,7 @@ struct warden_delay_leave {
 
 /* The signal goes to the main process first. The others get it when that has ended.
  * A second stop may shorten `kill_after_ms`, but does not repeat the same signal:
- * many programs take that as an order to exit at once. */
+ * many programs take that as a request to exit at once. */
 struct warden_stop {
     struct warden_header header;
     struct warden_identity identity;
@@ -358,9 +354,9 @@ struct warden_exited {
     uint32_t oom;     /* enum warden_oom, of any process of it */
     uint32_t late;    /* 1: it did not exit within `limit_ms` of the stop signal, and was killed */
     int64_t limit_ms; /* including later changes of the limit */
-    int32_t sent_signal;               /* the stop signal that was sent, or 0 */
-    uint32_t left;                     /* how many processes lived when the main one had ended */
-    char left_names[WARDEN_LEFT_SIZE]; /* their names; if late, of those killed */
+    int32_t sent_signal;     /* the stop signal that was sent, or 0 */
+    uint32_t leftover_count; /* how many processes lived when the main one had ended */
+    char leftover_names[WARDEN_LEFTOVER_SIZE]; /* their names; if late, of those killed */
 };
 
 /* Processes left by a crash delay the restart, so they get little time. Of sixty idle daemons of

@@ -1,11 +1,12 @@
 #include "agent/warden/reload.h"
+#include "agent/warden/agent_process.h"
 #include "agent/warden/fence.h"
 #include "agent/warden/files.h"
 #include "agent/warden/lease_clock.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/process.h"
 #include "agent/warden/warden_log.h"
-#include "agent/warden/worker.h"
+#include "lib/base/exit_text.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -48,7 +49,7 @@ static void respond(const char *text)
 static void finish(const char *response)
 {
     respond(response);
-    worker_try_arguments(NULL, 0);
+    agent_process_try_arguments(NULL, 0);
     reload.stage = IDLE;
     loop_wake_at(clock_boot_ms());
 }
@@ -79,7 +80,7 @@ static bool start_check(void)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return false;
-    reload.check = worker_start_check(ends[1]);
+    reload.check = agent_process_start_check(ends[1]);
     reload.output = ends[0];
     int saved = errno;
     close(ends[1]);
@@ -123,10 +124,9 @@ static void replace_agent(void)
     uint64_t now_ms = clock_boot_ms();
     uint64_t took_ms = now_ms - reload.began_ms, left_ms = time_left_ms(now_ms);
     if (took_ms + took_ms / 2 > left_ms) {
-        fail(KEPT
-             ": a new agent might not renew the lease in time, because the machine or the "
-             "servers are too slow at the moment. A trial start took %llu ms, and only %llu ms "
-             "are left",
+        fail(KEPT ": a new agent might not renew the lease in time, because the machine or the "
+                  "servers are too slow at the moment. A test start took %llu ms, and only %llu ms "
+                  "are left",
              (unsigned long long)took_ms, (unsigned long long)left_ms);
         return;
     }
@@ -134,7 +134,7 @@ static void replace_agent(void)
     reload.start_ms = RENEW_MIN_MS + 2 * took_ms;
     reload.draining = true;
     enter(REPLACING, DRAIN_MS);
-    worker_restart(WORKER_INSTALLED, SIGUSR1);
+    agent_process_restart(AGENT_PROGRAM_INSTALLED, SIGUSR1);
     loop_wake_at(now_ms);
 }
 
@@ -143,11 +143,13 @@ static void replace_agent(void)
 static void await_old_agent(uint64_t now_ms)
 {
     uint64_t limit_ms = time_left_ms(now_ms) / 2;
-    if (worker_is_restarting() && now_ms < reload.deadline_ms && limit_ms > reload.start_ms) {
+    if (agent_process_is_restarting() && now_ms < reload.deadline_ms &&
+        limit_ms > reload.start_ms) {
         loop_wake_at(now_ms + DRAIN_POLL_MS);
         return;
     }
-    if (worker_is_restarting()) worker_signal(SIGKILL); /* the agent is built to survive a crash */
+    if (agent_process_is_restarting())
+        agent_process_signal(SIGKILL); /* the agent is built to survive a crash */
     if (limit_ms < reload.start_ms)
         limit_ms = reload.start_ms; /* do not kill one that is only slow */
     reload.draining = false;
@@ -168,13 +170,13 @@ bool reload_on_end(pid_t pid, int code, int signal)
     while (size > 0 && reason[size - 1] == '\n')
         size--;
     if (code == WARDEN_CHECK_PASSED) {
-        worker_try_arguments(output, (size_t)(reason - output));
+        agent_process_try_arguments(output, (size_t)(reason - output));
         replace_agent();
     } else if (size > 0) {
         fail(KEPT ": %.*s", (int)size, reason);
     } else {
-        fail(KEPT ": the installed program failed its check (%s %d)",
-             signal != 0 ? "killed by signal" : "exited with code", signal != 0 ? signal : code);
+        fail(KEPT ": the installed program failed its check (%s)",
+             exit_text(code, signal, NULL).text);
     }
     return true;
 }
@@ -182,15 +184,14 @@ bool reload_on_end(pid_t pid, int code, int signal)
 void reload_on_agent_end(int code, int signal)
 {
     if (reload.stage != REPLACING) return;
-    fail(RESTORED ": the new agent failed (%s %d)",
-         signal != 0 ? "killed by signal" : "exited with code", signal != 0 ? signal : code);
+    fail(RESTORED ": the new agent failed (%s)", exit_text(code, signal, NULL).text);
 }
 
 void reload_on_lease(void)
 {
-    if (reload.stage != REPLACING || !worker_has_renewed()) return;
-    worker_keep_program();
-    worker_keep_arguments();
+    if (reload.stage != REPLACING || !agent_process_has_renewed()) return;
+    agent_process_keep_program();
+    agent_process_keep_arguments();
     log_info("reload: done");
     finish(WARDEN_RELOAD_DONE);
 }
@@ -207,7 +208,7 @@ void reload_on_tick(uint64_t now_ms)
         abandon_check();
         fail(KEPT ": the check of the installed program timed out after %ds", CHECK_MS / 1000);
     } else {
-        worker_restart(WORKER_KEPT, SIGKILL);
+        agent_process_restart(AGENT_PROGRAM_KEPT, SIGKILL);
         fail(RESTORED ": the new agent did not renew the lease in time");
     }
 }
@@ -234,8 +235,10 @@ bool reload_is_replacing(void)
 void reload_open(void)
 {
     reload.listener = files_listen(WARDEN_RELOAD_SOCKET, 0600);
-    if (reload.listener < 0 || !loop_add(reload.listener, EPOLLIN | EPOLLET, SOURCE_RELOAD, 0))
-        log_warning("'brood agent reload' will not work: %s", log_why(errno));
+    if (reload.listener >= 0) {
+        if (loop_add(reload.listener, EPOLLIN | EPOLLET, SOURCE_RELOAD, 0)) return;
+    }
+    log_warning("'brood agent reload' will not work: %s", log_why(errno));
 }
 
 void reload_close(void)

@@ -29,9 +29,9 @@ bool reload_is_replacing(void);
 
 /* A process was reaped. Returns whether it was the check. `code` is -1 after a signal. */
 bool reload_on_end(pid_t pid, int code, int signal);
-/* The agent has ended, and not by worker_restart. */
+/* The agent has ended, and not by agent_process_restart. */
 void reload_on_agent_end(int code, int signal);
-/* After worker_receive_lease. */
+/* After agent_process_receive_lease. */
 void reload_on_lease(void);
 void reload_on_tick(uint64_t now_ms);
 

@@ -66,7 +66,7 @@ static struct process *admit(const struct warden_start *start)
         process_close(former);
         table_remove(former);
     }
-    struct process *process = table_add(identity, process_close);
+    struct process *process = table_insert(identity, process_close);
     if (process == NULL) refuse(identity, WARDEN_STEP_TABLE, ENOSPC);
     return process;
 }
@@ -105,8 +105,9 @@ struct pipes {
 /* So that the child, whoever it runs as, can open /dev/stdout and /dev/stderr. */
 static bool chown_output(const struct pipes *pipes, const struct warden_start *start)
 {
-    return !start->set_user || (fchown(pipes->output[1], start->uid, start->gid) == 0 &&
-                                fchown(pipes->error[1], start->uid, start->gid) == 0);
+    if (!start->set_user) return true;
+    if (fchown(pipes->output[1], start->uid, start->gid) != 0) return false;
+    return fchown(pipes->error[1], start->uid, start->gid) == 0;
 }
 
 /* Also makes the cgroup and prepares the limits. */
@@ -193,10 +194,12 @@ void start_child(const struct warden_start *start, const struct request_strings 
     process->started_ms = clock_boot_ms(); /* before the clone, so that no descendant is older */
     process->ends_with_lease = start->ends_with_lease != WARDEN_FENCE_NEVER;
     process->suspendable = start->ends_with_lease == WARDEN_FENCE_UNLESS_SUSPENDED;
-    if (start->notify &&
-        (process->notify = raised(notify_bind(find_notify_path(strings->variables)))) < 0) {
-        process_fail(process, WARDEN_STEP_NOTIFY, errno);
-        return;
+    if (start->notify) {
+        process->notify = raised(notify_bind(find_notify_path(strings->variables)));
+        if (process->notify < 0) {
+            process_fail(process, WARDEN_STEP_NOTIFY, errno);
+            return;
+        }
     }
     if (open_pipes(&pipes, process, start, &step)) {
         step = WARDEN_STEP_CLONE;

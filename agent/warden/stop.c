@@ -91,8 +91,8 @@ static void stop_within(struct process *process, int64_t limit_ms)
 static void name_left(struct process *process)
 {
     if (has_no_time_to_scan(process)) return;
-    process->end->left =
-        members_name(process, process->end->left_names, sizeof process->end->left_names);
+    process->end->leftover_count =
+        members_name(process, process->end->leftover_names, sizeof process->end->leftover_names);
 }
 
 void stop_rest(struct process *process)
@@ -109,9 +109,10 @@ void stop_rest(struct process *process)
         return;
     }
     name_left(process);
-    if (process->end->left > 0)
+    if (process->end->leftover_count > 0)
         log_info("%s: the main process exited and left %u other process(es) running: %s",
-                 process->identity.name, process->end->left, process->end->left_names);
+                 process->identity.name, process->end->leftover_count,
+                 process->end->leftover_names);
     if (process->end->sent_signal != 0) {
         signal_rest(process);
         return;
@@ -192,8 +193,8 @@ static void kill_late(struct process *process)
     process->end->late = true;
     if (process->state == PROCESS_EXITED) name_left(process);
     log_warning("%s: killed because it did not stop in time%s%s", process->identity.name,
-                process->end->left > 0 ? "; processes that were still running: " : "",
-                process->end->left_names);
+                process->end->leftover_count > 0 ? "; processes that were still running: " : "",
+                process->end->leftover_names);
     process_kill(process);
 }
 

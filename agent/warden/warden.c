@@ -1,12 +1,12 @@
 /* brood-warden — the parent of every child on its node.
  *
  *     brood-warden --data-dir D [--name N] [--pid-file P] [--cgroup-id ID] [--lease-ms T]
- *                  [--watchdog DEVICE] -- WORKER [ARGUMENT…]
+ *                  [--watchdog DEVICE] -- AGENT [ARGUMENT…]
  *
  * It is small so that it never needs a restart: one thread, one epoll, libc alone, no malloc, no
  * network, no disk after its start.
  *
- * - It runs the agent, and restarts it when it dies (worker.c). They talk over a socket
+ * - It runs the agent, and restarts it when it dies (agent_process.c). They talk over a socket
  *   (protocol.h, dispatch.c, link.c).
  * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A
  * child has ended when its cgroup is empty (process.c) and no process that left it lives
@@ -20,6 +20,7 @@
  * seconds and any delay that the agent has announced, or if the agent dies, the warden stops the
  * rest itself, each with its own time limit. SIGUSR1 replaces the agent by the program now
  * installed, and touches no child (reload.c). */
+#include "agent/warden/agent_process.h"
 #include "agent/warden/channel_socket.h"
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
@@ -39,7 +40,6 @@
 #include "agent/warden/stop.h"
 #include "agent/warden/warden_log.h"
 #include "agent/warden/watchdog.h"
-#include "agent/warden/worker.h"
 #include "lib/base/files/descriptor_table.h"
 #include "lib/base/log/trace.h"
 #include "lib/libbrood/brood.h"
@@ -66,7 +66,7 @@ enum { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_LOCKED = 3 };
 struct options {
     const char *data_dir, *pid_file, *cgroup_id, *watchdog;
     uint64_t lease_ms;
-    char *const *worker;
+    char *const *agent;
 };
 
 static struct {
@@ -84,15 +84,15 @@ static struct {
 /* Only an agent can notify the servers, which otherwise wait for the lease to end. */
 static void leave_without_agent(void)
 {
-    if (warden.may_retry) worker_start();
+    if (warden.may_retry) agent_process_start();
     warden.may_retry = false;
-    if (!worker_is_alive()) stop_all();
+    if (!agent_process_is_alive()) stop_all();
 }
 
 /* Not SIGTERM: it would merge with one that was sent to the agent alone and is still pending. */
 static void signal_agent_to_leave(void)
 {
-    worker_signal(SIGINT);
+    agent_process_signal(SIGINT);
 }
 
 static void leave(const char *why)
@@ -105,14 +105,14 @@ static void leave(const char *why)
     warden.leave_ms = clock_boot_ms() + LEAVE_AGENT_MS;
     loop_wake_at(clock_boot_ms());
     reload_close();
-    worker_retire();
+    agent_process_retire();
     start_refuse_all();
-    if (!worker_is_alive()) leave_without_agent();
+    if (!agent_process_is_alive()) leave_without_agent();
 }
 
 static bool has_left(void)
 {
-    return warden.leaving && !worker_is_alive() && process_live_count() == 0;
+    return warden.leaving && !agent_process_is_alive() && process_live_count() == 0;
 }
 
 static void on_leave_limit(uint64_t now_ms)
@@ -127,7 +127,7 @@ static void on_leave_limit(uint64_t now_ms)
         log_warning("the agent did not exit in time; killing it");
         warden.leave_ms = NEVER_MS;
         warden.may_retry = false;
-        worker_signal(SIGKILL);
+        agent_process_signal(SIGKILL);
         return;
     }
     if (!childless) stop_all();
@@ -172,8 +172,8 @@ static void on_message(void *message, size_t size)
         signal_agent_to_leave();
     } else if (kind == WARDEN_SERVING) {
         warden.may_retry = true;
-        worker_on_serving();
-        if (!reload_is_replacing()) worker_keep_program();
+        agent_process_on_serving();
+        if (!reload_is_replacing()) agent_process_keep_program();
         brood_notify("READY=1\nSTATUS=");
     }
 }
@@ -190,7 +190,7 @@ static void receive(unsigned limit)
         case LINK_GONE:
             link_close();
             /* An agent without its socket is useless. */
-            if (!warden.leaving) worker_signal(SIGKILL);
+            if (!warden.leaving) agent_process_signal(SIGKILL);
             return;
         }
     }
@@ -213,13 +213,13 @@ static void on_end(const siginfo_t *ended)
     if (process_on_end(ended->si_pid, code, signal)) return;
     if (guardian_on_end(ended->si_pid) || output_on_end(ended->si_pid)) return;
     if (reload_on_end(ended->si_pid, code, signal)) return;
-    if (!worker_is(ended->si_pid)) {
+    if (!agent_process_is(ended->si_pid)) {
         loop_wake_at(clock_boot_ms()); /* an orphan, which may have been a child's last process */
         return;
     }
     if (link_is_open()) link_flush();
     receive(UINT32_MAX); /* WARDEN_SHUTDOWN may still be unread */
-    if (!worker_on_end(code, signal)) reload_on_agent_end(code, signal);
+    if (!agent_process_on_end(code, signal)) reload_on_agent_end(code, signal);
     if (warden.leaving && !warden.agent_agreed) leave_without_agent();
 }
 
@@ -231,10 +231,13 @@ static void reap(void)
         size_t count = 0;
         while (count < REAPS_PER_BATCH) {
             batch[count].si_pid = 0;
-            more =
-                waitid(P_ALL, 0, &batch[count], WEXITED | WNOHANG) == 0 && batch[count].si_pid != 0;
+            int result = waitid(P_ALL, 0, &batch[count], WEXITED | WNOHANG);
+            pid_t pid = batch[count].si_pid;
+            more = result == 0 && pid != 0;
+            if (!more) break;
+            count++;
             /* The agent ends a batch: its last requests must not signal a pid that is reaped. */
-            if (!more || worker_is(batch[count++].si_pid)) break;
+            if (agent_process_is(pid)) break;
         }
         escaped_invalidate();
         for (size_t i = 0; i < count; i++)
@@ -323,7 +326,7 @@ static void on_event(const struct epoll_event *event)
         stop_on_tick(now_ms);
         output_on_tick(now_ms);
         process_on_tick(now_ms);
-        worker_on_tick(now_ms);
+        agent_process_on_tick(now_ms);
         reload_on_tick(now_ms);
         guardian_on_tick(now_ms);
         on_leave_limit(now_ms);
@@ -334,7 +337,7 @@ static void on_event(const struct epoll_event *event)
     }
     case SOURCE_AGENT: on_agent(event->events); break;
     case SOURCE_LEASE:
-        worker_receive_lease();
+        agent_process_receive_lease();
         reload_on_lease();
         break;
     case SOURCE_RELOAD: reload_on_client(); break;
@@ -353,7 +356,7 @@ static void run(void)
     struct epoll_event events[LOOP_EVENTS_MAX];
     while (!has_left()) {
         int count = loop_wait(events);
-        guardian_note_turn();
+        guardian_record_turn();
         for (int i = 0; i < count; i++)
             on_event(&events[i]);
     }
@@ -364,7 +367,7 @@ static void run(void)
 static void print_usage(void)
 {
     log_error("usage: brood-warden --data-dir DIRECTORY [--name NAME] [--pid-file FILE] "
-              "[--cgroup-id ID] [--lease-ms T] [--watchdog DEVICE] -- WORKER [ARGUMENT…]");
+              "[--cgroup-id ID] [--lease-ms T] [--watchdog DEVICE] -- AGENT [ARGUMENT…]");
 }
 
 static bool read_options(struct options *options, char **argv)
@@ -393,7 +396,7 @@ static bool read_options(struct options *options, char **argv)
         }
     }
     if (argv[i] == NULL || argv[i + 1] == NULL) return false;
-    options->worker = &argv[i + 1];
+    options->agent = &argv[i + 1];
     return options->data_dir != NULL &&
            (options->cgroup_id == NULL || strpbrk(options->cgroup_id, "/\n") == NULL);
 }
@@ -456,6 +459,18 @@ static bool open_cgroups(const struct options *options)
     return true;
 }
 
+/* Returns NULL, or the step that failed, with errno set. */
+static const char *prepare_loop(void)
+{
+    if (!open_signals()) return "receive signals";
+    if (!loop_open()) return "create the event loop";
+    if (!loop_add(warden.signals, EPOLLIN, SOURCE_SIGNALS, 0)) return "watch for signals";
+    if (!start_open()) return "prepare for starting processes";
+    if (!output_open()) return "prepare for draining output";
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) return "become a subreaper";
+    return NULL;
+}
+
 int main(int argc, char **argv)
 {
     (void)argc;
@@ -467,13 +482,15 @@ int main(int argc, char **argv)
     }
     enum files_opened opened = files_open(options.data_dir, options.pid_file);
     if (opened != FILES_OPEN) return opened == FILES_LOCKED ? EXIT_LOCKED : EXIT_FAILED;
-    if (!open_signals() || !loop_open() || !loop_add(warden.signals, EPOLLIN, SOURCE_SIGNALS, 0) ||
-        !start_open() || !output_open() || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {
-        log_error("cannot start: %s", log_why(errno));
+    const char *failed_step = prepare_loop();
+    if (failed_step != NULL) {
+        log_error("cannot start: failed to %s: %s", failed_step, log_why(errno));
         files_close();
         return EXIT_FAILED;
     }
-    if (!watchdog_open(options.watchdog, options.lease_ms) || !open_cgroups(&options)) {
+    bool is_open = watchdog_open(options.watchdog, options.lease_ms);
+    if (is_open) is_open = open_cgroups(&options);
+    if (!is_open) {
         watchdog_close();
         files_close();
         return EXIT_FAILED;
@@ -481,11 +498,11 @@ int main(int argc, char **argv)
     table_set_inherited(false);
     memory_lock();
     fence_open(options.lease_ms);
-    worker_open(options.worker);
+    agent_process_open(options.agent);
     guardian_open(argv);
     reload_open();
     channel_socket_open();
-    worker_start();
+    agent_process_start();
     run();
     guardian_close();
     tend_watchdog(clock_boot_ms()); /* closes it; a process may have starved it at the last tick */

@@ -32,18 +32,18 @@ void log_open(void)
 
 static bool write_all(const char *text, size_t size)
 {
-    ssize_t written = output.is_socket
-                          ? send(output.descriptor, text, size, MSG_DONTWAIT | MSG_NOSIGNAL)
-                          : write(output.descriptor, text, size);
-    return written >= 0;
+    if (output.is_socket)
+        return send(output.descriptor, text, size, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0;
+    return write(output.descriptor, text, size) >= 0;
 }
 
 static bool write_line(enum log_level level, const char *text, size_t size)
 {
     char line[LOG_LINE_SIZE];
-    if (output.dropped > 0 &&
-        write_all(line, log_format_dropped(&output.format, output.dropped, line, sizeof line)))
-        output.dropped = 0;
+    if (output.dropped > 0) {
+        if (write_all(line, log_format_dropped(&output.format, output.dropped, line, sizeof line)))
+            output.dropped = 0;
+    }
     if (write_all(line, log_format_line(&output.format, level, text, size, line, sizeof line)))
         return true;
     output.dropped++;

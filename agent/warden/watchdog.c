@@ -102,8 +102,10 @@ void watchdog_on_tick(uint64_t now_ms, bool starve)
     if (now_ms >= watchdog.next_ms) {
         watchdog.next_ms = now_ms + FEED_MS;
         /* Any byte but V, the magic close character. */
-        if (!starve && write(watchdog.device, "", 1) != 1)
-            log_warning("cannot send a keep-alive to the watchdog: %s", log_why(errno));
+        if (!starve) {
+            if (write(watchdog.device, "", 1) != 1)
+                log_warning("cannot send a keep-alive to the watchdog: %s", log_why(errno));
+        }
     }
     loop_wake_at(watchdog.next_ms);
 }

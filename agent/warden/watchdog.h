@@ -1,5 +1,5 @@
 /* watchdog.h — the device of --watchdog, which resets the machine unless it is fed. That ends even
- * a process that no signal reaches (docs/decisions/0033-kernel.md). Without a device, these
+ * a process that no signal reaches (docs/design/leases.md#what-is-fenced). Without a device, these
  * functions only tell the agent that there is none. Times are CLOCK_BOOTTIME. */
 #ifndef BROOD_WARDEN_WATCHDOG_H
 #define BROOD_WARDEN_WATCHDOG_H

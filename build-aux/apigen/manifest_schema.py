@@ -8,6 +8,7 @@ from openapi import collection, plain_value, present
 VARIABLE = r"\$\{"  # in a value that `brood apply` fills in
 DEFINITIONS = {"Manifest": "manifest", "ManifestEntry": "spec", "Hook": "hook"}
 TEXT = ["string", "number", "boolean"]  # any scalar is read as text where text is expected
+SECRET_SOURCES = {"value": ["string", "number"], "from_env": "string", "from_file": "string"}
 NUMBER = r"\d+(\.\d*)?"
 DURATION = "".join(f"({NUMBER}{unit})?" for unit in SUFFIXES["ms"])
 # The grammar of lib/model/human.c. Only 0 is a duration without a unit.
@@ -75,9 +76,15 @@ def value_schema(field):
         }
     if field.message.name != "Secret":
         return schema
+    del schema["properties"]["withheld"]
     sources = [
-        object_with(key, {"type": "string"}) | {"additionalProperties": False}
-        for key in ("from_env", "from_file")
+        {
+            "type": "object",
+            "required": [key],
+            "additionalProperties": False,
+            "properties": {key: {"type": kind}, "name": {"type": "string"}},
+        }
+        for key, kind in SECRET_SOURCES.items()
     ]
     return {"anyOf": [{"type": ["string", "number", "null"]}, schema, *sources]}
 
@@ -100,6 +107,8 @@ def object_schema(fields, also_required=()):
             required.append(field.name)
         schema = present({"description": without_links(field.text), "default": field.default})
         schema |= collection(field, value_schema(field))
+        if field.name == "secrets":
+            schema |= {"type": ["object", "array"], "items": {"type": "string"}}
         properties[field.name] = schema if field.name in required else or_null(schema)
         if field.units:
             properties[field.readable_name] = readable_schema(field)

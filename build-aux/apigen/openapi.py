@@ -206,7 +206,11 @@ class Components:
             if not field.options.file_only:
                 properties.setdefault(field.name, self.property(field, form))
                 is_shown = form == COMPLETE and not (field.is_json and field.is_optional)
+                if first.name == "Secret" and field.name != "set":
+                    is_shown = False
                 required[field.name] += field.is_mandatory or is_shown
+        if first.name == "Secret" and form == PARTIAL:
+            properties["value"] = {"type": "string", "description": "Sets the secret's value."}
         schema = present(
             {
                 "type": "object",

@@ -1,11 +1,13 @@
-/* agent: executes the warden, which starts `agent-worker` with the same options. */
+/* agent: executes the warden, which starts `agent-process` with the same options. */
 #include "config.h"
 
 #include "agent/agent.h"
 #include "agent/status_socket.h"
 #include "agent/warden/protocol.h"
 #include "cli/command.h"
+#include "cli/options/node_labels.h"
 #include "cli/secret_input.h"
+#include "cli/setup/local_address.h"
 #include "lib/base/address.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
@@ -13,7 +15,6 @@
 #include "lib/base/log/log.h"
 #include "lib/client/endpoints.h"
 #include "lib/model/limits.h"
-#include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <grp.h>
@@ -29,7 +30,7 @@
 static struct {
     char *name, *servers, *data_dir, *http, *advertise, *tls_ca, *tls_cert, *tls_key,
         *secrets_key_file, *watchdog, *agent_pid_file, *warden_pid_file, *log_group;
-    char *tls_dir, *ports, *default_user;
+    char *tls_dir, *ports, *default_user, *address_interface;
     bool insecure, log_journal;
     int weight;
     char **labels;
@@ -54,6 +55,9 @@ static const struct cli_option agent_options[] = {
      "Directory for the children's API tokens, preferably in /run (default: --data-dir)"},
     {"http", 0, OPTION_TEXT(&options.http, "HOST:PORT"),
      "HTTP listen address (default: 127.0.0.1, any free port)"},
+    {"address-interface", 0, OPTION_TEXT(&options.address_interface, "NAME"),
+     "Network interface whose address replaces the IP address in --http if the machine no longer "
+     "has that one"},
     {"advertise", 0, OPTION_TEXT(&options.advertise, "HOST"),
      "Address at which clients reach the children (default: the host of --http)"},
     {"ports", 0, OPTION_TEXT(&options.ports, "FIRST-LAST"),
@@ -136,7 +140,9 @@ static bool open_tls(struct tls_watch **watch)
                                     .role = TLS_AGENT,
                                     .name = options.name};
     g_autoptr(GError) error = NULL;
-    if (options.tls_ca == NULL || (*watch = tls_watch_open(&files, &error)) != NULL) return true;
+    if (options.tls_ca == NULL) return true;
+    *watch = tls_watch_open(&files, &error);
+    if (*watch != NULL) return true;
     return command_reject(EXIT_FAILED, "%s%s", error->message,
                           options.tls_dir != NULL
                               ? "; 'brood join' obtains a new certificate and keeps the node's data"
@@ -225,24 +231,9 @@ static bool check_options(void)
     if (options.weight < 1 || options.weight > LIMIT_NODE_WEIGHT)
         return command_reject(EXIT_USAGE, "--weight must be between 1 and %d, not %d",
                               LIMIT_NODE_WEIGHT, options.weight);
-    for (char **label = options.labels; label != NULL && *label != NULL; label++) {
-        const char *equals = strchr(*label, '=');
-        if (equals == NULL || equals == *label)
-            return command_reject(EXIT_USAGE, "--label: invalid label '%s': expected KEY=VALUE",
-                                  *label);
-        g_autofree char *key = g_strndup(*label, (size_t)(equals - *label));
-        if (!label_is_valid(key))
-            return command_reject(
-                EXIT_USAGE,
-                "--label: invalid key '%s': must be 1 to 63 letters, digits, '.', '_', '-' or '/'",
-                key);
-        if (label_is_platform(key))
-            return command_reject(EXIT_USAGE,
-                                  "--label: '%s' is reserved; the agent reports it by itself", key);
-        if (strcmp(key, LABEL_NODE) == 0 && strcmp(equals + 1, options.name) != 0)
-            return command_reject(EXIT_USAGE,
-                                  "--label: '" LABEL_NODE "' is reserved for the node's name");
-    }
+    g_autoptr(GError) error = NULL;
+    if (!node_labels_check(options.labels, options.name, &error))
+        return command_reject(EXIT_USAGE, "%s", error->message);
     return resolve_log_group();
 }
 
@@ -321,12 +312,13 @@ static char **warden_arguments(const char *program, GError **error)
     add(arguments, "--data-dir", options.data_dir);
     add(arguments, "--pid-file", options.warden_pid_file);
     add(arguments, "--watchdog", options.watchdog);
-    g_strv_builder_add_many(arguments, "--", program, "agent-worker", NULL);
+    g_strv_builder_add_many(arguments, "--", program, "agent-process", NULL);
     add(arguments, "--name", options.name);
     add(arguments, "--servers", options.servers);
     add(arguments, "--data-dir", options.data_dir);
     add(arguments, "--runtime-dir", options.runtime_dir);
     add(arguments, "--http", options.http);
+    add(arguments, "--address-interface", options.address_interface);
     add(arguments, "--advertise", options.advertise);
     add(arguments, "--ports", options.ports);
     add(arguments, "--default-user", options.default_user);
@@ -370,7 +362,8 @@ static char *started_path(GError **error)
     bool is_this_program = path != NULL && stat(path, &named) == 0 &&
                            stat("/proc/self/exe", &running) == 0 &&
                            named.st_dev == running.st_dev && named.st_ino == running.st_ino;
-    return is_this_program ? g_steal_pointer(&path) : g_file_read_link("/proc/self/exe", error);
+    if (is_this_program) return g_steal_pointer(&path);
+    return g_file_read_link("/proc/self/exe", error);
 }
 
 /* ---------------------------------------------------------------- the commands */
@@ -395,7 +388,8 @@ static int run_agent(const struct invocation *call)
     if (options.log_group != NULL) warn_of_closed_directories(options.data_dir);
     g_autoptr(GError) error = NULL;
     g_autofree char *program = started_path(&error);
-    g_auto(GStrv) arguments = program != NULL ? warden_arguments(program, &error) : NULL;
+    g_auto(GStrv) arguments = NULL;
+    if (program != NULL) arguments = warden_arguments(program, &error);
     if (arguments == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     log_flush();
     execv(arguments[0], arguments);
@@ -480,16 +474,21 @@ static int run_agent_reload(const struct invocation *call)
 {
     (void)call;
     /* Report invalid settings now, before they make the next start fail. */
-    if (reconfigures ? !prepare_options() : options.servers != NULL && !check_options())
-        return EXIT_USAGE;
+    if (reconfigures) {
+        if (!prepare_options()) return EXIT_USAGE;
+    } else if (options.servers != NULL) {
+        if (!check_options()) return EXIT_USAGE;
+    }
     if (options.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is required");
     g_autoptr(GError) error = NULL;
     g_autofree char *offer = g_build_filename(options.data_dir, SETTINGS_FILE, NULL);
-    if (reconfigures && !offer_settings(offer, &error))
-        return command_fail(EXIT_FAILED, "%s", error->message);
+    if (reconfigures) {
+        if (!offer_settings(offer, &error)) return command_fail(EXIT_FAILED, "%s", error->message);
+    }
     g_autofree char *response =
         status_socket_read(options.data_dir, WARDEN_RELOAD_SOCKET, RELOAD_TIMEOUT_MS, &error);
-    bool was_ignored = reconfigures && unlink(offer) == 0;
+    bool was_ignored = false;
+    if (reconfigures) was_ignored = unlink(offer) == 0;
     if (response == NULL) {
         return command_fail(EXIT_FAILED,
                             "%s; check that the warden is running and responsive, that --data-dir "
@@ -532,19 +531,45 @@ static const struct cli_option worker_options[] = {
 static int check_worker(const struct agent_options *settings)
 {
     g_autoptr(GError) error = NULL;
-    return agent_check(settings, &error) ? WARDEN_CHECK_PASSED
-                                         : command_fail(EXIT_FAILED, "%s", error->message);
+    if (!agent_check(settings, &error)) return command_fail(EXIT_FAILED, "%s", error->message);
+    return WARDEN_CHECK_PASSED;
 }
 
-static int run_agent_worker(const struct invocation *call)
+/* If --servers names a server at the host of --http, it has moved together with this agent, which
+ * now listens on `http`. Returns its new host:port for g_free, or NULL. */
+static char *find_moved_server(const char *http)
+{
+    if (http == NULL || g_str_equal(http, options.http)) return NULL;
+    char former[ADDRESS_HOST_SIZE], host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    if (!address_split(options.http, former, port)) return NULL;
+    g_auto(GStrv) words = g_strsplit_set(options.servers, ", /", -1);
+    for (char **word = words; *word != NULL; word++) {
+        if (!address_split(*word, host, port)) continue;
+        if (g_str_equal(host, former))
+            return local_address_follow(*word, options.address_interface, options.servers, NULL);
+    }
+    return NULL;
+}
+
+static int run_agent_process(const struct invocation *call)
 {
     (void)call;
     g_autoptr(GError) error = NULL;
     if (!prepare_options()) return EXIT_USAGE;
     /* The warden passes the installed path as argv[0], also when it runs the previous binary. */
     g_auto(GStrv) warden = warden_arguments(program_invocation_name, &error);
-    if (warden == NULL || (only_checks && !check_offered_settings(warden, &error)))
-        return command_fail(EXIT_FAILED, "%s", error->message);
+    if (warden == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
+    if (only_checks) {
+        if (!check_offered_settings(warden, &error))
+            return command_fail(EXIT_FAILED, "%s", error->message);
+    }
+    g_autofree char *http = NULL;
+    if (options.http != NULL) {
+        http =
+            local_address_follow(options.http, options.address_interface, options.servers, &error);
+        if (http == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
+    }
+    g_autofree char *moved_server = find_moved_server(http);
     signal(SIGPIPE, SIG_IGN);
     g_autofree char *libexec = g_path_get_dirname(warden[0]);
     g_autofree char *unpacker = g_build_filename(libexec, "brood-unpack", NULL);
@@ -554,10 +579,11 @@ static int run_agent_worker(const struct invocation *call)
     const char *runtime_dir = options.runtime_dir != NULL ? options.runtime_dir : options.data_dir;
     struct agent_options settings = {.name = options.name,
                                      .servers = options.servers,
+                                     .moved_server = moved_server,
                                      .data_dir = options.data_dir,
                                      .runtime_dir = runtime_dir,
                                      .tls_dir = options.tls_dir,
-                                     .http = options.http,
+                                     .http = http,
                                      .advertise = options.advertise,
                                      .labels = (const char *const *)options.labels,
                                      .ports = port_range,
@@ -580,13 +606,13 @@ static int run_agent_worker(const struct invocation *call)
     return exit_code;
 }
 
-const struct command agent_worker_command = {
-    .name = "agent-worker",
+const struct command agent_process_command = {
+    .name = "agent-process",
     .usage = "--servers URL[,URL] --data-dir DIR [OPTION...]",
     .description = "The agent's worker process. The warden starts it with the options of\n"
                    "'brood agent'.",
     .options = {agent_options, worker_options},
     .api = API_NONE,
     .has_config_file = true,
-    .run = run_agent_worker,
+    .run = run_agent_process,
 };

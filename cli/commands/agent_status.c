@@ -74,15 +74,24 @@ static void print_witnesses(const Brood__LocalStatus *status)
     show_table(table);
 }
 
-static const struct column child_columns[] = {
-    {"NAME", "name", cell_text},     {"STATE", "state", cell_state},
-    {"PID", "pid", cell_positive},   {"STARTED", "started_at", cell_age},
-    {"REASON", "reason", cell_text}, {0},
+static void add_child_row(struct table *table, const void *item)
+{
+    const Brood__LocalChild *child = item;
+    table_add(table, child->name);
+    cell_state(table, ENUM_TEXT(child, state));
+    cell_positive(table, child->pid);
+    cell_age(table, child->started_at);
+    table_add(table, child->reason);
+}
+
+static const struct columns child_columns = {
+    .type = &brood__local_child__descriptor,
+    .headings = {"NAME", "STATE", "PID", "STARTED", "REASON"},
+    .add_row = add_child_row,
 };
 
 static void print_status(const Brood__LocalStatus *status)
 {
-    g_autoptr(cJSON) json = json_encode(&status->base);
     print_lease(status->node, status->lease);
     print_watchdog(status->watchdog);
     if (status->cluster_id != NULL) printf("cluster id: %s\n", status->cluster_id);
@@ -93,7 +102,7 @@ static void print_status(const Brood__LocalStatus *status)
     print_witnesses(status);
     putchar('\n');
     if (status->n_children == 0) puts("no children");
-    else show_table(columns_table(child_columns, json_member(json, "children")));
+    else show_rows(&child_columns, status->children, status->n_children);
 }
 
 static int run_agent_status(const struct invocation *call)

@@ -44,7 +44,8 @@ static int send_and_print(struct api *api, const struct api_request *request)
         print_bytes(response.body, response.size, &printed);
     if (printed.is_json && printed.last != '\n') putchar('\n');
     fflush(stdout);
-    return response.exit_code == EXIT_DONE ? EXIT_DONE : api_fail(&response);
+    if (response.exit_code != EXIT_DONE) return api_fail(&response);
+    return EXIT_DONE;
 }
 
 static int run_api(const struct invocation *call)

@@ -26,7 +26,7 @@ static const struct cli_option apply_options[] = {
      "Wait for the rollout to finish (default); --wait=completed also waits for all jobs"},
     {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Return once the manifest is accepted"},
     {"detach", 'd', OPTION_FLAG(&options.detach),
-     "Like --no-wait, but print only the deployment's id"},
+     "Like --no-wait, but print only the rollout's id"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
      "Maximum time to wait (default: until the rollout's deadline)"},
     {0},
@@ -34,53 +34,61 @@ static const struct cli_option apply_options[] = {
 
 /* ---------------------------------------------------------------- the plan */
 
-static void cell_action(struct table *table, const cJSON *step)
+static void cell_action(struct table *table, const Brood__PlanStep *step)
 {
-    unsigned colour = json_is(step, "action", "create")   ? 32
-                      : json_is(step, "action", "update") ? 33
-                      : json_is(step, "action", "delete") ? 31
-                                                          : 0;
-    table_add_coloured(table, json_string(step, "action"), colour);
+    unsigned colour = 0;
+    if (g_strcmp0(step->action, "create") == 0) colour = 32;
+    if (g_strcmp0(step->action, "update") == 0) colour = 33;
+    if (g_strcmp0(step->action, "delete") == 0) colour = 31;
+    table_add_coloured(table, step->action, colour);
 }
 
-static void cell_restarts(struct table *table, const cJSON *step)
+static void cell_restarts(struct table *table, const Brood__PlanStep *step)
 {
-    table_add(table, json_true(step, "restarts")  ? "yes"
-                     : json_true(step, "reloads") ? "reloads"
-                                                  : "no");
+    if (step->restarts) table_add(table, "yes");
+    else if (step->reloads) table_add(table, "reloads");
+    else table_add(table, "no");
 }
 
-static void cell_replicas(struct table *table, const cJSON *step)
+static void cell_replicas(struct table *table, const Brood__PlanStep *step)
 {
     g_autofree char *text = plan_replicas_text(step);
     table_add(table, text);
 }
 
-static const struct column plan_columns[] = {
-    {"NAME", "name", cell_text},        {"ACTION", NULL, cell_action},
-    {"REPLICAS", NULL, cell_replicas},  {"RESTARTS", NULL, cell_restarts},
-    {"CHANGES", "changes", cell_words}, {0},
+static void add_step_row(struct table *table, const void *item)
+{
+    const Brood__PlanStep *step = item;
+    table_add(table, step->name);
+    cell_action(table, step);
+    cell_replicas(table, step);
+    cell_restarts(table, step);
+    cell_words(table, step->changes, step->n_changes);
+}
+
+static const struct columns plan_columns = {
+    .type = &brood__plan_step__descriptor,
+    .headings = {"NAME", "ACTION", "REPLICAS", "RESTARTS", "CHANGES"},
+    .add_row = add_step_row,
 };
 
-static void print_plan(const cJSON *report)
+static void print_plan(const Brood__ApplyResponse *report)
 {
     g_autoptr(GString) remarks = g_string_new(NULL);
-    JSON_EACH (step, json_member(report, "plan")) {
+    EACH_REPEATED (const Brood__PlanStep, step, report, plan) {
         g_autofree char *root = plan_root_text(step);
-        if (root != NULL) g_string_append_printf(remarks, "%s %s\n", name_of(step), root);
-        if (json_string(step, "reason") == NULL) continue;
-        g_string_append_printf(remarks, "%s%s: %s\n", json_string(step, "name"),
-                               json_true(step, "moves") ? " moves" : "",
-                               json_string(step, "reason"));
+        if (root != NULL) g_string_append_printf(remarks, "%s %s\n", step->name, root);
+        if (step->reason == NULL) continue;
+        g_string_append_printf(remarks, "%s%s: %s\n", step->name, step->moves ? " moves" : "",
+                               step->reason);
     }
-    show_table(columns_table(plan_columns, json_member(report, "plan")));
+    show_rows(&plan_columns, report->plan, report->n_plan);
     printf("%u created, %u updated, %u deleted, %u unchanged", plan_count(report, "create"),
            plan_count(report, "update"), plan_count(report, "delete"), plan_count(report, "none"));
-    if (json_string(report, "cluster_name") != NULL)
-        printf(" in cluster %s", json_string(report, "cluster_name"));
-    JSON_EACH (step, json_member(report, "supervisors")) {
-        if (!json_is(step, "action", "none"))
-            printf("; supervisor %s: %s", name_of(step), json_string_or_empty(step, "action"));
+    if (report->cluster_name != NULL) printf(" in cluster %s", report->cluster_name);
+    EACH_REPEATED (const Brood__SupervisorStep, step, report, supervisors) {
+        if (g_strcmp0(step->action, "none") != 0)
+            printf("; supervisor %s: %s", step->name, step->action);
     }
     g_autofree char *left_over = plan_left_over(report);
     printf("%s\n%s%s", options.dry_run ? " (dry run: nothing was changed)" : "", remarks->str,
@@ -90,13 +98,14 @@ static void print_plan(const cJSON *report)
 
 /* ---------------------------------------------------------------- the wait */
 
-static int await_release(struct api *api, cJSON *report, int64_t deadline_ms)
+static int await_release(struct api *api, const Brood__ApplyResponse *report, cJSON *json,
+                         int64_t deadline_ms)
 {
     struct wait wait = {.goal = options.wait == UNTIL_COMPLETED ? GOAL_COMPLETED : GOAL_DEPLOYED,
-                        .deployment = json_string_or_empty(report, "deployment"),
-                        .since = (uint64_t)json_number(report, "index"),
+                        .rollout = text_or(report->rollout, ""),
+                        .since = report->index,
                         .deadline_ms = deadline_ms};
-    return rollout_await(api, wait, report);
+    return rollout_await(api, wait, json);
 }
 
 /* ---------------------------------------------------------------- the command */
@@ -104,12 +113,13 @@ static int await_release(struct api *api, cJSON *report, int64_t deadline_ms)
 static int apply(struct api *api, const struct manifest_set *set, int64_t deadline_ms)
 {
     bool waits = !options.detach && !options.no_wait && !options.dry_run;
-    g_autoptr(cJSON) report = NULL;
+    g_auto(apply_report) posted = {0};
     if (waits) api_learn_servers(api);
-    int exit_code = manifest_set_post(set, api, options.dry_run, options.if_plan, &report);
+    int exit_code = manifest_set_post(set, api, options.dry_run, options.if_plan, &posted);
     if (exit_code != EXIT_DONE) return exit_code;
-    const char *id = json_string_or_empty(report, "deployment");
-    g_autofree char *warnings = plan_warnings(report);
+    const Brood__ApplyResponse *report = posted.message;
+    const char *id = text_or(report->rollout, "");
+    g_autofree char *warnings = plan_warnings(report->plan, report->n_plan);
     fputs(warnings, stderr);
     if (options.detach && global_options.output != OUTPUT_JSON) {
         puts(id);
@@ -117,14 +127,14 @@ static int apply(struct api *api, const struct manifest_set *set, int64_t deadli
     }
     if (waits) rollout_catch_interrupts(id);
     if (output_is_for_people()) print_plan(report);
-    if (waits) exit_code = await_release(api, report, deadline_ms);
+    if (waits) exit_code = await_release(api, report, posted.json, deadline_ms);
     else if (output_is_for_people() && !options.dry_run)
         printf("Not waiting for the rollout; run 'brood ps' or 'brood rollout watch %s'\n", id);
-    cJSON_AddNumberToObject(report, "exit_code", exit_code);
-    if (global_options.output == OUTPUT_JSON) show_json(report);
+    cJSON_AddNumberToObject(posted.json, "exit_code", exit_code);
+    if (global_options.output == OUTPUT_JSON) show_json(posted.json);
     if (global_options.output == OUTPUT_NAME)
-        JSON_EACH (step, json_member(report, "plan"))
-            puts(json_string_or_empty(step, "name"));
+        EACH_REPEATED (const Brood__PlanStep, step, report, plan)
+            puts(text_or(step->name, ""));
     return exit_code;
 }
 
@@ -145,14 +155,17 @@ static int run_apply(const struct invocation *call)
                             "--detach cannot be used together with --wait or --dry-run");
     int64_t deadline_ms = wait_deadline(options.timeout_ms);
     manifest_set_autoclear struct manifest_set set = {0};
-    int exit_code = manifest_set_read(&set, options.check || options.render);
+    enum secret_values values = options.dry_run ? SECRET_VALUES_AVAILABLE : SECRET_VALUES_ALL;
+    if (options.check || options.render) values = SECRET_VALUES_NONE;
+    int exit_code = manifest_set_read(&set, values);
     if (exit_code != EXIT_DONE) return exit_code;
     if (options.check || options.render) {
         print_checked(&set);
         return exit_code;
     }
     api_autoclose struct api *api = api_open(&exit_code);
-    return api == NULL ? exit_code : apply(api, &set, deadline_ms);
+    if (api == NULL) return exit_code;
+    return apply(api, &set, deadline_ms);
 }
 
 const struct command apply_command = {
@@ -165,10 +178,11 @@ const struct command apply_command = {
                    "as a whole. An entry with a 'count' is a service. Options that override\n"
                    "'update' apply to this release only.\n\n"
                    "  brood apply -f deploy --var release=1.4.2 --rolling 1\n\n"
-                   "The exit code is 0 if the release is running, 4 if another\n"
-                   "release superseded it, 5 if a child cannot be placed on any node, 6 if the\n"
-                   "rollout failed, 7 if --timeout expired, 10 if the release was rolled back,\n"
-                   "and 12 if its canaries are waiting for 'brood rollout promote'.",
+                   "The exit code is 0 if the release succeeded, with a warning if an old process\n"
+                   "was killed or a stopped workload was not tried. It is 4 if another release\n"
+                   "superseded it, 5 if a child cannot be placed on any node, 6 if the rollout\n"
+                   "failed, 7 if --timeout expired, 10 if the release was rolled back, 12 if its\n"
+                   "canaries are waiting for 'brood rollout promote', and 14 if a state was lost.",
     .arguments = {0, UNLIMITED},
     .options = {manifest_file_options, manifest_set_options, apply_options},
     .api = API_ON_DEMAND,

@@ -48,8 +48,9 @@ static int run_push(const struct invocation *call)
     g_autoptr(GError) error = NULL;
     struct summed_file *file = summed_file_open(name, O_RDONLY, &error);
     if (file == NULL) return command_fail(EXIT_USAGE, "%s", error->message);
-    int exit_code = summed_file_size(file) > 0 ? push(call->api, name, file)
-                                               : command_fail(EXIT_USAGE, "'%s' is empty", name);
+    int exit_code;
+    if (summed_file_size(file) > 0) exit_code = push(call->api, name, file);
+    else exit_code = command_fail(EXIT_USAGE, "'%s' is empty", name);
     summed_file_close(file);
     return exit_code;
 }
@@ -74,18 +75,25 @@ static const struct cli_option blobs_options[] = {
     {0},
 };
 
-static const struct column blob_columns[] = {
-    {"SHA256", "sha256", cell_text},
-    {"BYTES", "size_bytes", cell_number},
-    {"USED", "used", cell_yes_no},
-    {"PUSHED", "pushed_at", cell_text},
-    {0},
+static void add_blob_row(struct table *table, const void *item)
+{
+    const Brood__Blob *blob = item;
+    table_add(table, blob->sha256);
+    cell_number(table, blob->size_bytes);
+    cell_yes_no(table, blob->used);
+    table_add(table, time_text(blob->pushed_at).text);
+}
+
+static const struct columns blob_columns = {
+    .type = &brood__blob__descriptor,
+    .headings = {"SHA256", "BYTES", "USED", "PUSHED"},
+    .add_row = add_blob_row,
 };
 
 static int run_blobs(const struct invocation *call)
 {
     const char *path = options.missing ? "/v1/blobs?missing" : "/v1/blobs";
-    return show_list(call->api, &(struct listing){.path = path, .columns = blob_columns});
+    return show_list(call->api, &(struct listing){.path = path, .columns = &blob_columns});
 }
 
 const struct command blobs_command = {
@@ -127,5 +135,5 @@ const struct command blobs_show_command = {
     .description = "Shows the size of a pushed file, and whether it is in use.",
     .arguments = {1, 1},
     .run = run_listing,
-    .data = &(const struct listing){.path = "/v1/blobs/{}", .columns = blob_columns},
+    .data = &(const struct listing){.path = "/v1/blobs/{}", .columns = &blob_columns},
 };

@@ -7,13 +7,15 @@
 #include "cli/pages.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
+#include "lib/base/each.h"
+#include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
 #include <stdio.h>
 #include <string.h>
 
 static struct {
     char *node, *key;
-    bool rebind, purge, discard_state, force;
+    bool rebind, purge, discard_state, force, abort_release;
 } options;
 
 static const struct cli_option move_options[] = {
@@ -31,6 +33,8 @@ static const struct cli_option action_options[] = {
      "Maximum time to wait (default: 30s, plus the child's stop and startup time)"},
     {0},
 };
+
+#define ABORT_HELP "Proceed even if this aborts an unfinished release"
 
 /* What differs between start, stop, restart, move, rm and reload. */
 struct action {
@@ -64,6 +68,13 @@ static void print_for_scripts(const struct api_response *response, const char *n
     else if (response->size > 0) show_json_text(response->body);
 }
 
+/* For g_free. */
+static char *confirmed_path(const char *path)
+{
+    if (!options.abort_release) return g_strdup(path);
+    return g_strconcat(path, strchr(path, '?') != NULL ? "&" : "?", "abort_release", NULL);
+}
+
 static int send_action(struct api *api, struct pending *pending, const struct action *action,
                        const char *body)
 {
@@ -80,48 +91,62 @@ static int send_action(struct api *api, struct pending *pending, const struct ac
     g_autofree char *suffix = g_strconcat(action->suffix, forces ? "?force" : NULL, NULL);
     g_autofree char *path = options.purge ? api_path("/v1/services/", resource->name, "?purge")
                                           : resource_path(resource, suffix);
-    struct api_request request = {.method = action->method, .path = path, .body = body};
-    return api_send(api, &request, &pending->response) ? EXIT_DONE : api_fail(&pending->response);
+    g_autofree char *confirmed = confirmed_path(path);
+    struct api_request request = {.method = action->method, .path = confirmed, .body = body};
+    if (!api_send(api, &request, &pending->response)) return api_fail(&pending->response);
+    return EXIT_DONE;
 }
 
 /* After a move of a bound child that is stopped. */
-static void show_next_start(const char *name, const cJSON *binding)
+static void show_next_start(const char *name, const Brood__Binding *binding)
 {
-    if (json_true(binding, "rebind"))
+    if (binding->rebind)
         printf(
             "%s: stopped; 'brood start %s' starts it and binds it to the data on the target node\n",
             name, name);
     else
         printf("%s: stopped; it stays bound to its data on %s, and 'brood start %s' starts it "
                "there\n",
-               name, json_string_or_empty(binding, "node"), name);
+               name, text_or(binding->node, ""), name);
 }
 
-static void show_replicas(struct api *api, const struct resource *resource)
+static void show_service_result(struct api *api, struct pending *pending)
 {
-    g_autofree char *path = resource_replicas_path(resource);
+    const Brood__Service *before = pending->resource.service;
+    if (before->replicas + before->sleeping > WAIT_LISTED_MAX) {
+        message_autofree Brood__Service *service =
+            api_decode(&pending->response, &brood__service__descriptor);
+        if (service != NULL) show_service_line(service);
+        return;
+    }
     g_auto(api_response) list = {0};
-    if (!pages_get(api, path, &list)) return;
-    JSON_EACH (replica, pages_items(&list))
-        show_state_line(name_of(replica), replica);
+    g_autoptr(GPtrArray) replicas = resource_get_replicas(api, &pending->resource, &list);
+    if (replicas == NULL) return;
+    EACH_POINTER (const Brood__Child, replica, replicas)
+        show_state_line(replica->name, replica);
 }
 
-static void show_result(struct api *api, const struct pending *pending, const struct action *action)
+static void show_child_result(struct pending *pending, enum goal goal)
 {
     const char *name = pending->resource.name;
-    const cJSON *object = pending->response.json;
+    message_autofree Brood__Child *child =
+        api_decode(&pending->response, &brood__child__descriptor);
+    if (child == NULL) printf("%s: %s\n", name, goal_name(goal));
+    else if (goal == GOAL_MOVED && child->binding != NULL &&
+             g_strcmp0(child->desired, "stopped") == 0)
+        show_next_start(name, child->binding);
+    else show_state_line(name, child);
+}
+
+static void show_result(struct api *api, struct pending *pending, const struct action *action)
+{
+    const char *name = pending->resource.name;
     if (!output_is_for_people()) print_for_scripts(&pending->response, name, action);
     else if (wait_options.no_wait) printf("%s: %s\n", name, action->accepted);
     else if (action->goal == GOAL_REMOVED || action->goal == GOAL_RELOADED)
         printf("%s: %s\n", name, goal_name(action->goal));
-    else if (json_number(pending->resource.service, "replicas") +
-                 json_number(pending->resource.service, "sleeping") >
-             WAIT_LISTED_MAX)
-        show_service_line(object);
-    else if (pending->resource.service != NULL) show_replicas(api, &pending->resource);
-    else if (action->goal == GOAL_MOVED && json_is(object, "desired", "stopped"))
-        show_next_start(name, json_member(object, "binding"));
-    else show_state_line(name, object);
+    else if (pending->resource.service != NULL) show_service_result(api, pending);
+    else show_child_result(pending, action->goal);
 }
 
 static int await_action(struct api *api, struct pending *pending, const struct action *action,
@@ -131,7 +156,8 @@ static int await_action(struct api *api, struct pending *pending, const struct a
                         .name = pending->resource.name,
                         .since = pending->response.index,
                         .deadline_ms = deadline_ms};
-    int exit_code = wait_options.no_wait ? EXIT_DONE : wait_await(api, &wait);
+    int exit_code = EXIT_DONE;
+    if (!wait_options.no_wait) exit_code = wait_await(api, &wait);
     if (!exit_code_is_reached(exit_code)) return exit_code;
     g_autofree char *path = resource_path(&pending->resource, "");
     if (!wait_options.no_wait && action->goal != GOAL_REMOVED)
@@ -182,13 +208,11 @@ static void targets_clear(target_list *targets)
 }
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(target_list, targets_clear)
 
-/* `workload` is from a response of /v1/resolve. */
-static void targets_add(target_list *targets, const cJSON *workload)
+static void targets_add(target_list *targets, const char *workload, uint32_t stop_rank)
 {
-    char *name = g_strdup(name_of(workload));
-    double rank = json_number(workload, "stop_rank");
+    char *name = g_strdup(workload);
     g_ptr_array_add(targets->names, name);
-    g_hash_table_insert(targets->stop_ranks, name, GINT_TO_POINTER((int)CLAMP(rank, 0, G_MAXINT)));
+    g_hash_table_insert(targets->stop_ranks, name, GINT_TO_POINTER((int)MIN(stop_rank, G_MAXINT)));
 }
 
 static int compare_stop_ranks(const void *a, const void *b, void *ranks)
@@ -205,10 +229,18 @@ static void targets_sort_for_stop(target_list *targets)
     g_ptr_array_sort_with_data(targets->names, compare_stop_ranks, targets->stop_ranks);
 }
 
-/* Appends the services and children that the arguments mean to `targets`. A supervisor
- * means its workloads, except those that have the flag `except` in the response of /v1/resolve.
- * Without `except`, the purpose is a removal. Returns the exit code. */
-static int expand_names(const struct invocation *call, const char *except, target_list *targets)
+/* Which workloads of a supervisor a command leaves out. Only a removal applies to all. */
+enum skipped { SKIP_NONE, SKIP_FINISHED_JOBS, SKIP_JOBS };
+
+static bool is_skipped(const Brood__Selection__Workload *workload, enum skipped skipped)
+{
+    if (skipped == SKIP_FINISHED_JOBS) return workload->finished;
+    return skipped == SKIP_JOBS && workload->job;
+}
+
+/* Appends the services and children that the arguments mean to `targets`. A supervisor means its
+ * workloads. Returns the exit code. */
+static int expand_names(const struct invocation *call, enum skipped skipped, target_list *targets)
 {
     /* "brood rm secret web KEY" must not remove the workload "web". */
     const char *first = call->arguments[0];
@@ -223,30 +255,31 @@ static int expand_names(const struct invocation *call, const char *except, targe
         }
     }
     for (char **text = call->arguments; *text != NULL; text++) {
-        g_autoptr(cJSON) meaning = NULL;
+        message_autofree Brood__Selection *meaning = NULL;
         int exit_code = resource_identify(call->api, *text, false, &meaning);
         if (exit_code != EXIT_DONE) return exit_code;
-        const char *kind = json_string_or_empty(meaning, "kind");
+        const char *kind = ENUM_TEXT(meaning, kind);
         /* --purge also applies to a workload that has been removed. */
         if (resource_is_workload(meaning) || (options.purge && strchr(*text, '/') == NULL)) {
-            targets_add(targets, meaning);
+            targets_add(targets, meaning->name, meaning->stop_rank);
             continue;
         }
-        if (strcmp(kind, "supervisor") != 0)
+        if (meaning->kind != BROOD__SELECTION__KIND__SUPERVISOR)
             return command_fail(
                 EXIT_NOT_FOUND,
                 "'%s' is the name of a %s, not of a service or child; see 'brood %s --help'", *text,
                 kind, kind);
         /* Otherwise, repeating the removal of the service "shop" would empty the supervisor "shop".
          */
-        if (except == NULL && strchr(*text, '/') == NULL)
+        if (skipped == SKIP_NONE && strchr(*text, '/') == NULL)
             return command_fail(EXIT_NOT_FOUND,
                                 "'%s' is the name of a supervisor; to remove all of its workloads, "
                                 "run 'brood rm supervisor/%s'",
                                 *text, *text);
-        JSON_EACH (workload, json_member(meaning, "workloads")) {
-            if (except == NULL || !json_true(workload, except)) targets_add(targets, workload);
-            else if (output_is_for_people()) printf("%s: job skipped\n", name_of(workload));
+        EACH_REPEATED (const Brood__Selection__Workload, workload, meaning, workloads) {
+            if (!is_skipped(workload, skipped))
+                targets_add(targets, workload->name, workload->stop_rank);
+            else if (output_is_for_people()) printf("%s: job skipped\n", workload->name);
         }
     }
     return EXIT_DONE;
@@ -257,7 +290,7 @@ static int run_action(const struct invocation *call)
 {
     g_auto(target_list) targets = targets_new();
     const GPtrArray *names = targets.names;
-    int exit_code = expand_names(call, "finished", &targets);
+    int exit_code = expand_names(call, SKIP_FINISHED_JOBS, &targets);
     if (exit_code != EXIT_DONE) return exit_code;
     const struct action *action = call->command->data;
     if (action->goal == GOAL_STOPPED) targets_sort_for_stop(&targets);
@@ -279,6 +312,7 @@ const struct command start_command = {
 };
 
 static const struct cli_option stop_options[] = {
+    {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
     {"force", 0, OPTION_FLAG(&options.force),
      "Stop a replica that is bound to its data, ignoring the availability budget"},
     {0},
@@ -313,13 +347,14 @@ static int run_restart(const struct invocation *call)
     if (options.discard_state) cJSON_AddTrueToObject(body, "discard_state");
     g_auto(target_list) targets = targets_new();
     const GPtrArray *names = targets.names;
-    if (exit_code == EXIT_DONE) exit_code = expand_names(call, "job", &targets);
+    if (exit_code == EXIT_DONE) exit_code = expand_names(call, SKIP_JOBS, &targets);
     targets_sort_for_stop(&targets);
     for (guint i = 0; i < names->len && exit_code_is_reached(exit_code); i++) {
         resource_autoclear struct resource resource = {.name = names->pdata[i]};
         int own = resource_resolve(call->api, &resource);
         if (own != EXIT_DONE) return own;
-        if (!json_true(resource_workload(&resource), "deployed")) {
+        const Brood__Service *workload = resource_workload(&resource);
+        if (workload == NULL || !workload->deployed) {
             g_ptr_array_add(children, names->pdata[i]);
             continue;
         }
@@ -388,11 +423,13 @@ const struct command move_command = {
 #define PURGE_HELP "Erase the specs, secrets and states; this cannot be undone"
 
 static const struct cli_option job_remove_options[] = {
+    {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
     {"purge", 0, OPTION_FLAG(&options.purge), PURGE_HELP},
     {0},
 };
 
 static const struct cli_option remove_options[] = {
+    {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
     {"purge", 0, OPTION_FLAG(&options.purge), PURGE_HELP},
     {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
      "Delete only this key of an on-demand service; this cannot be undone"},
@@ -404,10 +441,11 @@ static int check_entry(struct api *api, const Brood__ChildSpec *entry)
 {
     resource_autoclear struct resource resource = {.name = entry->name};
     int exit_code = resource_resolve(api, &resource);
-    const cJSON *spec = json_member(resource_workload(&resource), "spec");
+    const Brood__Service *workload = resource_workload(&resource);
+    if (workload == NULL) return exit_code;
+    const Brood__ChildSpec *spec = workload->spec;
     const char *supervisor = entry->supervisor != NULL ? entry->supervisor : "default";
-    if (spec == NULL || (json_is(spec, "supervisor", supervisor) &&
-                         g_strcmp0(json_string(spec, "owner"), entry->owner) == 0))
+    if (g_strcmp0(spec->supervisor, supervisor) == 0 && g_strcmp0(spec->owner, entry->owner) == 0)
         return exit_code;
     return command_fail(EXIT_CONFLICT,
                         "'%s' has a different supervisor or owner than in the manifest, so nothing "
@@ -419,7 +457,7 @@ static int check_entry(struct api *api, const Brood__ChildSpec *entry)
 static int read_names(struct api *api, target_list *targets)
 {
     manifest_set_autoclear struct manifest_set set = {0};
-    int exit_code = manifest_set_read(&set, true);
+    int exit_code = manifest_set_read(&set, SECRET_VALUES_NONE);
     if (exit_code != EXIT_DONE) return exit_code;
     g_autoptr(cJSON) body = manifest_set_body(&set);
     struct manifest manifest;
@@ -428,18 +466,58 @@ static int read_names(struct api *api, target_list *targets)
         return command_fail(EXIT_USAGE, "%s", fault.detail);
     for (size_t i = 0; i < manifest.count && exit_code == EXIT_DONE; i++) {
         exit_code = check_entry(api, manifest.children[i]);
-        g_autoptr(cJSON) meaning = NULL;
+        message_autofree Brood__Selection *meaning = NULL;
         if (exit_code == EXIT_DONE)
             exit_code = resource_identify(api, manifest.children[i]->name, false, &meaning);
-        if (exit_code == EXIT_DONE) targets_add(targets, meaning);
+        if (exit_code == EXIT_DONE) targets_add(targets, meaning->name, meaning->stop_rank);
     }
     manifest_clear(&manifest);
     return exit_code;
 }
 
+static const struct action remove_action = {"DELETE", "", "removal requested", GOAL_REMOVED};
+
+static int remove_workloads(struct api *api, const GPtrArray *names)
+{
+    g_autoptr(cJSON) body = cJSON_CreateObject();
+    json_put(body, "names", cJSON_CreateStringArray((const char **)names->pdata, (int)names->len));
+    g_autofree char *text = cJSON_PrintUnformatted(body);
+    g_autofree char *path = confirmed_path("/v1/remove");
+    struct api_request request = {.method = "POST", .path = path, .body = text};
+    g_auto(api_response) response = {0};
+    if (!wait_options.no_wait) api_learn_servers(api);
+    if (!api_send(api, &request, &response)) return api_fail(&response);
+    int worst = EXIT_DONE;
+    int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
+    EACH_POINTER (const char, name, names) {
+        struct pending pending = {.resource.name = name, .response.index = response.index};
+        worst = exit_code_worse(worst, await_action(api, &pending, &remove_action, deadline_ms));
+        pending_clear(&pending);
+    }
+    return worst;
+}
+
+/* One request removes the workloads, so that one rollback restores them. Other names, such as those
+ * of workers and of children that are already being removed, need their own requests. */
+static int remove_together(struct api *api, const GPtrArray *names)
+{
+    g_autoptr(GPtrArray) workloads = g_ptr_array_new();
+    g_autoptr(GPtrArray) others = g_ptr_array_new();
+    EACH_POINTER (char, name, names) {
+        resource_autoclear struct resource resource = {.name = name};
+        int exit_code = resource_resolve(api, &resource);
+        if (exit_code != EXIT_DONE) return exit_code;
+        g_ptr_array_add(resource_workload(&resource) != NULL ? workloads : others, name);
+    }
+    int exit_code = EXIT_DONE;
+    if (workloads->len > 0) exit_code = remove_workloads(api, workloads);
+    if (!exit_code_is_reached(exit_code)) return exit_code;
+    int rest = send_and_await(api, (char **)others->pdata, (int)others->len, &remove_action, NULL);
+    return exit_code_worse(exit_code, rest);
+}
+
 static int run_remove(const struct invocation *call)
 {
-    static const struct action action = {"DELETE", "", "removal requested", GOAL_REMOVED};
     if (manifest_set_is_given() == (call->count > 0)) return command_fail_usage(call);
     if (options.key != NULL) {
         if (call->count != 1)
@@ -448,11 +526,14 @@ static int run_remove(const struct invocation *call)
     }
     g_auto(target_list) targets = targets_new();
     const GPtrArray *names = targets.names;
-    int exit_code =
-        call->count > 0 ? expand_names(call, NULL, &targets) : read_names(call->api, &targets);
+    int exit_code;
+    if (call->count > 0) exit_code = expand_names(call, SKIP_NONE, &targets);
+    else exit_code = read_names(call->api, &targets);
     if (exit_code != EXIT_DONE) return exit_code;
+    if (names->len > 1 && names->len <= LIMIT_RELEASE_ENTRIES && !options.purge)
+        return remove_together(call->api, names);
     targets_sort_for_stop(&targets);
-    return send_and_await(call->api, (char **)names->pdata, (int)names->len, &action, NULL);
+    return send_and_await(call->api, (char **)names->pdata, (int)names->len, &remove_action, NULL);
 }
 
 const struct command remove_command = {
@@ -461,7 +542,8 @@ const struct command remove_command = {
     .usage = "NAME... | -f FILE|DIR [OPTION...]",
     .description =
         "Stops children, or all replicas of a service, then removes them. If a manifest\n"
-        "has deployed NAME, 'brood rollback NAME' restores it, by default for a day.\n\n"
+        "has deployed NAME, 'brood rollback NAME' restores it, by default for a day.\n"
+        "Workloads of an application that are removed together are restored together.\n\n"
         "supervisor/NAME means all workloads of that supervisor. With -f, removes the\n"
         "workloads that the manifests list. Supervisors themselves are kept.",
     .arguments = {0, UNLIMITED},
@@ -476,7 +558,7 @@ static int run_job_remove(const struct invocation *call)
         g_auto(api_response) response = {0};
         int exit_code = resource_get(call->api, &resource, &response);
         if (exit_code != EXIT_DONE) return exit_code;
-        if (!json_is(json_member(response.json, "spec"), "restart", "temporary"))
+        if (resource_spec(&resource)->restart != BROOD__RESTART_POLICY__TEMPORARY)
             return command_fail(EXIT_NOT_FOUND,
                                 "'%s' is not a job; to remove it, run 'brood rm %s'", *name, *name);
     }
@@ -540,33 +622,33 @@ static int reload_one(struct api *api, char **name, cJSON *body)
     resource_autoclear struct resource resource = {.name = *name};
     int exit_code = resource_resolve(api, &resource);
     if (exit_code != EXIT_DONE) return exit_code;
-    const cJSON *workload = resource_workload(&resource);
-    bool is_job = json_is(json_member(workload, "spec"), "restart", "temporary");
-    if (resource.service != NULL || (json_true(workload, "deployed") && !is_job))
+    const Brood__Service *workload = resource_workload(&resource);
+    bool has_policy = workload != NULL && workload->deployed &&
+                      workload->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
+    if (resource.service != NULL || has_policy)
         return rollout_change(api, &resource, "POST", "/reload", body);
     if (pace_is_given())
         return command_fail(EXIT_USAGE, "--rolling and --stable need a workload from a manifest");
     return send_and_await(api, name, 1, &action, NULL);
 }
 
-static bool has_reload_method(const cJSON *workload)
+static bool has_reload_method(const Brood__Service *workload)
 {
-    const cJSON *reload = json_member(json_member(workload, "spec"), "reload");
-    return json_string(reload, "signal") != NULL ||
-           cJSON_GetArraySize(json_member(reload, "commands")) > 0;
+    const Brood__Reload *reload = workload->spec->reload;
+    if (reload == NULL) return false;
+    return reload->signal != NULL || reload->n_commands > 0;
 }
 
-/* `supervisor` is a response of /v1/resolve. */
-static int reload_supervisor(struct api *api, const cJSON *supervisor, cJSON *body)
+static int reload_supervisor(struct api *api, const Brood__Selection *supervisor, cJSON *body)
 {
     bool has_reloaded = false;
-    JSON_EACH (entry, json_member(supervisor, "workloads")) {
-        g_autofree char *name = g_strdup(name_of(entry));
+    EACH_REPEATED (const Brood__Selection__Workload, entry, supervisor, workloads) {
+        g_autofree char *name = g_strdup(entry->name);
         resource_autoclear struct resource resource = {.name = name};
         int exit_code = resource_resolve(api, &resource);
         if (exit_code != EXIT_DONE) return exit_code;
-        const cJSON *workload = resource_workload(&resource);
-        if (json_true(entry, "job") || json_is(workload, "desired", "stopped") ||
+        const Brood__Service *workload = resource_workload(&resource);
+        if (entry->job || workload == NULL || g_strcmp0(workload->desired, "stopped") == 0 ||
             !has_reload_method(workload)) {
             if (output_is_for_people()) printf("%s: skipped\n", name);
             continue;
@@ -577,7 +659,7 @@ static int reload_supervisor(struct api *api, const cJSON *supervisor, cJSON *bo
     }
     if (has_reloaded) return EXIT_DONE;
     return command_fail(EXIT_CONFLICT, "supervisor '%s' has no workload that can be reloaded",
-                        name_of(supervisor));
+                        supervisor->name);
 }
 
 static int run_reload(const struct invocation *call)
@@ -585,10 +667,10 @@ static int run_reload(const struct invocation *call)
     g_autoptr(cJSON) body = NULL;
     int exit_code = rollout_body_new(&body);
     for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++) {
-        g_autoptr(cJSON) meaning = NULL;
+        message_autofree Brood__Selection *meaning = NULL;
         exit_code = resource_identify(call->api, call->arguments[i], false, &meaning);
         if (exit_code != EXIT_DONE) break;
-        if (json_is(meaning, "kind", "supervisor"))
+        if (meaning->kind == BROOD__SELECTION__KIND__SUPERVISOR)
             exit_code = reload_supervisor(call->api, meaning, body);
         else exit_code = reload_one(call->api, call->arguments + i, body);
     }

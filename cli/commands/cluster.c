@@ -1,11 +1,14 @@
 /* cluster: shows the servers; adds, removes or replaces one; raises the format. */
 #include "cli/command.h"
+#include "cli/commands/machines.h"
 #include "cli/output/show.h"
 #include "cli/output/table.h"
 #include "cli/wait/wait.h"
 #include "lib/base/message.h"
+#include "lib/client/call.h"
 #include "lib/model/human.h"
 #include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -34,8 +37,8 @@ static const struct cli_option waiting_options[] = {
 
 static void print_servers(const Brood__Cluster *cluster)
 {
-    static const char *const headings[] = {"ID",   "ROLE",    "REACHABLE", "HTTP",
-                                           "RAFT", "VERSION", "LEADER",    NULL};
+    static const char *const headings[] = {"ID",      "ROLE",    "REACHABLE", "HTTP", "RAFT",
+                                           "MACHINE", "VERSION", "LEADER",    NULL};
     struct table *table = table_new(headings);
     EACH_REPEATED (const Brood__ClusterServer, server, cluster, servers) {
         table_add_format(table, "%" G_GUINT64_FORMAT, server->id);
@@ -45,6 +48,7 @@ static void print_servers(const Brood__Cluster *cluster)
         else table_add_coloured(table, "no", state_colour("lost"));
         table_add(table, server->http);
         table_add(table, server->raft);
+        table_add(table, server->machine);
         table_add(table, server->version);
         table_add(table,
                   cluster->leader != NULL && cluster->leader->id == server->id ? "leader" : "");
@@ -87,6 +91,7 @@ static void print_cluster(const struct api_response *response)
              "and nodes may still hold leases from before the recovery");
     print_servers(cluster);
     print_leases(cluster);
+    show_server_settings(cluster);
     if (cluster->ca != NULL)
         printf("CA %s%s\n", cluster->ca->fingerprint, cluster->ca->rotating ? " (rotating)" : "");
     if (cluster->known_format > cluster->format) {
@@ -104,7 +109,9 @@ static int show_cluster(struct api *api)
         print_cluster(&response);
         return EXIT_DONE;
     }
-    if (response.status == 503 && api_get_cluster(api, true, &stale)) print_cluster(&stale);
+    if (response.status == 503) {
+        if (api_get_cluster(api, true, &stale)) print_cluster(&stale);
+    }
     return api_fail(&response);
 }
 
@@ -169,8 +176,8 @@ static int send_retrying(struct api *api, const struct api_request *request, str
 {
     g_auto(api_response) response = {0};
     while (!api_send(api, request, &response)) {
-        bool again =
-            !options.no_wait && response.status == 409 && json_true(response.json, "retryable");
+        bool again = !options.no_wait && response.status == 409 &&
+                     call_problem_read(response.json).retryable;
         if (!again || monotonic_ms() >= wait->deadline_ms) return api_fail(&response);
         g_usleep(POLL_MS * 1000);
     }
@@ -180,12 +187,18 @@ static int send_retrying(struct api *api, const struct api_request *request, str
 
 static int remove_server(struct api *api, unsigned id, int64_t deadline_ms)
 {
+    g_auto(api_response) before = {0};
+    if (!api_get_cluster(api, false, &before)) return api_fail(&before);
+    const Brood__ClusterServer *server = find_server(before.cluster, id);
     g_autofree char *path = g_strdup_printf("/v1/cluster/servers/%u", id);
     struct wait wait = {.goal = GOAL_SERVER_REMOVED, .deadline_ms = deadline_ms};
     api_learn_servers(api); /* the only server that was given may be this one */
     int exit_code =
         send_retrying(api, &(struct api_request){.method = "DELETE", .path = path}, &wait);
-    return exit_code != EXIT_DONE ? exit_code : await_outcome(api, id, wait);
+    if (exit_code == EXIT_DONE) exit_code = await_outcome(api, id, wait);
+    if (exit_code == EXIT_DONE && server != NULL && server->machine != NULL)
+        machine_print_remains(api, server->machine);
+    return exit_code;
 }
 
 /* Announces the server, unless it has joined by itself, and waits until it votes and has the blobs.
@@ -209,8 +222,10 @@ static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
         if (exit_code != EXIT_DONE) return exit_code;
     }
     if (!is_voter(server))
-        fprintf(stderr, "waiting for server %u; start it with: brood server --id %u --join …\n", id,
-                id);
+        fprintf(stderr,
+                "waiting for server %u; run 'brood join --server' on its machine, or start it by "
+                "hand with --id %u and --join\n",
+                id, id);
     return await_outcome(api, id, wait);
 }
 
@@ -224,10 +239,26 @@ static int replace_server(struct api *api, unsigned old_id, unsigned new_id, int
     if (old == NULL) return add_server(api, new_id, deadline_ms);
     bool first = (old->has_reachable && !old->reachable) ||
                  g_strcmp0(old->raft, options.raft) == 0 || g_strcmp0(old->http, options.http) == 0;
-    int exit_code = first ? remove_server(api, old_id, deadline_ms) : EXIT_DONE;
+    int exit_code = EXIT_DONE;
+    if (first) exit_code = remove_server(api, old_id, deadline_ms);
     if (exit_code == EXIT_DONE) exit_code = add_server(api, new_id, deadline_ms);
     if (exit_code == EXIT_DONE && !first) exit_code = remove_server(api, old_id, deadline_ms);
     return exit_code;
+}
+
+/* `text` is an id or, if `may_be_name`, the name of the server's machine. Returns the exit code. */
+static int read_server_id(struct api *api, const char *text, bool may_be_name, guint64 *id)
+{
+    if (g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT32, id, NULL)) return EXIT_DONE;
+    if (!may_be_name || text[strspn(text, G_CSET_DIGITS)] == '\0' || !name_is_valid(text))
+        return command_fail(EXIT_USAGE, "invalid server id '%s': must be a positive integer", text);
+    g_auto(api_response) response = {0};
+    message_autofree Brood__ClusterMachine *machine =
+        api_fetch(api, "/v1/machines/{}", text, &brood__cluster_machine__descriptor, &response);
+    if (machine == NULL) return api_fail(&response);
+    *id = machine->server;
+    if (*id == 0) return command_fail(EXIT_NOT_FOUND, "machine '%s' has no server", text);
+    return EXIT_DONE;
 }
 
 static int change_servers(struct api *api, const struct invocation *call)
@@ -237,10 +268,8 @@ static int change_servers(struct api *api, const struct invocation *call)
         return command_fail(EXIT_USAGE, "server replace does not support --no-wait");
     guint64 ids[2] = {0, 0};
     for (int i = 0; i < call->count; i++) {
-        const char *text = call->arguments[i];
-        if (!g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT32, &ids[i], NULL))
-            return command_fail(EXIT_USAGE, "invalid server id '%s': must be a positive integer",
-                                text);
+        int exit_code = read_server_id(api, call->arguments[i], !adds, &ids[i]);
+        if (exit_code != EXIT_DONE) return exit_code;
     }
     if ((options.raft == NULL) != (options.http == NULL))
         return command_fail(EXIT_USAGE, "--raft and --http must be used together");
@@ -260,7 +289,9 @@ static int run_cluster(const struct invocation *call)
 {
     if (call->command == &cluster_command) return show_cluster(call->api);
     bool upgrades = call->command == &cluster_upgrade_command;
-    int exit_code = upgrades ? upgrade_cluster(call->api) : change_servers(call->api, call);
+    int exit_code;
+    if (upgrades) exit_code = upgrade_cluster(call->api);
+    else exit_code = change_servers(call->api, call);
     if (exit_code != EXIT_DONE || global_options.output != OUTPUT_JSON) return exit_code;
     return show_cluster(call->api);
 }
@@ -275,9 +306,9 @@ const struct command cluster_command = {
 
 const struct command cluster_upgrade_command = {
     .name = "cluster upgrade",
-    .summary = "Enable the features of a new release",
+    .summary = "Enable the features of a new version",
     .usage = "[OPTION...]",
-    .description = "Enables the features of a new release once all servers run it. This cannot be\n"
+    .description = "Enables the features of a new version once all servers run it. This cannot be\n"
                    "undone.",
     .run = run_cluster,
 };
@@ -298,7 +329,10 @@ const struct command server_remove_command = {
     .name = "server rm",
     .summary = "Remove a server from the cluster",
     .usage = "ID [OPTION...]",
-    .description = "Removes a server from the cluster, and waits until it has left.",
+    .description =
+        "Removes a server from the cluster, and waits until it has left. ID may also be\n"
+        "the name of its machine. The machine remains a node, and keeps the cluster's\n"
+        "keys; 'brood machine rm' removes those too.",
     .arguments = {1, 1},
     .run = run_cluster,
     .options = {waiting_options},

@@ -3,6 +3,7 @@
  * file name may be meant. */
 #include "cli/command_names.h"
 #include "cli/output/show.h"
+#include "cli/pages.h"
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -39,21 +40,43 @@ static char *argument_kind(const char *usage, int position)
         const char *name = *argument + strspn(*argument, "[");
         size_t size = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
         if (size == 0 || g_str_has_prefix(name, "OPTION")) continue;
-        if (position-- <= 0 || g_str_has_prefix(name + size, "...")) return g_strndup(name, size);
+        if (position <= 0 || g_str_has_prefix(name + size, "...")) return g_strndup(name, size);
+        position--;
     }
     return NULL;
 }
 
-/* The API path that lists names of this kind, for g_free; NULL if there is none. */
-static char *list_path(const char *kind, const char *prefix)
+/* The lists that complete each kind of argument. */
+static const struct name_list {
+    const char *kind, *path;
+    const ProtobufCMessageDescriptor *type;
+} name_lists[] = {
+    {"NAME", "/v1/services", &brood__service__descriptor},
+    {"NAME", "/v1/children?prefix=", &brood__child__descriptor},
+    {"SERVICE", "/v1/services", &brood__service__descriptor},
+    {"NODE", "/v1/nodes", &brood__node__descriptor},
+    {"MACHINE", "/v1/machines", &brood__cluster_machine__descriptor},
+    {"ROLLOUT", "/v1/rollouts", &brood__rollout__descriptor},
+    {"SUPERVISOR", "/v1/supervisors", &brood__supervisor__descriptor},
+    {"GROUP", "/v1/groups", &brood__group__descriptor},
+};
+
+static void print_name(void *item, cJSON *json, void *data)
 {
-    if (g_strcmp0(kind, "NAME") == 0) return api_path("/v1/children?prefix=", prefix, "");
-    if (g_strcmp0(kind, "SERVICE") == 0) return g_strdup("/v1/services");
-    if (g_strcmp0(kind, "NODE") == 0) return g_strdup("/v1/nodes");
-    if (g_strcmp0(kind, "DEPLOYMENT") == 0) return g_strdup("/v1/deployments");
-    if (g_strcmp0(kind, "SUPERVISOR") == 0) return g_strdup("/v1/supervisors");
-    if (g_strcmp0(kind, "GROUP") == 0) return g_strdup("/v1/groups");
-    return NULL;
+    (void)json;
+    (void)data;
+    puts(name_of(item));
+    message_free(item);
+}
+
+static int offer_list(struct api *api, const struct name_list *list, const char *prefix)
+{
+    bool takes_prefix = g_str_has_suffix(list->path, "=");
+    g_autofree char *path = api_path(list->path, takes_prefix ? prefix : "", "");
+    const struct pages_query query = {.path = path, .type = list->type};
+    g_auto(api_response) response = {0};
+    if (pages_each(api, &query, print_name, NULL, &response) == 0) return api_fail(&response);
+    return EXIT_DONE;
 }
 
 static int offer_names(const char *prefix, const char *kind)
@@ -61,15 +84,17 @@ static int offer_names(const char *prefix, const char *kind)
     g_auto(GStrv) contexts = g_strcmp0(kind, "CONTEXT") == 0 ? context_names(NULL) : NULL;
     for (size_t i = 0; contexts != NULL && contexts[i] != NULL; i++)
         offer(prefix, contexts[i], "");
-    g_autofree char *path = list_path(kind, prefix);
-    if (path == NULL) return EXIT_DONE;
+    global_options.output = OUTPUT_NAME;
     alarm(SERVER_LIMIT_S);
     int exit_code = EXIT_DONE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    global_options.output = OUTPUT_NAME;
-    if (api == NULL) return exit_code;
-    if (strcmp(kind, "NAME") == 0) show_list(api, &(struct listing){.path = "/v1/services"});
-    return show_list(api, &(struct listing){.path = path});
+    api_autoclose struct api *api = NULL;
+    EACH_IN (const struct name_list, list, name_lists, G_N_ELEMENTS(name_lists)) {
+        if (g_strcmp0(kind, list->kind) != 0) continue;
+        if (api == NULL) api = api_open(&exit_code);
+        if (api == NULL) return exit_code;
+        exit_code = offer_list(api, list, prefix);
+    }
+    return exit_code;
 }
 
 /* An option such as --node takes the kind of name that it is called after. */

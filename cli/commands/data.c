@@ -15,30 +15,40 @@ static const struct cli_option data_options[] = {
     {0},
 };
 
-static const struct column columns[] = {
-    {"NODE", "node", cell_text},
-    {"NAME", "name", cell_text},
-    {"KIND", "kind", cell_text},
-    {"SIZE", "size_bytes", cell_bytes},
-    {"IN-USE", "in_use", cell_yes_no},
-    {"STATE-DIRECTORIES", "state_directories", cell_words},
-    {0},
-};
+static void add_row(struct table *table, const char *node, const Brood__DataItem *item)
+{
+    table_add(table, node);
+    table_add(table, item->name);
+    table_add(table, item->kind);
+    cell_bytes(table, item->has_size_bytes, item->size_bytes);
+    cell_yes_no(table, item->in_use);
+    cell_words(table, item->state_directories, item->n_state_directories);
+}
 
-/* Appends the node's items, and prints their names for -o name. Returns the exit code. */
-static int list_node(struct api *api, const char *node, cJSON *items)
+static const char *const headings[] = {
+    "NODE", "NAME", "KIND", "SIZE", "IN-USE", "STATE-DIRECTORIES", NULL};
+
+/* Appends the node's items to the array and the table, and prints their names for -o name. Returns
+ * the exit code. */
+static int list_node(struct api *api, const char *node, cJSON *items, struct table *table)
 {
     g_autofree char *path = api_path("/v1/nodes/", node, "/data");
     g_auto(api_response) response = {0};
     if (!api_send(api, &(struct api_request){"GET", path, .wait_ms = LIST_MS}, &response))
         return api_fail(&response);
-    const char *last = "";
-    JSON_EACH (item, pages_items(&response)) {
-        const char *name = json_string_or_empty(item, "name"); /* a node may be compromised */
-        if (!files_name_is_valid(name) || (only_unused && json_true(item, "in_use"))) continue;
-        if (global_options.output == OUTPUT_NAME && strcmp(name, last) != 0) puts(last = name);
-        cJSON_AddStringToObject(item, "node", node);
-        cJSON_AddItemToArray(items, cJSON_Duplicate(item, true));
+    g_autofree char *last = NULL;
+    JSON_EACH (json, page_items(response.json, NULL)) {
+        message_autofree Brood__DataItem *item =
+            api_decode_part(&response, &brood__data_item__descriptor, json);
+        if (item == NULL) return api_fail(&response);
+        const char *name = item->name; /* a node may be compromised */
+        if (!files_name_is_valid(name) || (only_unused && item->in_use)) continue;
+        if (global_options.output == OUTPUT_NAME && g_strcmp0(name, last) != 0) puts(name);
+        g_free(last);
+        last = g_strdup(name);
+        add_row(table, node, item);
+        cJSON_AddStringToObject(json, "node", node);
+        cJSON_AddItemToArray(items, cJSON_Duplicate(json, true));
     }
     return EXIT_DONE;
 }
@@ -47,14 +57,23 @@ static int run_data(const struct invocation *call)
 {
     g_autoptr(cJSON) list = cJSON_CreateObject();
     cJSON *items = cJSON_AddArrayToObject(list, "items");
-    g_auto(api_response) nodes = {0};
-    if (call->count == 0 && !pages_get(call->api, "/v1/nodes", &nodes)) return api_fail(&nodes);
-    int exit_code = call->count > 0 ? list_node(call->api, call->arguments[0], items) : EXIT_DONE;
-    if (exit_code != EXIT_DONE) return exit_code;
-    JSON_EACH (node, pages_items(&nodes))
-        exit_code = exit_code_worse(exit_code, list_node(call->api, name_of(node), items));
-    if (global_options.output == OUTPUT_JSON) show_json(list);
-    if (output_is_for_people()) show_table(columns_table(columns, items));
+    g_autoptr(GPtrArray) nodes = NULL;
+    if (call->count == 0) {
+        g_auto(api_response) response = {0};
+        nodes = pages_get(call->api, "/v1/nodes", &brood__node__descriptor, &response);
+        if (nodes == NULL) return api_fail(&response);
+    }
+    struct table *table = table_new(headings);
+    int exit_code = EXIT_DONE;
+    if (nodes == NULL) exit_code = list_node(call->api, call->arguments[0], items, table);
+    else
+        EACH_POINTER (const Brood__Node, node, nodes)
+            exit_code =
+                exit_code_worse(exit_code, list_node(call->api, name_of(node), items, table));
+    bool has_output = nodes != NULL || exit_code == EXIT_DONE;
+    if (has_output && global_options.output == OUTPUT_JSON) show_json(list);
+    if (has_output && output_is_for_people()) show_table(table);
+    else table_free(table);
     return exit_code;
 }
 

@@ -3,6 +3,7 @@
 #include "cli/command.h"
 #include "cli/dev_unit.h"
 #include "lib/base/each.h"
+#include "lib/base/exit_text.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/log/log.h"
 #include <errno.h>
@@ -141,8 +142,8 @@ static void on_restart(uv_timer_t *timer)
 
 static char *end_text(int status)
 {
-    if (WIFSIGNALED(status)) return g_strdup_printf("killed by signal %d", WTERMSIG(status));
-    return g_strdup_printf("exited with code %d", WEXITSTATUS(status));
+    int signal = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
+    return g_strdup(exit_text(WEXITSTATUS(status), signal, NULL).text);
 }
 
 /* Prints the last lines of the unit's log. */
@@ -152,8 +153,10 @@ static void print_log_end(const struct unit *unit)
     gsize size = 0;
     if (!g_file_get_contents(unit->log, &text, &size, NULL)) return;
     size_t start = size;
-    for (unsigned lines = 0; start > 0 && (lines += text[start - 1] == '\n') < 11;)
-        start--;
+    for (unsigned lines = 0; start > 0; start--) {
+        if (text[start - 1] == '\n') lines++;
+        if (lines > 10) break;
+    }
     fprintf(stderr,
             "last lines of %s:\n"
             "%s",
@@ -423,11 +426,15 @@ static int run_dev(const struct invocation *call)
         return command_fail(EXIT_FAILED, "cannot find the path of this program: %s",
                             error->message);
     bool temporary = options.data_dir == NULL;
-    g_autofree char *directory = temporary ? g_dir_make_tmp("brood-dev-XXXXXX", &error)
-                                           : g_canonicalize_filename(options.data_dir, NULL);
+    g_autofree char *directory = NULL;
+    if (temporary) directory = g_dir_make_tmp("brood-dev-XXXXXX", &error);
+    else directory = g_canonicalize_filename(options.data_dir, NULL);
     if (directory == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     umask(022); /* children of other users must reach their files below this directory */
-    if ((temporary ? chmod(directory, 0711) : g_mkdir_with_parents(directory, 0755)) != 0)
+    int result;
+    if (temporary) result = chmod(directory, 0711);
+    else result = g_mkdir_with_parents(directory, 0755);
+    if (result != 0)
         return command_fail(EXIT_FAILED, "cannot create directory %s: %s", directory,
                             g_strerror(errno));
     struct dev_settings settings = {.servers = (unsigned)options.servers,
@@ -439,8 +446,11 @@ static int run_dev(const struct invocation *call)
                                     .restarts = !options.no_restart,
                                     .has_proxy = !options.no_proxy};
     int exit_code = dev_run(&settings, program);
-    if (temporary && !folder_remove(directory, &error))
-        return command_fail(exit_code != EXIT_DONE ? exit_code : EXIT_FAILED, "%s", error->message);
+    if (temporary) {
+        if (!folder_remove(directory, &error))
+            return command_fail(exit_code != EXIT_DONE ? exit_code : EXIT_FAILED, "%s",
+                                error->message);
+    }
     return exit_code;
 }
 

@@ -73,7 +73,8 @@ static int run_dns(const struct invocation *call)
         dns_server_close(server);
     }
     foreground_end();
-    return error == NULL ? EXIT_DONE : command_fail(EXIT_FAILED, "%s", error->message);
+    if (error != NULL) return command_fail(EXIT_FAILED, "%s", error->message);
+    return EXIT_DONE;
 }
 
 const struct command dns_command = {
@@ -173,10 +174,12 @@ static enum template_outcome render(struct writer *writer)
 static bool copy_owner_and_mode(const struct new_file *file, const struct stat *old, GError **error)
 {
     const char *part = new_file_part(file);
-    if (old != NULL && lchown(part, old->st_uid, old->st_gid) != 0 && errno != EPERM)
-        return fail_errno(error, "set the owner of", part);
-    return lchmod(part, old != NULL ? old->st_mode & 0777 : 0644) == 0 ||
-           fail_errno(error, "set the mode of", part);
+    if (old != NULL) {
+        int result = lchown(part, old->st_uid, old->st_gid);
+        if (result != 0 && errno != EPERM) return fail_errno(error, "set the owner of", part);
+    }
+    if (lchmod(part, old != NULL ? old->st_mode & 0777 : 0644) == 0) return true;
+    return fail_errno(error, "set the mode of", part);
 }
 
 static bool send_signal(const struct writer *writer, GError **error)
@@ -188,8 +191,8 @@ static bool send_signal(const struct writer *writer, GError **error)
     if (!g_ascii_string_to_signed(g_strstrip(text), 10, 1, G_MAXINT, &pid, NULL))
         return error_set(error, ERROR_INVALID, "'%s' does not contain a process id",
                          options.pid_file);
-    return kill((pid_t)pid, writer->signal) == 0 ||
-           fail_errno(error, "signal the process whose id is in", options.pid_file);
+    if (kill((pid_t)pid, writer->signal) == 0) return true;
+    return fail_errno(error, "signal the process whose id is in", options.pid_file);
 }
 
 static bool run_program(char **command, GError **error)
@@ -237,12 +240,17 @@ static bool write_if_changed(struct writer *writer, GError **error)
         return error_set(error, ERROR_INVALID, "'%s' is not a regular file", writer->path);
     g_autofree char *target = follow_links(writer->path);
     /* A file that was there before this process started may never have been checked. */
-    if (g_file_get_contents(target, &before, NULL, NULL) && strcmp(before, writer->text->str) == 0)
-        return !writer->must_notify || passes_check(writer, target, error);
+    if (g_file_get_contents(target, &before, NULL, NULL) &&
+        strcmp(before, writer->text->str) == 0) {
+        if (!writer->must_notify) return true;
+        return passes_check(writer, target, error);
+    }
     struct new_file *file = new_file_open(target, error);
-    if (file == NULL || !new_file_write(file, writer->text->str, writer->text->len, error) ||
-        !copy_owner_and_mode(file, exists ? &old : NULL, error) ||
-        !passes_check(writer, new_file_part(file), error)) {
+    if (file == NULL) return false;
+    bool is_ready = new_file_write(file, writer->text->str, writer->text->len, error);
+    if (is_ready) is_ready = copy_owner_and_mode(file, exists ? &old : NULL, error);
+    if (is_ready) is_ready = passes_check(writer, new_file_part(file), error);
+    if (!is_ready) {
         new_file_drop(file);
         return false;
     }
@@ -255,8 +263,12 @@ static bool write_if_changed(struct writer *writer, GError **error)
 /* The command comes first, so that its failure prevents the signal. */
 static bool notify_reader(struct writer *writer, GError **error)
 {
-    if (writer->command != NULL && !run_program(writer->command, error)) return false;
-    if (options.pid_file != NULL && !send_signal(writer, error)) return false;
+    if (writer->command != NULL) {
+        if (!run_program(writer->command, error)) return false;
+    }
+    if (options.pid_file != NULL) {
+        if (!send_signal(writer, error)) return false;
+    }
     writer->must_notify = false;
     return true;
 }
@@ -268,7 +280,9 @@ static int write_once(struct writer *writer)
     enum template_outcome outcome;
     while ((outcome = render(writer)) == TEMPLATE_WAITS) {
         int64_t left_ms = until_ms - monotonic_ms();
-        if (left_ms <= 0 || !foreground_await(&writer->updated, left_ms))
+        bool is_updated = false;
+        if (left_ms > 0) is_updated = foreground_await(&writer->updated, left_ms);
+        if (!is_updated)
             return command_fail(EXIT_NO_SERVER,
                                 "nothing was written: cannot get the template's names, groups and "
                                 "services from the servers");
@@ -351,8 +365,10 @@ static int read_arguments(const struct invocation *call, struct writer *writer)
                             "COMMAND, --check-command and --pid-file require the FILE argument");
     if (writer->path != NULL && is_same_file(writer->path, writer->template_path))
         return command_fail(EXIT_USAGE, "FILE and TEMPLATE must be different files");
-    if (options.check != NULL && !g_shell_parse_argv(options.check, NULL, &writer->check, &error))
-        return command_fail(EXIT_USAGE, "--check-command: %s", error->message);
+    if (options.check != NULL) {
+        if (!g_shell_parse_argv(options.check, NULL, &writer->check, &error))
+            return command_fail(EXIT_USAGE, "--check-command: %s", error->message);
+    }
     if (!read_template(writer, &error))
         return command_fail(EXIT_USAGE, "%s: %s", call->arguments[0], error->message);
     return EXIT_DONE;
@@ -376,7 +392,8 @@ static int run_template(const struct invocation *call)
     writer.source = view_source(view);
     writer.text = g_string_new(NULL);
     writer.notes = g_string_new(NULL);
-    exit_code = is_once ? write_once(&writer) : keep_writing(&writer, servers.loop);
+    if (is_once) exit_code = write_once(&writer);
+    else exit_code = keep_writing(&writer, servers.loop);
     g_string_free(writer.text, TRUE);
     g_string_free(writer.notes, TRUE);
     view_close(view);

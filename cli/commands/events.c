@@ -2,6 +2,7 @@
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/resource.h"
+#include "lib/model/json/json.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -19,7 +20,7 @@ static const struct cli_option events_options[] = {
     {"since", 0, OPTION_TEXT(&options.since, "TIME"), SINCE_HELP},
     {"after", 0, OPTION_TEXT(&options.after, "INDEX"), "Show only events after this index"},
     {"topic", 0, OPTION_TEXT(&options.topic, "TOPIC[,TOPIC]"),
-     "Filter by topic: child, service, node, cluster, supervisor, deployment, name, token or blob"},
+     "Filter by topic: child, service, node, cluster, supervisor, rollout, name, token or blob"},
     {"name", 0, OPTION_TEXT(&options.name, "NAME"),
      "Filter by the exact name of the event's subject"},
     {0},
@@ -34,13 +35,20 @@ struct events {
     bool has_id;     /* the next event completes its command */
     guint64 after;   /* the index of the last command printed */
     bool has_after;
+    bool has_skipped;               /* an event could not be decoded */
     const char *about, *since_time; /* the query parameters; each may be NULL */
 };
 
 static void read_event(struct events *events, const char *json)
 {
-    g_autoptr(cJSON) event = cJSON_Parse(json);
-    if (event == NULL) return;
+    g_autoptr(cJSON) tree = cJSON_Parse(json);
+    message_autofree Brood__Event *event = NULL;
+    if (tree != NULL) event = json_decode_response(&brood__event__descriptor, tree, NULL);
+    if (event == NULL) {
+        command_fail(EXIT_FAILED, "skipping an event that cannot be decoded");
+        events->has_skipped = true;
+        return;
+    }
     g_autofree char *text =
         global_options.output == OUTPUT_JSON ? output_document(json) : event_line(event);
     g_string_append_printf(events->output, "%s\n", text);
@@ -49,7 +57,7 @@ static void read_event(struct events *events, const char *json)
     g_string_truncate(events->output, 0);
     events->has_id = false;
     events->has_after = true;
-    events->after = MAX(events->after, (guint64)json_number(event, "index"));
+    events->after = MAX(events->after, event->index);
 }
 
 static void read_line(struct events *events, const char *line)
@@ -108,7 +116,10 @@ static int read_events(struct api *api, struct events *events)
         if (!resumes && ended && (events->output->len > 0 || events->line->len > 0))
             return command_fail(EXIT_NO_SERVER, "the list of events is incomplete: the response "
                                                 "was cut off, possibly by a proxy");
-        if (!resumes) return ended ? EXIT_DONE : api_fail(&response);
+        if (!resumes) {
+            if (!ended) return api_fail(&response);
+            return events->has_skipped ? EXIT_FAILED : EXIT_DONE;
+        }
         g_usleep(RESUME_PAUSE_MS * 1000);
     }
 }
@@ -122,7 +133,8 @@ static int run_events(const struct invocation *call)
         return command_fail(EXIT_USAGE, "--after: invalid index '%s'", options.after);
     /* The response also provides the server's time. */
     if (options.follow || options.since != NULL) api_learn_servers(call->api);
-    g_autofree char *since_time = options.since != NULL ? command_since_time(options.since) : NULL;
+    g_autofree char *since_time = NULL;
+    if (options.since != NULL) since_time = command_since_time(options.since);
     if (options.since != NULL && since_time == NULL) return EXIT_USAGE;
     events.since_time = since_time;
     events.about = call->arguments[0];

@@ -3,6 +3,7 @@
 #include "cli/resource.h"
 #include "cli/standard_streams.h"
 #include "lib/base/origin.h"
+#include "lib/client/call.h"
 #include "lib/client/endpoints.h"
 #include "lib/client/raw_connection.h"
 #include "lib/httpd/exec_stream.h"
@@ -156,7 +157,7 @@ static void on_responded(unsigned status, const char *body, void *data)
         g_autofree char *message = api_problem_message(&response, NULL);
         enum exit_code exit_code = EXIT_FAILED;
         if (status >= MHD_HTTP_BAD_REQUEST)
-            exit_code = exit_code_of_problem(json_string(response.json, "code"), status);
+            exit_code = exit_code_of_problem(call_problem_read(response.json).code, status);
         fail(session, exit_code, "cannot open the session", message);
         return;
     }

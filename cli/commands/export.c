@@ -16,7 +16,8 @@ static const struct cli_option export_options[] = {
 /* `name` is NULL for all workloads. */
 static int get_manifests(struct api *api, const char *name, cJSON *manifests)
 {
-    int exit_code = name != NULL ? resource_strip_kind(api, &name) : EXIT_DONE;
+    int exit_code = EXIT_DONE;
+    if (name != NULL) exit_code = resource_strip_kind(api, &name);
     if (exit_code != EXIT_DONE) return exit_code;
     const struct api_filter filters[] = {{"name", name}, {"supervisor", supervisor}, {0}};
     g_autofree char *path = api_list_path("/v1/export", filters);
@@ -44,7 +45,8 @@ static void print(cJSON *manifests)
 static int run_export(const struct invocation *call)
 {
     g_autoptr(cJSON) manifests = cJSON_CreateArray();
-    int exit_code = call->count == 0 ? get_manifests(call->api, NULL, manifests) : EXIT_DONE;
+    int exit_code = EXIT_DONE;
+    if (call->count == 0) exit_code = get_manifests(call->api, NULL, manifests);
     for (char **name = call->arguments; *name != NULL && exit_code == EXIT_DONE; name++)
         exit_code = get_manifests(call->api, *name, manifests);
     if (exit_code == EXIT_DONE) print(manifests);

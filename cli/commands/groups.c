@@ -3,11 +3,18 @@
 #include "cli/output/show.h"
 #include <stdio.h>
 
-static const struct column group_columns[] = {
-    {"NAME", "name", cell_text},
-    {"MEMBERS", "members", cell_number},
-    {"RUNNING", "running", cell_number},
-    {0},
+static void add_group_row(struct table *table, const void *item)
+{
+    const Brood__Group *group = item;
+    table_add(table, group->name);
+    cell_number(table, group->members);
+    cell_number(table, group->running);
+}
+
+static const struct columns group_columns = {
+    .type = &brood__group__descriptor,
+    .headings = {"NAME", "MEMBERS", "RUNNING"},
+    .add_row = add_group_row,
 };
 
 static void print_change(bool joins, const char *group, const char *name)
@@ -38,7 +45,7 @@ static int run_members(const struct invocation *call)
 {
     g_autofree char *path = api_path("/v1/groups/", call->arguments[0], "");
     return show_list(call->api,
-                     &(struct listing){.path = path, .columns = place_columns, .key = "members"});
+                     &(struct listing){.path = path, .columns = &place_columns, .key = "members"});
 }
 
 const struct command names_command = {
@@ -47,7 +54,7 @@ const struct command names_command = {
     .usage = "[OPTION...]",
     .description = "Lists the children and the registered names, with their addresses and ports.",
     .run = run_listing,
-    .data = &(const struct listing){.path = "/v1/names", .columns = place_columns},
+    .data = &(const struct listing){.path = "/v1/names", .columns = &place_columns},
 };
 
 const struct command groups_command = {
@@ -56,7 +63,7 @@ const struct command groups_command = {
     .usage = "[OPTION...]",
     .description = "Lists the groups and counts their members.",
     .run = run_listing,
-    .data = &(const struct listing){.path = "/v1/groups", .columns = group_columns},
+    .data = &(const struct listing){.path = "/v1/groups", .columns = &group_columns},
 };
 
 const struct command groups_show_command = {

@@ -1,205 +1,280 @@
-/* history: the revisions of a workload; diff: between two of them, or
+/* history: the releases of an application; diff: between two of them, or
  * between manifests and the cluster. */
 #include "cli/command.h"
 #include "cli/manifest/manifest_set.h"
 #include "cli/manifest/plan_text.h"
+#include "cli/output/release_text.h"
 #include "cli/output/show.h"
-#include "cli/resource.h"
+#include "cli/pages.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/manifest/readable.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
+#include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
-static const cJSON *newest(const struct api_response *response)
+/* Removes the kind from KIND/NAME, once the server has confirmed it. Returns the exit code. */
+static int strip_kind(struct api *api, const char **name)
 {
-    return cJSON_GetArrayItem(json_member(response->json, "items"), 0);
+    const char *slash = strchr(*name, '/');
+    if (slash == NULL) return EXIT_DONE;
+    g_auto(api_response) response = {0};
+    message_autofree Brood__Selection *meaning =
+        api_fetch(api, "/v1/resolve?about={}", *name, &brood__selection__descriptor, &response);
+    if (meaning == NULL) return api_fail(&response);
+    if (meaning->kind == BROOD__SELECTION__KIND__NODE ||
+        meaning->kind == BROOD__SELECTION__KIND__ROLLOUT)
+        return command_fail(EXIT_NOT_FOUND, "'%s' is not an application or workload", *name);
+    *name = slash + 1;
+    if (meaning->kind == BROOD__SELECTION__KIND__SUPERVISOR) return EXIT_DONE;
+
+    /* In the paths of applications, a supervisor hides a workload of the same name. */
+    message_autofree Brood__Selection *supervisor = api_fetch(
+        api, "/v1/resolve?about=supervisor/{}", *name, &brood__selection__descriptor, &response);
+    if (supervisor == NULL) return EXIT_DONE;
+    EACH_REPEATED (const Brood__Selection__Workload, workload, supervisor, workloads)
+        if (strcmp(workload->name, *name) == 0) return EXIT_DONE;
+    return command_fail(
+        EXIT_CONFLICT,
+        "another application is also called '%s'; specify the application of the workload", *name);
 }
 
-static int get_generations(struct api *api, struct resource *resource,
+static bool parse_release(const char *text, uint64_t *number)
+{
+    if (g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT64, number, NULL)) return true;
+    return command_reject(EXIT_USAGE, "invalid release number '%s'", text);
+}
+
+/* Reads the manifests of an application or workload as they were in a release. */
+static bool export_release(struct api *api, const char *name, uint64_t number,
                            struct api_response *response)
 {
-    int exit_code = resource_resolve(api, resource);
-    if (exit_code != EXIT_DONE) return exit_code;
-    return api_read(api, "/v1/services/{}/revisions", resource->name, response)
-               ? EXIT_DONE
-               : api_fail(response);
-}
-
-/* NULL after an error message. */
-static const cJSON *find_generation(const struct api_response *response,
-                                    const struct resource *resource, uint64_t number)
-{
-    for (const cJSON *item = newest(response); item != NULL; item = item->next)
-        if ((uint64_t)json_number(item, "revision") == number) return item;
-    command_fail(EXIT_NOT_FOUND,
-                 "revision %" G_GUINT64_FORMAT " of '%s' not found; run 'brood rollout history %s'",
-                 number, resource->name, resource->name);
-    return NULL;
-}
-
-static bool parse_generation(const char *text, uint64_t *number)
-{
-    if (g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, number, NULL)) return true;
-    return command_reject(EXIT_USAGE, "invalid revision number '%s'", text);
-}
-
-static cJSON *diff_of(const cJSON *from, const cJSON *to)
-{
-    return json_diff(json_member(from, "spec"), json_member(to, "spec"));
+    g_autofree char *pattern =
+        g_strdup_printf("/v1/export?release=%" G_GUINT64_FORMAT "&name={}", number);
+    return api_read(api, pattern, name, response);
 }
 
 /* ---------------------------------------------------------------- history */
 
-/* "command env/MODE": what differs from the generation before. */
-static void cell_changes(struct table *table, const cJSON *generation)
+static void cell_status(struct table *table, const Brood__ApplicationRelease *release)
 {
-    g_autoptr(cJSON) diff = generation->next == NULL ? NULL : diff_of(generation->next, generation);
+    table_add_format(table, "%s%s", release->status, release->current ? ",current" : "");
+}
+
+/* Such as "back to 2: web +worker -mailer". */
+static void cell_changes(struct table *table, const Brood__ApplicationRelease *release)
+{
     g_autoptr(GString) text = g_string_new(NULL);
-    if (json_number(generation, "returns_to") > 0)
-        g_string_printf(text, "back to %.0f:", json_number(generation, "returns_to"));
-    JSON_EACH (change, diff) {
-        g_string_append_printf(text, "%s%s", text->len > 0 ? " " : "",
-                               json_string(change, "field") + 1);
+    if (release->returns_to > 0)
+        g_string_printf(text, "%sback to %" PRIu64 ":", release->partial ? "partly " : "",
+                        release->returns_to);
+    EACH_REPEATED (const Brood__ReleaseChange, change, release, changes) {
+        if (text->len > 0) g_string_append_c(text, ' ');
+        if (g_strcmp0(change->action, "create") == 0) g_string_append_c(text, '+');
+        if (g_strcmp0(change->action, "delete") == 0) g_string_append_c(text, '-');
+        g_string_append(text, change->name);
     }
+    if (release->change_count > release->n_changes)
+        g_string_append_printf(text, " and %zu more", release->change_count - release->n_changes);
     table_add(table, text->str);
 }
 
-/* A deployment that is rolled back gives a child two generations. */
-static bool undoes_deployment(const cJSON *generation)
+static void add_release_row(struct table *table, const void *item)
 {
-    const char *id = json_string(generation, "deployment");
-    return id != NULL && json_number(generation, "returns_to") > 0 &&
-           json_is(generation->next, "deployment", id);
+    const Brood__ApplicationRelease *release = item;
+    cell_number(table, release->number);
+    cell_age(table, release->created_at);
+    cell_status(table, release);
+    cell_yes_no(table, release->worked);
+    table_add(table, release->rollout);
+    cell_author(table, release->by, release->caller);
+    cell_commit(table, release->git_sha);
+    cell_first_line(table, release->message);
+    cell_job_results(table, release->jobs, release->n_jobs);
+    cell_changes(table, release);
 }
 
-static void cell_deployment(struct table *table, const cJSON *generation)
-{
-    const char *id = json_string(generation, "deployment");
-    if (undoes_deployment(generation)) table_add_format(table, "%s undone", id);
-    else table_add(table, id);
-}
+static const struct columns release_columns = {
+    .type = &brood__application_release__descriptor,
+    .headings = {"RELEASE", "AGE", "STATUS", "WORKED", "ROLLOUT", "BY", "COMMIT", "MESSAGE", "JOBS",
+                 "CHANGES"},
+    .add_row = add_release_row,
+};
 
-/* Who caused the update of the service at the time `at`, for g_free. NULL if no request did, or the
- * event is no longer kept. */
-static char *find_updater(struct api *api, const char *service, const cJSON *at)
+static int print_history(struct api *api, const char *name)
 {
     g_auto(api_response) response = {0};
-    if (!api_read(api, "/v1/events?topic=service&follow=false&name={}", service, &response))
-        return NULL;
-    g_auto(GStrv) lines = g_strsplit(response.body, "\n", -1);
-    for (char **line = lines; *line != NULL; line++) {
-        g_autoptr(cJSON) event = cJSON_Parse(*line);
-        if (json_is(event, "type", "updated") && cJSON_Compare(json_member(event, "at"), at, true))
-            return g_strdup(json_string(event, "by"));
-    }
-    return NULL;
+    api_read(api, "/v1/applications/{}/releases", name, &response);
+    g_autoptr(GPtrArray) releases = page_decode(&response, &brood__application_release__descriptor);
+    if (releases == NULL) return api_fail(&response);
+    if (global_options.output == OUTPUT_JSON) show_json(response.json);
+    else if (global_options.output == OUTPUT_NAME)
+        EACH_POINTER (const Brood__ApplicationRelease, release, releases)
+            printf("%" PRIu64 "\n", release->number);
+    else show_rows(&release_columns, releases->pdata, releases->len);
+    return EXIT_DONE;
 }
 
-/* The author of a deployment is not the author of later additions to it, such as a new secret or
- * its rollback. A service gets its revision at once, but a child only when its step begins. */
-static void correct_author(struct api *api, const struct resource *resource, cJSON *generation)
+static int print_release(struct api *api, const char *name, uint64_t number)
 {
-    cJSON *origin = json_member(generation, "origin");
-    const cJSON *at = json_member(generation, "at");
-    bool is_service = resource->service != NULL;
-    if (is_service ? cJSON_Compare(at, json_member(origin, "created_at"), true)
-                   : !undoes_deployment(generation))
-        return;
-    g_autofree char *caller = is_service ? find_updater(api, resource->name, at) : NULL;
-    cJSON_DeleteItemFromObjectCaseSensitive(origin, "by");
-    json_put(origin, "caller", caller != NULL ? cJSON_CreateString(caller) : cJSON_CreateNull());
-}
-
-/* Adds to each generation its deployment as "origin", if that is still kept. */
-static void print_history(struct api *api, const struct resource *resource, cJSON *generations)
-{
-    const struct column columns[] = {
-        {"REVISION", "revision", cell_number},
-        {"AGE", "at", cell_age},
-        {"RAN WELL", "ran_well", cell_yes_no},
-        {"DEPLOYMENT", NULL, cell_deployment},
-        {"BY", "origin", cell_author},
-        {"COMMIT", "origin.git_sha", cell_commit},
-        {"MESSAGE", "origin.message", cell_first_line},
-        {"CHANGES", NULL, cell_changes},
-        {0},
-    };
-    JSON_EACH (generation, generations) {
-        const char *id = json_string(generation, "deployment");
-        g_autofree char *path = id == NULL ? NULL : api_path("/v1/deployments/", id, "");
-        g_auto(api_response) response = {0};
-        if (path == NULL || !api_get(api, path, &response) || response.json == NULL) continue;
-        json_put(generation, "origin", g_steal_pointer(&response.json));
-        correct_author(api, resource, generation);
-    }
-    show_table(columns_table(columns, generations));
-}
-
-static int run_history(const struct invocation *call)
-{
-    uint64_t number = 0;
-    if (call->count > 1 && !parse_generation(call->arguments[1], &number)) return EXIT_USAGE;
     g_auto(api_response) response = {0};
-    resource_autoclear struct resource resource = {.name = call->arguments[0]};
-    int exit_code = get_generations(call->api, &resource, &response);
-    if (exit_code != EXIT_DONE) return exit_code;
-    const cJSON *shown =
-        call->count > 1 ? find_generation(&response, &resource, number) : response.json;
-    if (shown == NULL) return EXIT_NOT_FOUND;
+    if (!export_release(api, name, number, &response)) return api_fail(&response);
     if (global_options.output == OUTPUT_JSON) {
-        show_json(shown);
-    } else if (call->count == 1) {
-        print_history(call->api, &resource, json_member(response.json, "items"));
-    } else {
-        const struct api_filter filters[] = {
-            {"name", resource.name}, {"revision", call->arguments[1]}, {0}};
-        g_autofree char *path = api_list_path("/v1/export", filters);
-        if (!api_get(call->api, path, &response)) return api_fail(&response);
-        cJSON *manifest = cJSON_GetArrayItem(json_member(response.json, "manifests"), 0);
+        show_json(response.json);
+        return EXIT_DONE;
+    }
+    JSON_EACH (manifest, json_member(response.json, "manifests")) {
         g_autofree char *text = readable_yaml(manifest);
         fputs(text, stdout);
     }
     return EXIT_DONE;
 }
 
+static int run_history(const struct invocation *call)
+{
+    const char *name = call->arguments[0];
+    uint64_t number = 0;
+    if (call->count > 1 && !parse_release(call->arguments[1], &number)) return EXIT_USAGE;
+    int exit_code = strip_kind(call->api, &name);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (number == 0) return print_history(call->api, name);
+    return print_release(call->api, name, number);
+}
+
 const struct command history_command = {
-    .name = "rollout history",
-    .summary = "List the revisions of a service or child",
-    .usage = "NAME [NUMBER]",
-    .description = "Lists the stored revisions of a service or child, newest first. With NUMBER,\n"
-                   "prints that revision as a manifest. To return to an earlier revision, use\n"
-                   "'brood rollback NAME --to NUMBER'.",
+    .name = "history",
+    .summary = "List the releases of an application",
+    .usage = "NAME [RELEASE]",
+    .description =
+        "Lists the releases of an application, newest first, with their commits and the\n"
+        "results of their jobs. NAME is the application or one of its workloads. With\n"
+        "RELEASE, prints the manifest that NAME had in that release. To return to a\n"
+        "release, run 'brood rollback NAME --to RELEASE'.",
     .arguments = {1, 2},
     .run = run_history,
 };
 
 /* ---------------------------------------------------------------- diff */
 
-static int diff_generations(struct api *api, const struct invocation *call, cJSON **report)
+/* Sets the two releases to compare, from the arguments or else the history. */
+static int choose_releases(struct api *api, const struct invocation *call, const char *name,
+                           uint64_t numbers[2])
 {
     g_auto(api_response) response = {0};
-    resource_autoclear struct resource resource = {.name = call->arguments[0]};
-    int exit_code = get_generations(api, &resource, &response);
-    if (exit_code != EXIT_DONE) return exit_code;
-    uint64_t current = (uint64_t)json_number(newest(&response), "revision");
-    uint64_t numbers[] = {MAX(current, 2) - 1, current};
-    const cJSON *ends[2];
-    for (int i = 0; i < 2; i++) {
-        if (call->count > i + 1 && !parse_generation(call->arguments[i + 1], &numbers[i]))
-            return EXIT_USAGE;
-        ends[i] = find_generation(&response, &resource, numbers[i]);
-        if (ends[i] == NULL) return EXIT_NOT_FOUND;
+    api_read(api, "/v1/applications/{}/releases", name, &response);
+    g_autoptr(GPtrArray) releases = page_decode(&response, &brood__application_release__descriptor);
+    if (releases == NULL) return api_fail(&response);
+    if (releases->len > 0) {
+        const Brood__ApplicationRelease *newest = releases->pdata[0];
+        const Brood__ApplicationRelease *previous = releases->len > 1 ? releases->pdata[1] : newest;
+        numbers[0] = previous->number;
+        numbers[1] = newest->number;
     }
-    cJSON *step = cJSON_CreateObject(), *diff = diff_of(ends[0], ends[1]);
-    cJSON_AddStringToObject(step, "name", resource.name);
-    cJSON_AddStringToObject(step, "action", diff->child != NULL ? "update" : "none");
-    cJSON_AddItemToObject(step, "diff", diff);
-    *report = cJSON_CreateObject();
-    cJSON_AddBoolToObject(*report, "changed", diff->child != NULL);
-    cJSON_AddItemToArray(cJSON_AddArrayToObject(*report, "plan"), step);
+    for (int i = 0; i < 2 && i + 1 < call->count; i++)
+        if (!parse_release(call->arguments[i + 1], &numbers[i])) return EXIT_USAGE;
+    return EXIT_DONE;
+}
+
+/* Removes the entries from the manifests of an export, and returns them as one array. */
+static cJSON *take_entries(cJSON *export)
+{
+    cJSON *entries = cJSON_CreateArray();
+    JSON_EACH (manifest, json_member(export, "manifests")) {
+        JSON_EACH (entry, json_member(manifest, "children"))
+            cJSON_AddItemToArray(entries, cJSON_Duplicate(entry, true));
+        cJSON_DeleteItemFromObjectCaseSensitive(manifest, "children");
+    }
+    return entries;
+}
+
+/* A plan, and the values that change in each supervisor, for which its message has no field. */
+struct differences {
+    apply_report report;
+    cJSON *supervisor_diffs; /* see plan_text */
+};
+
+static void differences_clear(struct differences *differences)
+{
+    apply_report_clear(&differences->report);
+    cJSON_Delete(differences->supervisor_diffs);
+}
+
+/* Compares two manifest objects, either of which may be NULL, and returns the action. Appends a
+ * step to the array `steps`, which then owns `*diff`. */
+static const char *compare(cJSON *steps, const char *name, const cJSON *from, const cJSON *to,
+                           cJSON **diff)
+{
+    *diff = from != NULL && to != NULL ? json_diff(from, to) : cJSON_CreateArray();
+    const char *action = (*diff)->child != NULL ? "update" : "none";
+    if (from == NULL) action = "create";
+    if (to == NULL) action = "delete";
+    cJSON *json = cJSON_CreateObject();
+    cJSON_AddStringToObject(json, "name", name);
+    cJSON_AddStringToObject(json, "action", action);
+    cJSON_AddItemToObject(json, "diff", *diff);
+    cJSON_AddItemToArray(steps, json);
+    return action;
+}
+
+static void add_entry_step(Brood__ApplyResponse *report, cJSON *steps, const cJSON *from,
+                           const cJSON *to)
+{
+    cJSON *diff = NULL;
+    Brood__PlanStep *step = message_new(&brood__plan_step__descriptor);
+    step->name = g_strdup(json_string_or_empty(to != NULL ? to : from, "name"));
+    step->action = g_strdup(compare(steps, step->name, from, to, &diff));
+    step->diff = json_value_new(cJSON_PrintUnformatted(diff));
+    MESSAGE_APPEND(report, plan, step);
+    if (strcmp(step->action, "none") != 0) report->changed = true;
+}
+
+/* Records the differences between two exports in the form of a plan. */
+static void compare_exports(cJSON *from, cJSON *to, struct differences *differences)
+{
+    Brood__ApplyResponse *report = message_new(&brood__apply_response__descriptor);
+    cJSON *json = cJSON_CreateObject();
+    differences->report = (apply_report){report, json};
+    cJSON *steps = cJSON_AddArrayToObject(json, "plan");
+    cJSON *supervisor_steps = cJSON_AddArrayToObject(json, "supervisors");
+    g_autoptr(cJSON) before = take_entries(from);
+    g_autoptr(cJSON) after = take_entries(to);
+    JSON_EACH (entry, after)
+        add_entry_step(report, steps, json_named(before, json_string(entry, "name")), entry);
+    JSON_EACH (entry, before)
+        if (json_named(after, json_string(entry, "name")) == NULL)
+            add_entry_step(report, steps, entry, NULL);
+
+    const cJSON *old_settings = cJSON_GetArrayItem(json_member(from, "manifests"), 0);
+    const cJSON *settings = cJSON_GetArrayItem(json_member(to, "manifests"), 0);
+    const char *supervisor = json_string(settings, "supervisor");
+    if (supervisor != NULL) {
+        cJSON *diff = NULL;
+        Brood__SupervisorStep *step = message_new(&brood__supervisor_step__descriptor);
+        step->name = g_strdup(supervisor);
+        step->action =
+            g_strdup(compare(supervisor_steps, supervisor, old_settings, settings, &diff));
+        MESSAGE_APPEND(report, supervisors, step);
+        json_put(differences->supervisor_diffs, supervisor, cJSON_Duplicate(diff, true));
+        if (strcmp(step->action, "none") != 0) report->changed = true;
+    }
+    cJSON_AddBoolToObject(json, "changed", report->changed);
+}
+
+static int diff_releases(struct api *api, const struct invocation *call,
+                         struct differences *differences)
+{
+    const char *name = call->arguments[0];
+    uint64_t numbers[2] = {0};
+    int exit_code = strip_kind(api, &name);
+    if (exit_code == EXIT_DONE) exit_code = choose_releases(api, call, name, numbers);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_auto(api_response) from = {0}, to = {0};
+    if (!export_release(api, name, numbers[0], &from)) return api_fail(&from);
+    if (!export_release(api, name, numbers[1], &to)) return api_fail(&to);
+    compare_exports(from.json, to.json, differences);
     return EXIT_DONE;
 }
 
@@ -228,52 +303,75 @@ static cJSON *diff_of_supervisor(struct api *api, const Brood__SupervisorSpec *s
     return json_diff(from, to);
 }
 
+/* Sets the diff of a step in the array `list` of the output for -o json. Takes ownership of it. */
+static void set_printed_diff(cJSON *json, const char *list, const char *name, cJSON *diff)
+{
+    cJSON *printed = json_named(json_member(json, list), name);
+    if (printed != NULL) json_put(printed, "diff", diff);
+    else cJSON_Delete(diff);
+}
+
+static void add_new_values(apply_report *report, const Brood__ChildSpec *spec)
+{
+    EACH_REPEATED (Brood__PlanStep, step, report->message, plan) {
+        if (g_strcmp0(step->name, spec->name) != 0 || g_strcmp0(step->action, "create") != 0)
+            continue;
+        cJSON *diff = diff_of_new(spec);
+        message_free(step->diff);
+        step->diff = json_value_new(cJSON_PrintUnformatted(diff));
+        set_printed_diff(report->json, "plan", spec->name, diff);
+    }
+}
+
 /* The servers' plan has values only for children that exist. A reviewer wants the others too. */
-static void add_values(struct api *api, const struct manifest_set *set, cJSON *report)
+static void add_values(struct api *api, const struct manifest_set *set,
+                       struct differences *differences)
 {
     g_autoptr(cJSON) body = manifest_set_body(set);
     struct manifest manifest;
     if (!manifest_from_json(body, &manifest, &(struct fault){0})) return;
     for (size_t i = 0; i < manifest.part_count; i++) {
         const Brood__SupervisorSpec *spec = manifest.parts[i]->supervisor_spec;
-        cJSON *step =
-            spec != NULL ? json_named(json_member(report, "supervisors"), spec->name) : NULL;
-        if (step != NULL && json_member(step, "diff") == NULL)
-            cJSON_AddItemToObject(step, "diff", diff_of_supervisor(api, spec));
+        if (spec == NULL || json_member(differences->supervisor_diffs, spec->name) != NULL)
+            continue;
+        cJSON *diff = diff_of_supervisor(api, spec);
+        if (diff == NULL) continue;
+        json_put(differences->supervisor_diffs, spec->name, cJSON_Duplicate(diff, true));
+        set_printed_diff(differences->report.json, "supervisors", spec->name, diff);
     }
-    for (size_t i = 0; i < manifest.count; i++) {
-        cJSON *step = json_named(json_member(report, "plan"), manifest.children[i]->name);
-        if (json_is(step, "action", "create"))
-            cJSON_ReplaceItemInObject(step, "diff", diff_of_new(manifest.children[i]));
-    }
+    for (size_t i = 0; i < manifest.count; i++)
+        add_new_values(&differences->report, manifest.children[i]);
     manifest_clear(&manifest);
 }
 
-static int find_differences(const struct invocation *call, cJSON **report)
+static int find_differences(const struct invocation *call, struct differences *differences)
 {
     int exit_code = EXIT_DONE;
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    if (call->count > 0) return diff_generations(api, call, report);
+    if (call->count > 0) return diff_releases(api, call, differences);
     manifest_set_autoclear struct manifest_set set = {0};
-    exit_code = manifest_set_read(&set, false);
-    if (exit_code == EXIT_DONE) exit_code = manifest_set_post(&set, api, true, NULL, report);
-    if (exit_code == EXIT_DONE) add_values(api, &set, *report);
+    exit_code = manifest_set_read(&set, SECRET_VALUES_AVAILABLE);
+    if (exit_code == EXIT_DONE)
+        exit_code = manifest_set_post(&set, api, true, NULL, &differences->report);
+    if (exit_code == EXIT_DONE) add_values(api, &set, differences);
     return exit_code;
 }
 
-static void print_differences(const cJSON *report)
+static void print_differences(const struct differences *differences)
 {
-    g_autofree char *warnings = plan_warnings(report);
+    const Brood__ApplyResponse *report = differences->report.message;
+    g_autofree char *warnings = plan_warnings(report->plan, report->n_plan);
     fputs(warnings, stderr);
     if (global_options.output == OUTPUT_JSON) {
-        show_json(report);
+        show_json(differences->report.json);
     } else if (global_options.output == OUTPUT_NAME) {
-        JSON_EACH (step, json_member(report, "plan"))
-            if (!json_is(step, "action", "none")) puts(json_string_or_empty(step, "name"));
+        EACH_REPEATED (const Brood__PlanStep, step, report, plan)
+            if (g_strcmp0(step->action, "none") != 0) puts(text_or(step->name, ""));
     } else {
         enum plan_style style = terminal_has_colours() ? PLAN_COLOURED : PLAN_PLAIN;
-        g_autofree char *text = plan_text(report, global_options.markdown ? PLAN_MARKDOWN : style);
+        g_autofree char *text = plan_text(report, differences->supervisor_diffs,
+                                          global_options.markdown ? PLAN_MARKDOWN : style);
         fputs(text, stdout);
     }
 }
@@ -281,20 +379,21 @@ static void print_differences(const cJSON *report)
 static int run_diff(const struct invocation *call)
 {
     if (manifest_set_is_given() == (call->count > 0)) return command_fail_usage(call);
-    g_autoptr(cJSON) report = NULL;
-    int exit_code = find_differences(call, &report);
+    __attribute__((cleanup(differences_clear))) struct differences differences = {
+        .supervisor_diffs = cJSON_CreateObject()};
+    int exit_code = find_differences(call, &differences);
     if (exit_code != EXIT_DONE) return MAX(exit_code, EXIT_USAGE);
-    print_differences(report);
-    return json_true(report, "changed") ? EXIT_FAILED : EXIT_DONE;
+    print_differences(&differences);
+    return differences.report.message->changed ? EXIT_FAILED : EXIT_DONE;
 }
 
 const struct command diff_command = {
     .name = "diff",
-    .summary = "Compare manifests with the cluster, or compare two revisions",
+    .summary = "Compare manifests with the cluster, or compare two releases",
     .usage = "NAME [FROM [TO]] | -f FILE|DIR [OPTION...]",
     .description = "With -f, shows what 'brood apply' would change, with old and new values.\n"
-                   "With NAME, compares two revisions of a service or child, by default the\n"
-                   "last two. -o markdown formats the result for a pull request.\n\n"
+                   "With NAME, compares two releases of an application or workload, by default\n"
+                   "the last two. -o markdown formats the result for a pull request.\n\n"
                    "As with diff(1), the exit code is 0 if nothing differs, 1 if something does,\n"
                    "and higher after an error.",
     .arguments = {0, 3},

@@ -69,13 +69,18 @@ static GString *read_file(const char *path, GError **error)
 {
     bool is_input = strcmp(path, "-") == 0;
     /* Without O_NONBLOCK, opening a FIFO waits for a writer. */
-    int file = is_input ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
-    ssize_t size = file < 0 || (!is_input && fcntl(file, F_SETFL, 0) != 0) ? -1 : 0;
+    int file = STDIN_FILENO;
+    if (!is_input) file = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+    ssize_t size = 0; /* negative after an error */
+    if (file < 0) size = -1;
+    else if (!is_input) size = fcntl(file, F_SETFL, 0);
     g_autoptr(GString) bytes = g_string_new(NULL);
     char part[16384];
-    while (size >= 0 && bytes->len <= IMPORT_FILE_BYTES &&
-           (size = read(file, part, sizeof part)) > 0)
+    while (size >= 0 && bytes->len <= IMPORT_FILE_BYTES) {
+        size = read(file, part, sizeof part);
+        if (size <= 0) break;
         g_string_append_len(bytes, part, size);
+    }
     if (size < 0) error_set(error, ERROR_FAILED, "%s", g_strerror(errno));
     if (file >= 0 && !is_input) close(file);
     return size < 0 ? NULL : g_steal_pointer(&bytes);
@@ -203,16 +208,19 @@ static bool may_run_here(const struct draft *child)
     return false;
 }
 
-/* Returns why a test run could do harm, or NULL. `response` holds the cluster's child of the same
- * name. */
-static const char *reason_not_to_try(const struct draft *child, const struct api_response *response)
+/* Whether the cluster has a child or service of this name that a test run could disturb. */
+static bool is_in_use(const struct resource *resource, const Brood__Child *existing)
+{
+    if (resource->service != NULL)
+        return resource->service->state != BROOD__SERVICE__STATE__STOPPED;
+    return existing != NULL && existing->state != BROOD__CHILD_STATE__STOPPED;
+}
+
+/* Returns why a test run could do harm, or NULL. */
+static const char *reason_not_to_try(const struct draft *child, bool name_is_in_use)
 {
     if (child->is_job) return "it is a job, and a test run would have side effects";
-    bool is_stopped = json_is(response->json, "state", "stopped") ||
-                      (json_is(response->json, "desired", "stopped") && /* a service */
-                       json_member(response->json, "state") == NULL);
-    if (response->status != 404 && !is_stopped)
-        return "a child with this name already exists in the cluster";
+    if (name_is_in_use) return "a child with this name already exists in the cluster";
     return may_run_here(child)
                ? "the program or its original supervisor is running on this machine; stop it first"
                : NULL;
@@ -261,15 +269,15 @@ static bool end(struct api *api, const char *name, enum goal goal, int64_t timeo
 {
     g_autofree char *path = api_path("/v1/children/", name, goal == GOAL_STOPPED ? "/stop" : "");
     struct api_request request = {.method = goal == GOAL_STOPPED ? "POST" : "DELETE", .path = path};
-    return api_send(api, &request, response) &&
-           outcome_is_reached(await_goal(api, name, goal, timeout_ms, response));
+    if (!api_send(api, &request, response)) return false;
+    return outcome_is_reached(await_goal(api, name, goal, timeout_ms, response));
 }
 
-static bool has_readiness_check(const cJSON *child)
+static bool has_readiness_check(const Brood__ChildSpec *spec)
 {
-    const cJSON *ready = json_member_at(child, "spec.ready");
-    if (cJSON_IsObject(json_member_at(child, "spec.health"))) return true;
-    return !json_is(ready, "type", "none") || json_number(ready, "stable_ms") > 0;
+    if (spec->health != NULL) return true;
+    if (spec->ready == NULL) return false;
+    return spec->ready->type != BROOD__READY__TYPE__NONE || spec->ready->stable_ms > 0;
 }
 
 static bool try_child(struct api *api, const struct draft *child)
@@ -278,12 +286,15 @@ static bool try_child(struct api *api, const struct draft *child)
     g_auto(api_response) response = {0};
     int64_t stop_ms = (int64_t)json_number(child->spec, "shutdown_ms") + STOP_MARGIN_MS;
     int64_t begun_ms = monotonic_ms();
-    bool ready = create(api, child, name, &response) && await_ready(api, name, &response);
+    bool ready = create(api, child, name, &response);
+    if (ready) ready = await_ready(api, name, &response);
+    message_autofree Brood__Child *started = NULL;
+    if (ready) started = api_decode(&response, &brood__child__descriptor);
     int64_t ready_ms = monotonic_ms();
     const char *wrong = NULL;
-    bool has_readiness = ready && has_readiness_check(response.json);
-    if (!ready) wrong = interrupted ? "interrupted" : response.error;
-    else if (!json_is(response.json, "state", "running"))
+    bool has_readiness = started != NULL && has_readiness_check(started->spec);
+    if (started == NULL) wrong = interrupted ? "interrupted" : response.error;
+    else if (started->state != BROOD__CHILD_STATE__RUNNING)
         wrong =
             "the process exited unexpectedly; it may be a job, or it may fork into the background";
     else if (!end(api, name, GOAL_STOPPED, stop_ms, &response) || response.error != NULL)
@@ -317,10 +328,14 @@ static int import_check(const struct import *import)
         resource_autoclear struct resource resource = {.name = child->name};
         int resolved = resource_resolve(api, &resource);
         if (resolved != EXIT_DONE) return resolved;
-        g_autofree char *path = resource_path(&resource, "");
         g_auto(api_response) response = {0};
-        if (!api_get(api, path, &response) && response.status != 404) return api_fail(&response);
-        const char *danger = reason_not_to_try(child, &response);
+        message_autofree Brood__Child *existing = NULL;
+        if (resource.service == NULL) {
+            existing = api_fetch(api, "/v1/children/{}", child->name, &brood__child__descriptor,
+                                 &response);
+            if (existing == NULL && response.status != 404) return api_fail(&response);
+        }
+        const char *danger = reason_not_to_try(child, is_in_use(&resource, existing));
         if (danger != NULL) fprintf(stderr, "not checked: %s: %s\n", child->name, danger);
         else if (!try_child(api, child)) exit_code = EXIT_FAILED;
     }
@@ -349,7 +364,9 @@ static char **running_units(GError **error)
 
 static bool read_running(struct import *import, char **named, GError **error)
 {
-    g_auto(GStrv) units = *named != NULL ? g_strdupv(named) : running_units(error);
+    g_auto(GStrv) units = NULL;
+    if (*named != NULL) units = g_strdupv(named);
+    else units = running_units(error);
     for (char **unit = units; unit != NULL && *unit != NULL; unit++) {
         const char *const show[] = {"systemctl", "show", "--all", "--", *unit, NULL};
         if (strpbrk(*unit, "*?[") != NULL)
@@ -382,16 +399,20 @@ static bool print_manifests(struct import *import)
 static int convert(struct import *import, char **arguments)
 {
     g_autoptr(GError) error = NULL;
-    if (options.running && !read_running(import, arguments, &error))
-        return command_fail(EXIT_FAILED, "%s", error->message);
+    if (options.running) {
+        if (!read_running(import, arguments, &error))
+            return command_fail(EXIT_FAILED, "%s", error->message);
+    }
     for (char **path = arguments; !options.running && *path != NULL; path++)
         import_path(import, *path);
     import_finish(import);
     if (import->error != NULL) return command_fail(EXIT_USAGE, "%s", import->error);
     fputs(import_losses_text(import), stderr);
-    if (options.report != NULL && !write_report(import))
-        return command_fail(EXIT_FAILED, "cannot write '%s': %s", options.report,
-                            g_strerror(errno));
+    if (options.report != NULL) {
+        if (!write_report(import))
+            return command_fail(EXIT_FAILED, "cannot write '%s': %s", options.report,
+                                g_strerror(errno));
+    }
     enum loss_kind worst = import_worst_loss(import);
     if (import->children->len == 0) return command_fail(EXIT_FAILED, "nothing was imported");
     if (options.strict && worst < LOSS_NOTE)

@@ -2,27 +2,36 @@
 #include "cli/command.h"
 #include "cli/context.h"
 #include "cli/options/config_file.h"
+#include "cli/options/settings_options.h"
 #include "cli/secret_input.h"
+#include "cli/setup/host_context.h"
+#include "cli/setup/host_probe.h"
+#include "cli/setup/host_restore.h"
+#include "cli/setup/host_retire.h"
 #include "cli/setup/host_start.h"
 #include "controlplane/authority.h"
-#include "controlplane/server/token_files.h"
 #include "lib/base/error.h"
-#include "lib/base/files/small_file.h"
 #include "lib/base/message.h"
-#include "lib/base/random.h"
 #include "lib/model/spec/spec.h"
 #include "lib/tls/managed.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 
-#define ADMIN_TOKEN_FILE "admin-token"
-
 static char *cluster_option;
+static struct restore_options restore_options;
 
 static const struct cli_option init_options[] = {
     {"cluster", 0, OPTION_TEXT(&cluster_option, "NAME"),
      "Name of the cluster and of its context (default: the node name)"},
+    {"restore", 0, OPTION_TEXT(&restore_options.snapshot, "FILE"),
+     "Rebuild a lost cluster from this snapshot"},
+    {"secrets-key", 0, OPTION_TEXT(&restore_options.secrets_key, "FILE"),
+     "With --restore: the backup of that cluster's secrets.key"},
+    {"replace", 0, OPTION_FLAG(&restore_options.replace),
+     "With --restore: confirm that the former machine with this name is dead"},
+    {"allow-missing-blobs", 0, OPTION_FLAG(&restore_options.allow_missing_blobs),
+     "With --restore: continue even if a pushed file that a spec uses is missing or damaged"},
     {0},
 };
 
@@ -31,10 +40,10 @@ struct init {
     char *name, *url;            /* of the cluster */
     char *former_url;            /* NULL unless the server's address changes */
     Brood__Authority *authority; /* NULL until it is read or created */
-    char *admin_token;           /* NULL: only its hash is left, or the cluster began elsewhere */
-    bool has_token_file;         /* with that token or its hash */
+    bool is_new;                 /* this command has created the CA */
     struct secret_keys *keys;
-    struct context context; /* the user's context of that name; zeroed if there is none */
+    struct host_restore *restore; /* NULL without --restore */
+    struct context context;       /* the user's context of that name; zeroed if there is none */
 };
 
 static bool read_cluster(struct init *init, GError **error)
@@ -42,14 +51,10 @@ static bool read_cluster(struct init *init, GError **error)
     const struct daemon *server = &init->host.server;
     AS_OWNER(server);
     g_autoptr(GError) problem = NULL;
-    g_autofree char *path = g_build_filename(server->tls_dir, ADMIN_TOKEN_FILE, NULL);
-    init->admin_token = small_file_read(path, NULL);
-    init->has_token_file = init->admin_token != NULL;
-    if (init->has_token_file && g_str_has_prefix(init->admin_token, ADMIN_TOKEN_HASH_PREFIX))
-        g_clear_pointer(&init->admin_token, g_free);
+    message_free(init->authority);
     init->authority = authority_read(server->tls_dir, &problem);
-    return init->authority != NULL || error_is(problem, ERROR_NOT_FOUND) ||
-           error_set(error, ERROR_FAILED, "%s", problem->message);
+    if (init->authority != NULL || error_is(problem, ERROR_NOT_FOUND)) return true;
+    return error_set(error, ERROR_FAILED, "%s", problem->message);
 }
 
 /* A new CA is only for a machine without a cluster, or for the only server of an open one. */
@@ -59,8 +64,8 @@ static bool check_unattached(const struct host *host, GError **error)
     if (has_others || host->agent.has_certificate || host->server.has_certificate)
         return error_set(error, ERROR_STALE,
                          "this machine already belongs to a cluster, as the node '%s'", host->name);
-    return host->self != NULL || !daemon_has(&host->server, "join") ||
-           error_set(error, ERROR_STALE,
+    if (host->self != NULL || !daemon_has(&host->server, "join")) return true;
+    return error_set(error, ERROR_STALE,
                      "'%s' sets join; remove that line to create a new cluster instead",
                      host->server.config);
 }
@@ -69,9 +74,8 @@ static bool choose_name(struct init *init, GError **error)
 {
     g_autoptr(GError) problem = NULL;
     g_autofree char *former = config_file_get(init->host.server.found, "cluster-name");
-    init->name = g_strdup(cluster_option != NULL ? cluster_option
-                          : former != NULL       ? former
-                                                 : init->host.name);
+    const char *name = cluster_option != NULL ? cluster_option : former;
+    init->name = g_strdup(name != NULL ? name : init->host.name);
     if (!name_is_valid(init->name))
         return error_set(
             error, ERROR_INVALID,
@@ -84,25 +88,39 @@ static bool choose_name(struct init *init, GError **error)
                          former);
     if (!context_load(init->name, &init->context, &problem) && !error_is(problem, ERROR_NOT_FOUND))
         return error_set(error, ERROR_FAILED, "%s", problem->message);
-    return init->authority != NULL || init->context.token == NULL ||
-           error_set(error, ERROR_STALE,
+    if (init->authority != NULL || init->context.token == NULL) return true;
+    return error_set(error, ERROR_STALE,
                      "the context '%s' belongs to another cluster; choose another name with "
                      "--cluster, or run 'brood context rm %s'",
                      init->name, init->name);
 }
 
+/* The server stores these in the state when it creates the cluster. */
+static bool set_initial_settings(struct init *init, GError **error)
+{
+    struct host *host = &init->host;
+    bool exists = host->self != NULL || init->restore != NULL;
+    for (const struct cli_option *option = settings_options; option->name != NULL; option++) {
+        const char *value = *(char **)option->value.target;
+        if (value == NULL) continue;
+        g_autofree char *former = config_file_get(host->server.found, option->name);
+        if (exists && g_strcmp0(former, value) != 0)
+            return error_set(error, ERROR_STALE,
+                             "--%s: the cluster exists already; run 'brood cluster set --%s'",
+                             option->name, option->name);
+        daemon_set(&host->server, option->name, value);
+    }
+    return true;
+}
+
 static bool configure(struct init *init, GError **error)
 {
     struct host *host = &init->host;
-    bool was_managed = daemon_has(&host->agent, "tls-dir");
+    bool was_managed = daemon_has(&host->agent, "tls-dir") && daemon_has(&host->agent, "servers");
+    if (!set_initial_settings(init, error)) return false;
     if (!host_configure(host, true, NULL, error)) return false;
     g_autofree char *address = server_api_address(host->server.wanted);
     g_autofree char *former = server_api_address(host->server.found);
-    if (host->self != NULL && host->self->n_known > 1 && g_strcmp0(host->self->http, address) != 0)
-        return error_set(error, ERROR_STALE,
-                         "the other servers know this one as %s; only the sole server of a "
-                         "cluster can change its address",
-                         host->self->http);
     init->url = g_strconcat("https://", address, NULL);
     if (former != NULL && strcmp(former, address) != 0)
         init->former_url = g_strconcat("https://", former, NULL);
@@ -113,9 +131,8 @@ static bool configure(struct init *init, GError **error)
             g_strdup_printf("%" G_GUINT64_FORMAT, host->self != NULL ? host->self->id : 1);
         daemon_set(&host->server, "id", id);
     }
-    if (init->authority != NULL && !init->has_token_file) return true;
-    g_autofree char *path = g_build_filename(host->server.tls_dir, ADMIN_TOKEN_FILE, NULL);
-    daemon_set(&host->server, "admin-token-file", path);
+    /* A cluster that was joined or restored has its name already. */
+    if (init->authority != NULL && host->cluster_id != NULL) return true;
     daemon_set(&host->server, "cluster-name", init->name);
     return true;
 }
@@ -123,8 +140,8 @@ static bool configure(struct init *init, GError **error)
 static bool check_readable(const struct daemon *server, const char *path, GError **error)
 {
     AS_OWNER(server);
-    return faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0 ||
-           error_set(error, ERROR_FAILED,
+    if (faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0) return true;
+    return error_set(error, ERROR_FAILED,
                      "the server (user %u) cannot read its secrets key '%s': %s", server->uid, path,
                      g_strerror(errno));
 }
@@ -138,7 +155,8 @@ static bool provide_secrets_key(const struct init *init, GError **error)
         g_file_test(host->secrets_key_file, G_FILE_TEST_EXISTS))
         return check_readable(&host->server, host->secrets_key_file, error);
     g_autofree char *text = secret_generate_key(error);
-    return text != NULL && host_store_secrets_key(host, text, error);
+    if (text == NULL) return false;
+    return host_store_secrets_key(host, text, error);
 }
 
 /* The CA is written last, because it marks the cluster as created. The server issues its own
@@ -148,12 +166,11 @@ static bool provide_authority(struct init *init, GError **error)
     const struct daemon *server = &init->host.server;
     if (!daemon_store(server, TLS_DIRECTORY_KEY, server->key, error)) return false;
     if (init->authority != NULL) return true;
-    if (init->admin_token == NULL && (init->admin_token = random_secret_new(error)) == NULL)
-        return false;
+    init->is_new = true;
+    init->authority = authority_new(NULL, init->keys, error);
+    if (init->authority == NULL) return false;
     AS_OWNER(server);
-    return daemon_store(server, ADMIN_TOKEN_FILE, init->admin_token, error) &&
-           (init->authority = authority_new(NULL, init->keys, error)) != NULL &&
-           authority_write(init->authority, server->tls_dir, error);
+    return authority_write(init->authority, server->tls_dir, error);
 }
 
 static bool certify_node(const struct init *init, GError **error)
@@ -166,54 +183,20 @@ static bool certify_node(const struct init *init, GError **error)
     g_autofree char *chain =
         authority_sign(init->authority, init->keys, &subject, public_key, error);
     AS_OWNER(agent);
-    return chain != NULL && daemon_store(agent, TLS_DIRECTORY_KEY, agent->key, error) &&
-           tls_directory_store(agent->tls_dir, init->authority->bundle, chain, error);
-}
-
-/* An existing context keeps its token, which the user may have replaced. */
-static bool provide_context(const struct init *init, GError **error)
-{
-    struct context context = init->context;
-    if (context.token == NULL) {
-        context = (struct context){
-            .name = init->name, .authority = init->authority->bundle, .token = init->admin_token};
-    } else if (g_strcmp0(context.servers, init->former_url) != 0) {
-        return true;
-    }
-    context.servers = init->url;
-    context.known_servers = NULL;
-    return context.token == NULL || context_store(&context, error);
-}
-
-/* The file holds the token itself only until the context does, so that an interrupted command can
- * be resumed. */
-static bool replace_token_by_hash(const struct init *init, GError **error)
-{
-    if (init->admin_token == NULL) return true;
-    char hash[TOKEN_HASH_SIZE];
-    struct fault fault;
-    if (!token_hash(init->admin_token, hash, &fault))
-        return error_set(error, ERROR_FAILED, "'%s/" ADMIN_TOKEN_FILE "': %s",
-                         init->host.server.tls_dir, fault.detail);
-    g_autofree char *text = g_strconcat(ADMIN_TOKEN_HASH_PREFIX, hash, NULL);
-    return daemon_store(&init->host.server, ADMIN_TOKEN_FILE, text, error);
+    if (chain == NULL) return false;
+    if (!daemon_store(agent, TLS_DIRECTORY_KEY, agent->key, error)) return false;
+    return tls_directory_store(agent->tls_dir, init->authority->bundle, chain, error);
 }
 
 static void print_next_steps(const struct init *init)
 {
-    if (init->former_url != NULL && init->host.self != NULL)
+    if (init->former_url != NULL && init->host.self != NULL && init->host.self->n_known <= 1)
         puts("The server's address has changed: run 'brood join' again on any other nodes.");
     g_autofree char *former_key = config_file_get(init->host.server.found, "secrets-key-file");
-    if (init->host.self != NULL && init->admin_token != NULL && former_key == NULL)
+    if (init->host.self != NULL && init->is_new && former_key == NULL)
         puts("Secrets that were set before now are stored unencrypted: change their values.");
     printf("\nThe dashboard is at %s/\n", init->url);
-    if (init->admin_token != NULL || init->context.token != NULL)
-        printf("The admin token is in your context '%s': brood context show --print token\n",
-               init->name);
-    else
-        printf("You are not logged in. For a new admin token, run:\n"
-               "    brood server recover-token --data-dir %s\n",
-               init->host.server.data_dir);
+    puts("To sign in, create a token: brood token create NAME --admin all");
     printf("\nTo add a node, create a join token here, and enter it on the new machine:\n"
            "    brood token join\n"
            "    brood join\n"
@@ -225,28 +208,83 @@ static void print_next_steps(const struct init *init)
            init->url, init->authority->fingerprint, init->host.secrets_key_file);
 }
 
+static bool check_restore_options(GError **error)
+{
+    const struct restore_options *given = &restore_options;
+    if ((given->snapshot == NULL) != (given->secrets_key == NULL))
+        return error_set(error, ERROR_INVALID, "--restore and --secrets-key must be used together");
+    if (given->snapshot == NULL && (given->replace || given->allow_missing_blobs))
+        return error_set(error, ERROR_INVALID,
+                         "--replace and --allow-missing-blobs require --restore");
+    if (given->snapshot != NULL && cluster_option != NULL)
+        return error_set(error, ERROR_INVALID, "--cluster: a restored cluster keeps its name");
+    return true;
+}
+
+static bool restore_cluster(struct init *init, GError **error)
+{
+    struct host *host = &init->host;
+    init->restore = host_restore_open(host, &restore_options, error);
+    if (init->restore == NULL) return false;
+    const char *name = host_restore_cluster_name(init->restore);
+    init->name = g_strdup(name != NULL ? name : host->name);
+    if (!configure(init, error)) return false;
+    daemon_set(&host->agent, "servers", init->url);
+    if (!host_restore_write(init->restore, error)) return false;
+    return read_cluster(init, error);
+}
+
+static bool prepare(struct init *init, GError **error)
+{
+    struct host *host = &init->host;
+    if (!check_restore_options(error)) return false;
+    if (!host_open(host, error)) return false;
+    if (!read_cluster(init, error)) return false;
+    if (restore_options.snapshot != NULL) {
+        if (!restore_cluster(init, error)) return false;
+    }
+    if (host_server_has_ended(host))
+        return error_set(error, ERROR_STALE,
+                         "this machine's server was removed, or predates a recovery; run 'brood "
+                         "join --server' to add it again, or 'brood leave'");
+    if (init->authority == NULL) {
+        if (!check_unattached(host, error)) return false;
+    }
+    if (init->restore != NULL) return true;
+    if (!choose_name(init, error)) return false;
+    if (!configure(init, error)) return false;
+    return provide_secrets_key(init, error);
+}
+
+/* After a restore, the node may have a valid certificate from a CA that the server does not know.
+ */
+static void check_node_authority(struct init *init)
+{
+    g_autofree char *trusted = daemon_read_bundle(&init->host.agent);
+    if (init->authority != NULL && g_strcmp0(trusted, init->authority->bundle) != 0)
+        init->host.agent.is_certified = false;
+}
+
 static int initialize(struct init *init)
 {
     g_autoptr(GError) error = NULL;
     struct host *host = &init->host;
-    if (!host_open(host, &error) || !read_cluster(init, &error) ||
-        (init->authority == NULL && !check_unattached(host, &error)) ||
-        !choose_name(init, &error) || !configure(init, &error) ||
-        !provide_secrets_key(init, &error))
-        return host_fail(error);
+    if (!prepare(init, &error)) return host_fail(error);
+    check_node_authority(init);
     if (!secret_read_keys(host->secrets_key_file, &init->keys)) return EXIT_FAILED;
     bool unchanged = init->authority != NULL && host->agent.is_certified &&
                      !daemon_is_changed(&host->server) && !daemon_is_changed(&host->agent);
-    if (!provide_authority(init, &error) || !certify_node(init, &error) ||
-        !provide_context(init, &error))
-        return host_fail(error);
-    if (!replace_token_by_hash(init, &error)) return host_fail(error);
+    if (!provide_authority(init, &error)) return host_fail(error);
+    if (!certify_node(init, &error)) return host_fail(error);
     if (!host_commit(host, &error)) return host_fail(error);
     printf("This machine is %s set up as a server and as the node '%s'.\n",
            unchanged ? "already" : "now", host->name);
+    if (!host_log_in(host, init->name, init->authority->bundle, &error)) return host_fail(error);
     int exit_code = host_start(host, true, init->authority->bundle);
-    if (exit_code == EXIT_DONE) print_next_steps(init);
-    return exit_code;
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (init->restore != NULL) host_restore_print_steps(init->restore);
+    else print_next_steps(init);
+    return EXIT_DONE;
 }
 
 static int run_init(const struct invocation *call)
@@ -254,6 +292,7 @@ static int run_init(const struct invocation *call)
     (void)call;
     struct init init = {0};
     int exit_code = initialize(&init);
+    host_restore_close(init.restore);
     host_close(&init.host);
     context_clear(&init.context);
     secret_keys_free(init.keys);
@@ -261,7 +300,6 @@ static int run_init(const struct invocation *call)
     g_free(init.name);
     g_free(init.url);
     g_free(init.former_url);
-    g_free(init.admin_token);
     return exit_code;
 }
 
@@ -274,11 +312,12 @@ const struct command init_command = {
         "Creates the certificate authority, the secrets key and an admin context, updates\n"
         "server.conf and agent.conf, and starts the services. Without systemd, or with\n"
         "--dir, it prints the commands that start them.\n\n"
-        "  brood init --cluster production\n\n"
+        "  brood init --cluster production\n"
+        "  brood init --restore brood.snapshot --secrets-key secrets.key\n\n"
         "The command is safe to repeat. It secures an existing single server without\n"
-        "losing its state. With another --address, it moves the only server of a cluster.\n\n"
+        "losing its state. With another --address, it moves this machine's server and node.\n\n"
         "To add machines, see 'brood join'.",
-    .options = {init_options, host_options},
+    .options = {init_options, settings_options, host_options},
     .api = API_NONE,
     .run = run_init,
 };

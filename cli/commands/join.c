@@ -1,12 +1,20 @@
 /* join: adds this machine to a cluster, in exchange for a join token. */
 #include "agent/store/agent_identity.h"
+#include "agent/store/store.h"
 #include "cli/command.h"
 #include "cli/context.h"
 #include "cli/options/config_file.h"
 #include "cli/secret_input.h"
+#include "cli/setup/host_context.h"
+#include "cli/setup/host_probe.h"
+#include "cli/setup/host_retire.h"
 #include "cli/setup/host_start.h"
+#include "cli/setup/host_wait.h"
 #include "cli/trust.h"
 #include "lib/base/message.h"
+#include "lib/client/call.h"
+#include "lib/client/client.h"
+#include "lib/client/endpoints.h"
 #include "lib/model/auth/join_token.h"
 #include "lib/model/json/json.h"
 #include "lib/tls/issue.h"
@@ -45,6 +53,20 @@ static int read_token(const struct invocation *call, struct join_token *token)
                                          "another with 'brood token join'");
 }
 
+/* Repeats the request while the cluster is unavailable or asks for that, until --timeout. */
+static bool send_patiently(struct api *api, const struct host *host,
+                           const struct api_request *request, struct api_response *response)
+{
+    api_limit(api, host_time_left_ms(host));
+    while (!api_send(api, request, response)) {
+        bool is_temporary = response->exit_code == EXIT_NO_SERVER || response->status > 500 ||
+                            call_problem_read(response->json).retryable;
+        if (!is_temporary) return false;
+        if (!host_await_retry(host, response->error)) return false;
+    }
+    return true;
+}
+
 /* Sends the request, and returns whether it was accepted. The servers refuse it if the machine has
  * data of another cluster. */
 static bool ask(struct api *api, const struct host *host, const char *path,
@@ -52,7 +74,8 @@ static bool ask(struct api *api, const struct host *host, const char *path,
 {
     g_autoptr(GError) error = NULL;
     g_autofree char *for_node = tls_request_new(host->agent.key, &error);
-    g_autofree char *for_server = error == NULL ? tls_request_new(host->server.key, &error) : NULL;
+    g_autofree char *for_server = NULL;
+    if (error == NULL) for_server = tls_request_new(host->server.key, &error);
     if (error != NULL) {
         api_response_clear(response);
         response->exit_code = EXIT_FAILED;
@@ -76,35 +99,56 @@ static bool ask(struct api *api, const struct host *host, const char *path,
     const char *const headers[] = {host->cluster_id != NULL ? cluster : NULL, NULL};
     const struct api_request request = {
         .method = "POST", .path = path, .body = body, .headers = headers};
-    return api_send(api, &request, response);
+    return send_patiently(api, host, &request, response);
 }
 
-/* False after the cluster's only server has moved. */
-static bool knows_a_server(const struct daemon *agent, const struct join_token *token)
+/* Appends the servers of a comma-separated list, which may be NULL, as URLs without duplicates. */
+static void add_servers(GString *urls, const char *list)
 {
-    g_autofree char *setting = config_file_get(agent->found, "servers");
-    g_auto(GStrv) words = g_strsplit_set(setting != NULL ? setting : "", ", /", -1);
-    for (char **server = token->servers; *server != NULL; server++)
-        if (g_strv_contains((const char *const *)words, *server)) return true;
-    return false;
+    g_auto(GStrv) servers = g_strsplit_set(list != NULL ? list : "", ", \n", -1);
+    for (char **server = servers; *server != NULL; server++) {
+        if (**server == '\0' || g_str_has_prefix(*server, "http://")) continue;
+        g_autofree char *url = endpoints_prefer_tls(*server);
+        g_auto(GStrv) present = g_strsplit(urls->str, ",", -1);
+        if (!g_strv_contains((const char *const *)present, url))
+            g_string_append_printf(urls, "%s%s", urls->len > 0 ? "," : "", url);
+    }
 }
 
-/* Whether the machine is set up as requested, and the cluster accepts the node's certificate. */
-static bool has_joined(const struct host *host, struct context cluster)
+/* Appends the servers that the agent has learned or was configured with. */
+static void add_known_servers(GString *urls, const struct daemon *agent)
 {
-    if (!host->agent.is_certified || daemon_is_changed(&host->agent) ||
-        (options.server && (!host->server.is_certified || daemon_is_changed(&host->server))))
-        return false;
+    g_autofree char *given = config_file_get(agent->found, "servers");
+    if (given == NULL || !agent->has_certificate) return;
+    AS_OWNER(agent);
+    g_autofree char *learned = store_read_servers(agent->data_dir, given);
+    add_servers(urls, learned);
+    add_servers(urls, given);
+}
+
+static bool is_set_up(const struct host *host)
+{
+    if (!host->agent.is_certified || daemon_is_changed(&host->agent)) return false;
     if (!g_file_test(host->agent_key_file, G_FILE_TEST_EXISTS)) return false;
-    int exit_code;
-    g_autofree char *chain = g_build_filename(host->agent.tls_dir, TLS_DIRECTORY_CERTIFICATE, NULL);
-    g_autofree char *key = g_build_filename(host->agent.tls_dir, TLS_DIRECTORY_KEY, NULL);
-    cluster.token = NULL;
-    cluster.certificate = chain;
-    cluster.key = key;
-    api_autoclose struct api *api = api_open_at(&cluster, &exit_code);
-    g_auto(api_response) response = {0};
-    return api != NULL && api_get(api, "/v1/tokens/self", &response);
+    return !options.server || (host->server.is_certified && !daemon_is_changed(&host->server));
+}
+
+/* Whether the agent's own addresses, CAs and certificate get it into this era of the cluster. */
+static bool agent_has_access(const struct host *host, const Brood__ServerEra *era)
+{
+    g_autoptr(GString) known = g_string_new(NULL);
+    add_known_servers(known, &host->agent);
+    g_auto(GStrv) servers = g_strsplit(known->str, ",", -1);
+    for (char **server = servers; *server != NULL; server++) {
+        g_auto(api_response) response = {0};
+        if (!daemon_probe(&host->agent, *server, "/v1/cluster/era", &response)) continue;
+        message_autofree Brood__ServerEra *found =
+            api_decode(&response, &brood__server_era__descriptor);
+        if (found == NULL || !message_equal(&found->base, &era->base)) continue;
+        api_response_clear(&response);
+        return daemon_probe(&host->agent, *server, "/v1/tokens/self", &response);
+    }
+    return false;
 }
 
 static bool store_server(struct host *host, const Brood__JoinResponse *joined, GError **error)
@@ -117,9 +161,11 @@ static bool store_server(struct host *host, const Brood__JoinResponse *joined, G
             g_string_append_printf(others, ",%s", joined->servers[i]);
     daemon_set(&host->server, "id", id);
     if (others->len > 0 && host->self == NULL) daemon_set(&host->server, "join", others->str + 1);
-    /* If this machine created the cluster, that file was in its previous data directory. */
-    if (host->self == NULL) daemon_set(&host->server, "admin-token-file", NULL);
-    if (!host_store_secrets_key(host, joined->server->secrets_key, error)) return false;
+    /* A member updates its key file in place, and its unit cannot write to a replaced file. */
+    bool has_keys = host->self != NULL && g_file_test(host->secrets_key_file, G_FILE_TEST_EXISTS);
+    if (!has_keys) {
+        if (!host_store_secrets_key(host, joined->server->secrets_key, error)) return false;
+    }
     AS_OWNER(&host->server);
     return tls_directory_store(host->server.tls_dir, joined->ca, joined->server->certificate,
                                error);
@@ -132,23 +178,17 @@ static bool store_node(struct host *host, const Brood__JoinResponse *joined, GEr
         g_string_append_printf(urls, "%shttps://%s", i > 0 ? "," : "", joined->servers[i]);
     daemon_set(&host->agent, "servers", urls->str);
     AS_OWNER(&host->agent);
-    return identity_save_cluster(host->agent.data_dir, joined->cluster_id, error) &&
-           tls_directory_store(host->agent.tls_dir, joined->ca, joined->certificate, error);
+    if (!identity_save_cluster(host->agent.data_dir, joined->cluster_id, error)) return false;
+    return tls_directory_store(host->agent.tls_dir, joined->ca, joined->certificate, error);
 }
 
 static int fail_refused(const struct host *host, const struct api_response *response)
 {
-    if (json_is(response->json, "code", "wrong_cluster"))
-        return command_fail(EXIT_CONFLICT,
-                            "this machine belongs to another cluster (id %s); to leave it, stop "
-                            "its services, and move the contents of '%s' and '%s' elsewhere",
-                            host->cluster_id, host->agent.data_dir, host->server.data_dir);
-    if (json_is(response->json, "field", "/server/id"))
-        return command_fail(EXIT_CONFLICT,
-                            "%s; to join as a new server once this one is removed, move the "
-                            "contents of '%s' elsewhere",
-                            response->error, host->server.data_dir);
-    return api_fail(response);
+    if (g_strcmp0(call_problem_read(response->json).code, "wrong_cluster") != 0)
+        return api_fail(response);
+    return command_fail(EXIT_CONFLICT,
+                        "this machine belongs to another cluster (id %s); run 'brood leave' first",
+                        host->cluster_id);
 }
 
 static int enroll(struct api *api, struct host *host)
@@ -156,49 +196,129 @@ static int enroll(struct api *api, struct host *host)
     g_autoptr(GError) error = NULL;
     g_auto(api_response) response = {0};
     /* The name will belong to this key, even if the response is lost. */
-    if (!daemon_store(&host->agent, TLS_DIRECTORY_KEY, host->agent.key, &error) ||
-        (options.server &&
-         !daemon_store(&host->server, TLS_DIRECTORY_KEY, host->server.key, &error)))
+    if (!daemon_store(&host->agent, TLS_DIRECTORY_KEY, host->agent.key, &error))
         return host_fail(error);
+    if (options.server) {
+        if (!daemon_store(&host->server, TLS_DIRECTORY_KEY, host->server.key, &error))
+            return host_fail(error);
+    }
     ask(api, host, "/v1/join", &response);
     message_autofree Brood__JoinResponse *joined =
         api_decode(&response, &brood__join_response__descriptor);
     if (joined == NULL) return fail_refused(host, &response);
     if (joined->n_servers == 0 || (joined->server != NULL) != options.server)
         return command_fail(EXIT_FAILED, "the server's response is incomplete");
-    if (!store_node(host, joined, &error) ||
-        (options.server && !store_server(host, joined, &error)) || !host_commit(host, &error))
+    bool is_stored = store_node(host, joined, &error);
+    if (is_stored && options.server) is_stored = store_server(host, joined, &error);
+    if (is_stored) is_stored = host_commit(host, &error);
+    if (!is_stored)
         return command_fail(EXIT_FAILED, "%s; run this command again to finish joining",
                             error->message);
     printf("This machine has joined the cluster '%s' as the node '%s'",
            joined->cluster_name != NULL ? joined->cluster_name : joined->cluster_id, host->name);
     if (options.server) printf(" and as server %" G_GUINT64_FORMAT, joined->server->id);
     puts(".");
+    if (!options.server) return EXIT_DONE;
+    const char *name = joined->cluster_name != NULL ? joined->cluster_name : host->name;
+    /* A home directory that is missing or read-only must not keep the services from starting. */
+    if (!host_log_in(host, name, joined->ca, &error))
+        fprintf(stderr, "warning: you are not logged in: %s\n", error->message);
     return EXIT_DONE;
 }
 
-/* Begins with a dry run, so that a refusal leaves no file behind. */
-static int join_cluster(struct host *host, const struct join_token *token,
-                        const struct context *cluster)
+static bool is_conflict_in(const struct api_response *response, const char *field)
 {
-    int exit_code = EXIT_DONE;
+    return response->status == 409 &&
+           g_strcmp0(call_problem_read(response->json).field, field) == 0;
+}
+
+/* Begins with dry runs, so that a refusal leaves no file behind. */
+static int join_era(struct api *api, struct host *host, const Brood__ServerEra *era)
+{
+    static const char dry_run[] = "/v1/join?dry_run";
     g_autoptr(GError) error = NULL;
     g_auto(api_response) response = {0};
-    api_autoclose struct api *api = api_open_at(cluster, &exit_code);
-    if (api == NULL) return exit_code;
-    bool accepted = ask(api, host, "/v1/join?dry_run", &response);
+    /* A server that cannot return is replaced with a new one. */
+    message_autofree Brood__ServerSelf *former = NULL;
+    if (options.server && (host_server_has_ended(host) || host_server_era_id(host) < era->era_id))
+        former = g_steal_pointer(&host->self);
+    bool accepted = ask(api, host, dry_run, &response);
     /* Configuration management repeats the command long after the token has expired. */
-    if ((accepted ? knows_a_server(&host->agent, token) : response.status == 401) &&
-        has_joined(host, *cluster)) {
+    bool may_be_member = (accepted || response.status == 401) && former == NULL && is_set_up(host);
+    if (may_be_member && agent_has_access(host, era)) {
         printf("This machine has already joined the cluster as the node '%s'.\n", host->name);
         return EXIT_DONE;
     }
-    if (response.status == 409 && json_is(response.json, "field", "/certificate_request")) {
+    if (is_conflict_in(&response, "/certificate_request")) {
         g_free(host->agent.key); /* it was revoked */
-        if ((host->agent.key = tls_key_generate(&error)) == NULL) return host_fail(error);
-        accepted = ask(api, host, "/v1/join?dry_run", &response);
+        host->agent.key = tls_key_generate(&error);
+        if (host->agent.key == NULL) return host_fail(error);
+        accepted = ask(api, host, dry_run, &response);
     }
-    return accepted ? enroll(api, host) : fail_refused(host, &response);
+    if (former == NULL && is_conflict_in(&response, "/server/id")) {
+        former = g_steal_pointer(&host->self); /* it was removed while it was off */
+        accepted = ask(api, host, dry_run, &response);
+    }
+    if (!accepted) return fail_refused(host, &response);
+    if (former != NULL) {
+        if (!host_retire_server(host, &error)) return host_fail(error);
+    }
+    return enroll(api, host);
+}
+
+static uint64_t latest_era_id(const struct host *host)
+{
+    uint64_t era_id = host_server_era_id(host);
+    AS_OWNER(&host->agent);
+    struct identity identity = {0};
+    g_autoptr(GError) error = NULL;
+    if (identity_read(&identity, host->agent.data_dir, &error))
+        era_id = MAX(era_id, identity.era_id);
+    identity_close(&identity);
+    return era_id;
+}
+
+static int join_cluster(struct host *host, const struct context *cluster)
+{
+    int exit_code = EXIT_DONE;
+    api_autoclose struct api *api = api_open_at(cluster, &exit_code);
+    if (api == NULL) return exit_code;
+    g_auto(api_response) response = {0};
+    const struct api_request request = {.method = "GET", .path = "/v1/cluster/era"};
+    client_set_token(api_client(api), NULL); /* it may have expired */
+    send_patiently(api, host, &request, &response);
+    message_autofree Brood__ServerEra *era = api_decode(&response, &brood__server_era__descriptor);
+    if (era == NULL) return api_fail(&response);
+    if (g_strcmp0(era->cluster_id, host->cluster_id) == 0 && era->era_id < latest_era_id(host))
+        return command_fail(EXIT_CONFLICT,
+                            "the join token leads to a server from before the cluster's latest "
+                            "recovery; create a token on a current server");
+    client_set_token(api_client(api), cluster->token);
+    client_set_era(api_client(api), era->era_id);
+    return join_era(api, host, era);
+}
+
+/* Waits for a server with the token's CA, and returns the URLs of all servers with that one first,
+ * for g_free. `bundle` is as the response of trust_fetch. NULL: it has an error. */
+static char *find_cluster(const struct host *host, const struct join_token *token,
+                          struct api_response *bundle)
+{
+    g_autoptr(GString) candidates = g_string_new(NULL);
+    for (char **server = token->servers; *server != NULL; server++)
+        add_servers(candidates, *server);
+    add_known_servers(candidates, &host->agent); /* the token's servers may all be gone */
+    do {
+        api_response_clear(bundle);
+        g_autofree char *found =
+            trust_fetch(candidates->str, token->fingerprint, host->deadline_ms, bundle);
+        if (found != NULL) {
+            GString *urls = g_string_new(found);
+            add_servers(urls, candidates->str);
+            return g_string_free(urls, FALSE);
+        }
+        if (bundle->exit_code != EXIT_NO_SERVER) return NULL;
+    } while (host_await_retry(host, bundle->error));
+    return NULL;
 }
 
 static int run_join(const struct invocation *call)
@@ -209,22 +329,21 @@ static int run_join(const struct invocation *call)
     int exit_code = read_token(call, &token);
     if (exit_code != EXIT_DONE) return exit_code;
     g_assert(token.servers != NULL);
-    if (!host_open(&host, &error) ||
-        !host_configure(&host, options.server, token.servers[0], &error))
-        return host_fail(error);
+    if (!host_open(&host, &error)) return host_fail(error);
+    if (!host_configure(&host, options.server, token.servers[0], &error)) return host_fail(error);
     if (host.agent.has_certificate && host.cluster_id == NULL)
         return command_fail(EXIT_CONFLICT,
                             "this machine belongs to another cluster, which 'brood init' has "
                             "created in '%s' and '%s'",
                             host.server.data_dir, host.agent.data_dir);
-    g_autofree char *servers = g_strjoinv(",", token.servers);
-    g_autofree char *urls = g_strconcat("https://", servers, NULL);
-    g_autofree char *bundle = trust_fetch(urls, token.fingerprint, &exit_code);
-    if (bundle == NULL) return exit_code;
+    g_auto(api_response) bundle = {0};
+    g_autofree char *urls = find_cluster(&host, &token, &bundle);
+    if (urls == NULL) return api_fail(&bundle);
     exit_code = join_cluster(
-        &host, &token,
-        &(struct context){.servers = urls, .authority = bundle, .token = token.secret});
-    return exit_code == EXIT_DONE ? host_start(&host, options.server, bundle) : exit_code;
+        &host, &(struct context){.servers = urls, .authority = bundle.body, .token = token.secret});
+    if (exit_code != EXIT_DONE) return exit_code;
+    host.is_admitted = true;
+    return host_start(&host, options.server, bundle.body);
 }
 
 const struct command join_command = {
@@ -237,9 +356,11 @@ const struct command join_command = {
         "configuration files, and starts the services. Without systemd, or with --dir, it\n"
         "prints the commands that start them.\n\n"
         "  brood token join | ssh root@m4 brood join\n\n"
-        "The command is safe to repeat, even after the token has expired. With a new\n"
-        "token, it readmits a node whose certificate has expired, and keeps its data.\n"
-        "With --server, it also adds a server to an existing node.",
+        "The command tries all servers until --timeout. It is safe to repeat, even after\n"
+        "the token has expired. With a new token, it readmits a node that the cluster\n"
+        "refuses or that cannot find the servers, and keeps its data and its children.\n"
+        "With --server, it also adds a server to an existing node, or replaces one that\n"
+        "was removed or predates a recovery.",
     .arguments = {0, UNLIMITED}, /* see read_token */
     .options = {join_options, host_options},
     .api = API_NONE,

@@ -2,10 +2,12 @@
 #include "cli/api.h"
 #include "cli/command.h"
 #include "cli/commands/workers.h"
+#include "cli/output/release_text.h"
 #include "cli/output/show.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
+#include "lib/model/advice.h"
 #include "lib/model/json/yaml.h"
 #include <stdio.h>
 #include <string.h>
@@ -50,29 +52,64 @@ static char *list_path(bool with_specs)
     return api_list_path("/v1/children", filters);
 }
 
-static void cell_since(struct table *table, const cJSON *child)
+static void cell_since(struct table *table, const Brood__Child *child)
 {
     g_autofree char *text = running_text(child, api_server_time_ms());
     table_add(table, text);
 }
 
-static void cell_child_state(struct table *table, const cJSON *child)
+/* The cells with which both forms of the table begin. */
+static void add_common_cells(struct table *table, const Brood__Child *child, const char *state)
 {
-    if (json_true(json_member(child, "schedule"), "paused"))
-        table_add_format(table, "%s,paused", json_string_or_empty(child, "state"));
-    else cell_state(table, json_member(child, "state"));
+    table_add(table, child->name);
+    if (child->schedule != NULL && child->schedule->paused)
+        table_add_format(table, "%s,paused", state);
+    else cell_state(table, state);
+    table_add(table, child->node);
+    cell_positive(table, child->pid);
+    cell_number(table, child->restarts);
+    cell_since(table, child);
 }
 
-static const struct column child_columns[] = {
-    {"NAME", "spec.name", cell_text},      {"STATE", NULL, cell_child_state},
-    {"NODE", "node", cell_text},           {"PID", "pid", cell_positive},
-    {"RESTARTS", "restarts", cell_number}, {"SINCE", NULL, cell_since},
-    {"REASON", "reason", cell_text},       {0},
+/* `usage` may be NULL. */
+static void add_usage_cells(struct table *table, const Brood__ChildUsage *usage)
+{
+    static const Brood__ChildUsage unknown = BROOD__CHILD_USAGE__INIT;
+    if (usage == NULL) usage = &unknown;
+    cell_cpu(table, usage->has_cpu_millis, usage->cpu_millis);
+    cell_bytes(table, usage->has_memory_bytes, usage->memory_bytes);
+}
+
+/* `release` may be NULL. */
+static void add_release_cells(struct table *table, const Brood__ReleaseLabel *release)
+{
+    cell_positive(table, release != NULL ? release->number : 0);
+    cell_commit(table, release != NULL ? release->git_sha : NULL);
+}
+
+static const char *state_of_child(const void *item)
+{
+    const Brood__Child *child = item;
+    return ENUM_TEXT(child, state);
+}
+
+static void add_child_row(struct table *table, const void *item)
+{
+    const Brood__Child *child = item;
+    add_common_cells(table, child, ENUM_TEXT(child, state));
+    table_add(table, child->reason);
+}
+
+static const struct columns child_columns = {
+    .type = &brood__child__descriptor,
+    .headings = {"NAME", "STATE", "NODE", "PID", "RESTARTS", "SINCE", "REASON"},
+    .add_row = add_child_row,
 };
 
-static bool is_job(const cJSON *child)
+static bool is_job(const void *item)
 {
-    return json_is(json_member(child, "spec"), "restart", "temporary");
+    const Brood__Child *child = item;
+    return child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
 }
 
 const struct command jobs_command = {
@@ -81,47 +118,63 @@ const struct command jobs_command = {
     .usage = "[OPTION...]",
     .description = "Lists the children that run to completion, once or on a schedule.",
     .run = run_listing,
-    .data = &(const struct listing){"/v1/children", child_columns, .problems_first = true,
+    .data = &(const struct listing){"/v1/children", &child_columns, .state_of = state_of_child,
                                     .filter = is_job, .has_specs = true},
 };
 
-static const struct column wide_columns[] = {
-    {"NAME", "spec.name", cell_text},
-    {"STATE", NULL, cell_child_state},
-    {"NODE", "node", cell_text},
-    {"PID", "pid", cell_positive},
-    {"RESTARTS", "restarts", cell_number},
-    {"SINCE", NULL, cell_since},
-    {"CPU", "usage.cpu_millis", cell_cpu},
-    {"MEMORY", "usage.memory_bytes", cell_bytes},
-    {"EPOCH", "epoch", cell_positive},
-    {"INCARNATION", "incarnation", cell_positive},
-    {"REVISION", "revision", cell_positive},
-    {"KEY", "key", cell_text},
-    {"ADDRESS", "address", cell_text},
-    {"PORTS", "ports", cell_pairs},
-    {"SUPERVISOR", "spec.supervisor", cell_text},
-    {"GROUPS", "spec.groups", cell_words},
-    {"META", "spec.meta", cell_pairs},
-    {"COMMAND", "spec.command", cell_words},
-    {"REASON", "reason", cell_text},
-    {0},
-};
+static const char *const wide_headings[] = {
+    "NAME",   "STATE",      "NODE",        "PID",     "RESTARTS", "SINCE",  "CPU",
+    "MEMORY", "EPOCH",      "INCARNATION", "RELEASE", "COMMIT",   "KEY",    "ADDRESS",
+    "PORTS",  "SUPERVISOR", "GROUPS",      "META",    "COMMAND",  "REASON", NULL};
 
-static const struct column replica_columns[] = {
-    {"REPLICA", "name", cell_text},        {"STATE", "state", cell_state},
-    {"REVISION", "revision", cell_number}, {"NODE", "node", cell_text},
-    {"RESTARTS", "restarts", cell_number}, {"SINCE", NULL, cell_since},
-    {"CPU", "usage.cpu_millis", cell_cpu}, {"MEMORY", "usage.memory_bytes", cell_bytes},
-    {"REASON", "reason", cell_text},       {0},
-};
+static void add_wide_cells(struct table *table, const Brood__Child *child,
+                           const Brood__ChildUsage *usage)
+{
+    const Brood__ChildSpec *spec = child->spec;
+    add_usage_cells(table, usage);
+    cell_positive(table, child->epoch);
+    cell_positive(table, child->incarnation);
+    add_release_cells(table, child->release);
+    table_add(table, child->key);
+    table_add(table, child->address);
+    cell_ports(table, child->ports, child->n_ports);
+    table_add(table, spec->supervisor);
+    cell_words(table, spec->groups, spec->n_groups);
+    cell_pairs(table, spec->meta, spec->n_meta);
+    cell_words(table, spec->command, spec->n_command);
+}
+
+static const char *const replica_headings[] = {"REPLICA", "STATE",    "RELEASE", "COMMIT",
+                                               "NODE",    "RESTARTS", "SINCE",   "CPU",
+                                               "MEMORY",  "REASON",   NULL};
+
+static void add_replica_row(struct table *table, const Brood__Child *child,
+                            const Brood__ChildUsage *usage)
+{
+    table_add(table, child->name);
+    cell_state(table, ENUM_TEXT(child, state));
+    add_release_cells(table, child->release);
+    table_add(table, child->node);
+    cell_number(table, child->restarts);
+    cell_since(table, child);
+    add_usage_cells(table, usage);
+    table_add(table, child->reason);
+    table_rank_row(table, state_rank(ENUM_TEXT(child, state)));
+}
+
+static const char *find_meta(const Brood__Child *child, const char *key)
+{
+    EACH_REPEATED (const Brood__StringEntry, entry, child, meta)
+        if (g_strcmp0(entry->key, key) == 0) return entry->value;
+    return NULL;
+}
 
 /* The servers keep `meta` packed and have no index of it, so this filter is the client's. */
-static bool has_wanted_meta(const cJSON *child)
+static bool has_wanted_meta(const Brood__Child *child)
 {
     for (char **wanted = options.meta; *wanted != NULL; wanted++) {
         g_auto(GStrv) pair = g_strsplit(*wanted, "=", 2);
-        const char *value = json_string(json_member(child, "meta"), pair[0]);
+        const char *value = find_meta(child, pair[0]);
         if (value == NULL || (pair[1] != NULL && strcmp(value, pair[1]) != 0)) return false;
     }
     return true;
@@ -130,22 +183,19 @@ static bool has_wanted_meta(const cJSON *child)
 /* One pass over the list. It keeps only the cells of the table, so that its memory does not depend
  * on the size of the children's JSON. */
 struct pass {
-    const struct column *columns;
     struct table *table;  /* NULL: the output is not a table */
     GString *text;        /* any other output that is not printed yet */
-    GChecksum *checksum;  /* of the pages, with --watch */
+    GChecksum *checksum;  /* of the children, with --watch */
     GHashTable *services; /* the names of those whose replicas are listed */
     struct usage_lookup usage;
     bool folds_workers; /* an on-demand service has one row in place of its workers */
-    size_t pages, children;
+    size_t children;
 };
 
 static void pass_init(struct pass *pass, struct api *api)
 {
     g_autofree char *path = list_path(false);
-    *pass = (struct pass){.columns =
-                              global_options.output == OUTPUT_WIDE ? wide_columns : child_columns,
-                          .text = g_string_new(NULL),
+    *pass = (struct pass){.text = g_string_new(NULL),
                           .checksum = g_checksum_new(G_CHECKSUM_SHA256),
                           .services = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL),
                           .usage = {.api = api,
@@ -153,7 +203,8 @@ static void pass_init(struct pass *pass, struct api *api)
                                               .service = options.service,
                                               .about = options.about}},
                           .folds_workers = strchr(path, '=') == NULL && options.meta == NULL};
-    if (output_is_for_people()) pass->table = columns_table(pass->columns, NULL);
+    if (global_options.output == OUTPUT_WIDE) pass->table = table_new(wide_headings);
+    if (global_options.output == OUTPUT_TABLE) pass->table = table_new(child_columns.headings);
 }
 
 static void pass_clear(struct pass *pass)
@@ -165,106 +216,115 @@ static void pass_clear(struct pass *pass)
     usage_lookup_finish(&pass->usage);
 }
 
-static void add_row(struct pass *pass, const cJSON *item)
+static void add_row(struct pass *pass, const Brood__Child *child, const char *state)
 {
-    columns_add_row(pass->table, pass->columns, item);
-    table_rank_row(pass->table, state_rank(json_string(item, "state")));
+    add_common_cells(pass->table, child, state);
+    if (global_options.output == OUTPUT_WIDE)
+        add_wide_cells(pass->table, child, usage_lookup_find(&pass->usage, child));
+    table_add(pass->table, child->reason);
+    table_rank_row(pass->table, state_rank(state));
 }
 
 /* Appends an item of the document {"items":[…],"next_cursor":null}, as JSON or YAML. */
-static void append_item(struct pass *pass, cJSON *child)
+static void append_item(struct pass *pass, cJSON *tree)
 {
     if (global_options.yaml) {
         g_autoptr(cJSON) list = cJSON_CreateObject();
-        cJSON_AddItemReferenceToArray(cJSON_AddArrayToObject(list, "items"), child);
+        cJSON_AddItemReferenceToArray(cJSON_AddArrayToObject(list, "items"), tree);
         g_autofree char *yaml = yaml_write(list);
         size_t repeated = pass->children == 0 ? 0 : strlen("---\nitems:\n");
         g_string_append(pass->text, yaml + repeated);
         return;
     }
-    g_autofree char *json = cJSON_PrintUnformatted(child);
+    g_autofree char *json = cJSON_PrintUnformatted(tree);
     g_string_append(pass->text, pass->children == 0 ? "{\"items\":[" : ",");
     g_string_append(pass->text, json);
 }
 
-static void add_child(struct pass *pass, cJSON *child)
+static void add_child(struct pass *pass, const Brood__Child *child, cJSON *tree)
 {
     if (global_options.output == OUTPUT_JSON) {
-        append_item(pass, child);
+        append_item(pass, tree);
     } else if (global_options.output == OUTPUT_NAME) {
-        g_string_append_printf(pass->text, "%s\n", name_of(child));
-    } else if (!pass->folds_workers || json_string(child, "key") == NULL) {
-        if (global_options.output == OUTPUT_WIDE) usage_lookup_add(&pass->usage, child);
-        if (replica_service(child) != NULL)
-            g_hash_table_add(pass->services, g_strdup(replica_service(child)));
-        add_row(pass, child);
+        g_string_append_printf(pass->text, "%s\n", child->name);
+    } else if (!pass->folds_workers || child->key == NULL) {
+        if (child->spec->service != NULL)
+            g_hash_table_add(pass->services, g_strdup(child->spec->service));
+        add_row(pass, child, ENUM_TEXT(child, state));
     }
     pass->children++;
 }
 
-static void add_page(cJSON *page, void *data)
+static void visit_child(void *item, cJSON *tree, void *data)
 {
     struct pass *pass = data;
-    pass->pages++;
+    message_autofree Brood__Child *child = item;
     if (options.watch) {
-        g_autofree char *json = cJSON_PrintUnformatted(page);
+        g_autofree char *json = cJSON_PrintUnformatted(tree);
         if (json != NULL) g_checksum_update(pass->checksum, (const guchar *)json, -1);
     }
-    JSON_EACH (child, json_member(page, "items"))
-        if (options.meta == NULL || has_wanted_meta(child)) add_child(pass, child);
+    if (options.meta == NULL || has_wanted_meta(child)) add_child(pass, child, tree);
     if (options.watch) return; /* it prints only a list that has changed */
     fputs(pass->text->str, stdout);
     g_string_truncate(pass->text, 0);
 }
 
-/* Warns of each listed service that is left on mixed revisions. The warning goes to stderr, so that
+/* Warns of each listed service that is left on mixed releases. The warning goes to stderr, so that
  * the table remains a table. */
-static void warn_of_mixed(const struct pass *pass, const cJSON *services)
+static void warn_of_mixed(const struct pass *pass, const GPtrArray *services)
 {
     fflush(stdout);
-    JSON_EACH (item, services) {
-        if (!json_true(item, "mixed") || !g_hash_table_contains(pass->services, name_of(item)))
-            continue;
-        g_autofree char *detail = service_mixed_detail(item), *advice = service_mixed_advice(item);
-        fprintf(stderr, "warning: service %s has %s; %s\n", name_of(item), detail, advice);
+    EACH_POINTER (const Brood__Service, item, services) {
+        if (!item->mixed || !g_hash_table_contains(pass->services, item->name)) continue;
+        g_autofree char *detail = advice_describe_mixed_service(item),
+                        *advice = advice_for_mixed_service(item);
+        fprintf(stderr, "warning: service %s has %s; %s\n", item->name, detail, advice);
     }
 }
 
-static void add_on_demand_rows(struct pass *pass, const cJSON *services)
+static void add_on_demand_rows(struct pass *pass, const GPtrArray *services)
 {
-    JSON_EACH (service, services) {
-        if (!json_true(service, "on_demand")) continue;
+    EACH_POINTER (const Brood__Service, service, services) {
+        if (!service->on_demand) continue;
         g_autofree char *summary =
-            g_strdup_printf("on demand: %.0f awake, %.0f asleep", json_number(service, "replicas"),
-                            json_number(service, "sleeping"));
-        cJSON_AddStringToObject(service, "reason", summary);
-        add_row(pass, service);
-        g_hash_table_add(pass->services, g_strdup(name_of(service)));
+            g_strdup_printf("on demand: %u awake, %u asleep", service->replicas, service->sleeping);
+        Brood__Child row = BROOD__CHILD__INIT;
+        row.name = service->name;
+        row.spec = service->spec;
+        row.release = service->release;
+        row.reason = summary;
+        add_row(pass, &row, ENUM_TEXT(service, state));
+        g_hash_table_add(pass->services, g_strdup(service->name));
     }
 }
 
-static bool is_mixed_or_on_demand(const cJSON *service)
+static void keep_mixed_or_on_demand(void *item, cJSON *json, void *services)
 {
-    return json_true(service, "mixed") || json_true(service, "on_demand");
+    (void)json;
+    Brood__Service *service = item;
+    if (service->mixed || service->on_demand) g_ptr_array_add(services, service);
+    else message_free(service);
 }
 
 static int print_table(struct api *api, struct pass *pass)
 {
     bool wide = global_options.output == OUTPUT_WIDE;
-    g_auto(api_response) services = {0};
+    g_autoptr(GPtrArray) services = g_ptr_array_new_with_free_func(message_free);
     if (pass->folds_workers || g_hash_table_size(pass->services) > 0) {
         const char *path = wide ? "/v1/services?specs" : "/v1/services";
-        if (!pages_get_under(api, path, "items", is_mixed_or_on_demand, &services))
-            return api_fail(&services);
+        const struct pages_query query = {.path = path, .type = &brood__service__descriptor};
+        g_auto(api_response) response = {0};
+        if (pages_each(api, &query, keep_mixed_or_on_demand, services, &response) == 0)
+            return api_fail(&response);
     }
-    if (pass->folds_workers) add_on_demand_rows(pass, pages_items(&services));
+    if (pass->folds_workers) add_on_demand_rows(pass, services);
     usage_lookup_finish(&pass->usage);
     table_sort(pass->table);
     g_autofree char *text =
         table_format(pass->table, terminal_has_colours(), wide ? 0 : terminal_width());
     if (options.watch && terminal_has_colours()) fputs("\033[H\033[2J\033[3J", stdout);
     fputs(text, stdout);
-    warn_of_mixed(pass, pages_items(&services));
+    warn_of_mixed(pass, services);
     if (options.watch && !terminal_has_colours()) putchar('\n');
     return EXIT_DONE;
 }
@@ -285,23 +345,24 @@ static int run_ps(const struct invocation *call)
     g_autofree char *path =
         list_path(global_options.output == OUTPUT_JSON || global_options.output == OUTPUT_WIDE);
     g_autofree char *shown = NULL;
-    uint64_t index = 0;
+    struct pages_query query = {
+        .path = path, .type = &brood__child__descriptor, .wait_ms = WATCH_QUERY_MS};
     for (;;) {
         __attribute__((cleanup(pass_clear))) struct pass pass;
         pass_init(&pass, call->api);
         g_auto(api_response) response = {0};
-        if (!pages_each(call->api, path, index, WATCH_QUERY_MS, add_page, &pass, &response))
-            return api_fail(&response);
+        size_t pages = pages_each(call->api, &query, visit_child, &pass, &response);
+        if (pages == 0) return api_fail(&response);
         const char *checksum = g_checksum_get_string(pass.checksum);
         int exit_code = EXIT_DONE;
         if (g_strcmp0(checksum, shown) != 0) exit_code = print_rest(call->api, &pass);
         fflush(stdout);
         if (!options.watch || exit_code != EXIT_DONE) return exit_code;
-        if (ferror(stdout)) return EXIT_FAILED;
+        if (ferror(stdout)) return command_fail(EXIT_FAILED, "cannot write to standard output");
         g_free(shown);
         shown = g_strdup(checksum);
-        index = pass.pages > 1 ? 0 : MAX(response.index, 1);
-        g_usleep((pass.pages > 1 ? WATCH_PAGES_MS : WATCH_PAUSE_MS) * 1000);
+        query.index = pages > 1 ? 0 : MAX(response.index, 1);
+        g_usleep((pages > 1 ? WATCH_PAGES_MS : WATCH_PAUSE_MS) * 1000);
     }
 }
 
@@ -317,33 +378,37 @@ const struct command ps_command = {
 };
 
 /* Prints the most recent events, oldest first. */
-static void show_events(const struct api_response *response)
+static void show_events(struct api *api, const char *name)
 {
-    const cJSON *items = pages_items(response);
-    int skip = cJSON_GetArraySize(items) - SHOWN_EVENTS;
-    if (cJSON_GetArraySize(items) > 0) puts("events");
-    JSON_EACH (event, items) {
-        if (skip-- > 0) continue;
-        g_autofree char *text = event_line(event);
+    g_auto(api_response) response = {0};
+    api_read(api, "/v1/children/{}/events", name, &response);
+    g_autoptr(GPtrArray) events = page_decode(&response, &brood__event__descriptor);
+    if (events == NULL || events->len == 0) return;
+    puts("events");
+    for (guint i = events->len - MIN(events->len, SHOWN_EVENTS); i < events->len; i++) {
+        g_autofree char *text = event_line(events->pdata[i]);
         printf("  %s\n", text);
     }
 }
 
 static int print_service(struct api *api, const struct resource *resource)
 {
-    if (json_true(resource->service, "on_demand")) {
+    if (resource->service->on_demand) {
         show_service(resource->service);
         return EXIT_DONE;
     }
-    g_autofree char *path = resource_replicas_path(resource);
-    g_auto(api_response) replicas = {0};
-    if (!pages_get(api, path, &replicas)) return api_fail(&replicas);
-    cJSON *items = json_member(replicas.json, "items");
-    usage_add_to_children(api, &(struct usage_query){.service = resource->name}, items);
+    g_auto(api_response) response = {0};
+    g_autoptr(GPtrArray) replicas = resource_get_replicas(api, resource, &response);
+    if (replicas == NULL) return api_fail(&response);
+    struct table *table = table_new(replica_headings);
+    struct usage_lookup usage = {.api = api, .query.service = resource->name};
+    EACH_POINTER (const Brood__Child, replica, replicas)
+        add_replica_row(table, replica, usage_lookup_find(&usage, replica));
+    usage_lookup_finish(&usage);
     show_service(resource->service);
     putchar('\n');
-    sort_problems_first(items);
-    show_table(columns_table(replica_columns, items));
+    table_sort(table);
+    show_table(table);
     return EXIT_DONE;
 }
 
@@ -353,12 +418,73 @@ static int show_with_children(const struct invocation *call, const struct listin
 {
     g_autofree char *pattern = g_strconcat(listing->path, "/{}", NULL);
     g_auto(api_response) response = {0};
-    if (!api_read(call->api, pattern, name, &response)) return api_fail(&response);
+    message_autofree void *item =
+        api_fetch(call->api, pattern, name, listing->columns->type, &response);
+    if (item == NULL) return api_fail(&response);
     if (!output_is_for_people()) return show_outcome(name, response.body, "");
-    g_autoptr(cJSON) one = cJSON_CreateArrayReference(response.json);
-    show_table(columns_table(listing->columns, one));
+    show_rows(listing->columns, &item, 1);
     putchar('\n');
     return run_ps(call);
+}
+
+/* The default supervisor is not an application, and neither is one that never had a workload. */
+static int show_supervisor(const struct invocation *call, const char *name)
+{
+    g_auto(api_response) application = {0}, supervisor = {0};
+    bool is_application = api_read(call->api, "/v1/applications/{}", name, &application);
+    if (!is_application && application.status != 404) return api_fail(&application);
+    if (is_application && global_options.output == OUTPUT_JSON) {
+        if (!api_read(call->api, "/v1/supervisors/{}", name, &supervisor))
+            return api_fail(&supervisor);
+        json_put(supervisor.json, "application", g_steal_pointer(&application.json));
+        show_json(supervisor.json);
+        return EXIT_DONE;
+    }
+    if (is_application && output_is_for_people()) {
+        message_autofree Brood__Application *decoded =
+            api_decode(&application, &brood__application__descriptor);
+        if (decoded == NULL) return api_fail(&application);
+        show_application(decoded);
+        putchar('\n');
+    }
+    return show_with_children(call, supervisors_command.data, name);
+}
+
+/* Shows the application of a workload, unless it consists of that workload alone. */
+static void show_application_of(struct api *api, const char *workload)
+{
+    g_auto(api_response) response = {0};
+    message_autofree Brood__Application *application =
+        api_fetch(api, "/v1/applications/{}", workload, &brood__application__descriptor, &response);
+    if (application == NULL || application->n_workloads < 2) return;
+    bool is_member = false;
+    EACH_REPEATED (const Brood__ApplicationWorkload, member, application, workloads)
+        if (strcmp(member->name, workload) == 0) is_member = true;
+    if (!is_member) return;
+    putchar('\n');
+    show_application(application);
+}
+
+/* Only a list of children reports their releases. */
+static void add_release(struct api *api, Brood__Child *child)
+{
+    g_auto(api_response) response = {0};
+    api_read(api, "/v1/children?limit=1&prefix={}", child->name, &response);
+    g_autoptr(GPtrArray) children = page_decode(&response, &brood__child__descriptor);
+    if (children == NULL || children->len == 0) return;
+    Brood__Child *listed = children->pdata[0];
+    if (strcmp(listed->name, child->name) != 0) return;
+    message_free(child->release);
+    child->release = g_steal_pointer(&listed->release);
+}
+
+static void print_child(struct api *api, Brood__Child *child)
+{
+    struct usage_lookup usage = {.api = api, .query.name = child->name};
+    add_release(api, child);
+    show_child(child, usage_lookup_find(&usage, child));
+    usage_lookup_finish(&usage);
+    show_events(api, child->name);
 }
 
 static const struct cli_option show_options[] = {
@@ -370,41 +496,35 @@ static const struct cli_option show_options[] = {
 static int run_show(const struct invocation *call)
 {
     if (options.key != NULL) return workers_show(call->api, call->arguments[0], options.key);
-    g_autoptr(cJSON) meaning = NULL;
+    message_autofree Brood__Selection *meaning = NULL;
     int exit_code = resource_identify(call->api, call->arguments[0], false, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (json_is(meaning, "kind", "rollout")) return deployments_command.run(call);
-    if (json_is(meaning, "kind", "node"))
-        return show_with_children(call, nodes_command.data, name_of(meaning));
-    if (json_is(meaning, "kind", "supervisor"))
-        return show_with_children(call, supervisors_command.data, name_of(meaning));
-    resource_autoclear struct resource resource = {.name = name_of(meaning)};
-    g_auto(api_response) response = {0}, events = {0};
+    if (meaning->kind == BROOD__SELECTION__KIND__ROLLOUT) return rollouts_command.run(call);
+    if (meaning->kind == BROOD__SELECTION__KIND__NODE)
+        return show_with_children(call, nodes_command.data, meaning->name);
+    if (meaning->kind == BROOD__SELECTION__KIND__SUPERVISOR)
+        return show_supervisor(call, meaning->name);
+    resource_autoclear struct resource resource = {.name = meaning->name};
+    g_auto(api_response) response = {0};
     exit_code = resource_get(call->api, &resource, &response);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (global_options.output == OUTPUT_JSON) {
-        show_json_text(response.body);
-    } else if (global_options.output == OUTPUT_NAME) {
-        printf("%s\n", name_of(response.json));
-    } else if (resource.service != NULL) {
-        exit_code = print_service(call->api, &resource);
-    } else {
-        g_autofree char *path = resource_path(&resource, "/events");
-        g_autoptr(cJSON) children = cJSON_CreateArray();
-        cJSON_AddItemToArray(children, g_steal_pointer(&response.json));
-        usage_add_to_children(call->api, &(struct usage_query){.name = resource.name}, children);
-        show_child(children->child);
-        if (api_get(call->api, path, &events)) show_events(&events);
-    }
+    if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
+    else if (global_options.output == OUTPUT_NAME) puts(resource.name);
+    else if (resource.service != NULL) exit_code = print_service(call->api, &resource);
+    else print_child(call->api, resource.child);
+    if (exit_code == EXIT_DONE && output_is_for_people())
+        show_application_of(call->api, resource.name);
     return exit_code;
 }
 
 const struct command show_command = {
     .name = "show",
-    .summary = "Show a service, child, rollout, supervisor or node",
+    .summary = "Show an application, service, child, rollout or node",
     .usage = "NAME [OPTION...]",
-    .description = "Shows a child's status, resource usage, spec and recent events. For any other\n"
-                   "name, shows its status and its children." ANY_NAME_HELP,
+    .description = "For an application, shows which releases and commits run, and whether jobs\n"
+                   "such as migrations have run. For a child, shows its status, resource usage,\n"
+                   "spec and recent events. For any other name, shows its status and its "
+                   "children." ANY_NAME_HELP,
     .arguments = {1, 1},
     .options = {show_options},
     .run = run_show,

@@ -17,10 +17,10 @@ static struct {
 
 static int fail_with(const GError *error)
 {
-    enum exit_code exit_code = error_is(error, ERROR_NOT_FOUND) ? EXIT_NOT_FOUND
-                               : error_is(error, ERROR_STALE)   ? EXIT_CONFLICT
-                               : error_is(error, ERROR_INVALID) ? EXIT_USAGE
-                                                                : EXIT_FAILED;
+    enum exit_code exit_code = EXIT_FAILED;
+    if (error_is(error, ERROR_NOT_FOUND)) exit_code = EXIT_NOT_FOUND;
+    if (error_is(error, ERROR_STALE)) exit_code = EXIT_CONFLICT;
+    if (error_is(error, ERROR_INVALID)) exit_code = EXIT_USAGE;
     return command_fail(exit_code, "%s", error->message);
 }
 
@@ -67,6 +67,7 @@ static int read_options(const char *address, struct context *context)
                                 "--fingerprint, --cacert and --cert require an address");
         int exit_code = load(global_options.context, context);
         g_clear_pointer(&context->token, g_free);
+        g_clear_pointer(&context->server_tls_dir, g_free);
         return exit_code;
     }
     g_autofree char *bracketed = g_strdup_printf("[%s]", address);
@@ -79,9 +80,10 @@ static int read_options(const char *address, struct context *context)
         context->certificate = g_canonicalize_filename(global_options.cert, NULL);
     if (global_options.key != NULL)
         context->key = g_canonicalize_filename(global_options.key, NULL);
-    if (global_options.cacert != NULL &&
-        !g_file_get_contents(global_options.cacert, &context->authority, NULL, &error))
-        return command_fail(EXIT_USAGE, "--cacert: %s", error->message);
+    if (global_options.cacert != NULL) {
+        if (!g_file_get_contents(global_options.cacert, &context->authority, NULL, &error))
+            return command_fail(EXIT_USAGE, "--cacert: %s", error->message);
+    }
     return EXIT_DONE;
 }
 
@@ -105,8 +107,12 @@ static int establish_trust(struct context *context)
         if (fgets(answer, sizeof answer, stdin) == NULL || strcmp(answer, "yes\n") != 0)
             return command_fail(EXIT_DENIED, "the CA was not accepted");
     }
-    context->authority = trust_fetch(context->servers, options.fingerprint, &exit_code);
-    return exit_code;
+    g_auto(api_response) bundle = {0};
+    g_autofree char *server =
+        trust_fetch(context->servers, options.fingerprint, INT64_MAX, &bundle);
+    if (server == NULL) return api_fail(&bundle);
+    context->authority = g_steal_pointer(&bundle.body);
+    return EXIT_DONE;
 }
 
 static bool read_token(char **secret)
@@ -181,16 +187,21 @@ const struct command login_command = {
 
 /* ---------------------------------------------------------------- context */
 
-/* Everything but the token, for cJSON_Delete. */
-static cJSON *describe(const struct context *context)
+static bool is_current(const struct context *context)
 {
     g_auto(cli_context) current = {0};
     context_load(NULL, &current, NULL);
+    return g_strcmp0(current.name, context->name) == 0;
+}
+
+/* Everything but the token, for cJSON_Delete. */
+static cJSON *describe(const struct context *context)
+{
     g_autofree char *fingerprint =
         context->authority != NULL ? tls_fingerprint(context->authority) : NULL;
     cJSON *item = cJSON_CreateObject();
     cJSON_AddStringToObject(item, "name", context->name);
-    cJSON_AddBoolToObject(item, "current", g_strcmp0(current.name, context->name) == 0);
+    cJSON_AddBoolToObject(item, "current", is_current(context));
     cJSON_AddStringToObject(item, "servers", context_servers(context));
     if (context->cluster_id != NULL)
         cJSON_AddStringToObject(item, "cluster_id", context->cluster_id);
@@ -201,23 +212,28 @@ static cJSON *describe(const struct context *context)
 static int run_context_list(const struct invocation *call)
 {
     (void)call;
-    static const struct column columns[] = {{"NAME", "name", cell_text},
-                                            {"CURRENT", "current", cell_yes_no},
-                                            {"SERVERS", "servers", cell_text},
-                                            {0}};
+    static const char *const headings[] = {"NAME", "CURRENT", "SERVERS", NULL};
     g_autoptr(GError) error = NULL;
     g_auto(GStrv) names = context_names(&error);
     if (names == NULL) return fail_with(error);
     g_autoptr(cJSON) list = cJSON_CreateObject();
     cJSON *items = cJSON_AddArrayToObject(list, "items");
+    struct table *table = table_new(headings);
     for (char **name = names; *name != NULL; name++) {
         g_auto(cli_context) context = {0};
-        if (!context_load(*name, &context, &error)) return fail_with(error);
+        if (!context_load(*name, &context, &error)) {
+            table_free(table);
+            return fail_with(error);
+        }
+        table_add(table, context.name);
+        cell_yes_no(table, is_current(&context));
+        table_add(table, context_servers(&context));
         cJSON_AddItemToArray(items, describe(&context));
         if (global_options.output == OUTPUT_NAME) puts(*name);
     }
     if (global_options.output == OUTPUT_JSON) show_json(list);
-    if (output_is_for_people()) show_table(columns_table(columns, items));
+    if (output_is_for_people()) show_table(table);
+    else table_free(table);
     warn_if_overridden();
     return EXIT_DONE;
 }
@@ -246,8 +262,8 @@ static int print_credential(const struct context *context)
     if (text == NULL)
         return command_fail(EXIT_NOT_FOUND, "the context '%s' has no %s", context->name,
                             options.print);
-    if (puts(g_strchomp(text)) >= 0 && fflush(stdout) == 0) return EXIT_DONE;
-    return command_fail(EXIT_FAILED, "cannot write to standard output");
+    puts(g_strchomp(text));
+    return EXIT_DONE;
 }
 
 static int run_context_show(const struct invocation *call)

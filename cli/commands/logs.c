@@ -4,7 +4,9 @@
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
-#include "cli/wait/log_follower.h"
+#include "cli/wait/log_tail.h"
+#include "lib/client/call.h"
+#include <inttypes.h>
 #include <stdio.h>
 
 #define ANY_EPOCH UINT64_MAX
@@ -42,7 +44,7 @@ static const struct cli_option logs_options[] = {
 static int report_failure(const struct api_response *response)
 {
     if (options.run == ANY_RUN || response->status != 404 ||
-        !json_is(response->json, "field", "/epoch"))
+        g_strcmp0(call_problem_read(response->json).field, "/epoch") != 0)
         return api_fail(response);
     fputs("brood: the run wrote no output, or the output is no longer stored on its node\n",
           stderr);
@@ -51,9 +53,10 @@ static int report_failure(const struct api_response *response)
 
 /* ---------------------------------------------------------------- following */
 
-static bool has_finished(const cJSON *child)
+static bool has_finished(const Brood__Child *child)
 {
-    return json_is(child, "state", "completed") || json_is(child, "state", "failed");
+    return child->state == BROOD__CHILD_STATE__COMPLETED ||
+           child->state == BROOD__CHILD_STATE__FAILED;
 }
 
 /* Returns whether the child has finished or was removed, and prints which. A clean end of the
@@ -62,9 +65,10 @@ static bool has_finished(const cJSON *child)
 static bool confirm_end(struct api *api, const char *name)
 {
     g_auto(api_response) response = {0};
-    api_read(api, "/v1/children/{}?stale", name, &response);
-    if (has_finished(response.json))
-        fprintf(stderr, "brood: '%s' has %s\n", name, json_string(response.json, "state"));
+    message_autofree Brood__Child *child =
+        api_fetch(api, "/v1/children/{}?stale", name, &brood__child__descriptor, &response);
+    if (child != NULL && has_finished(child))
+        fprintf(stderr, "brood: '%s' has %s\n", name, ENUM_TEXT(child, state));
     else if (response.status == 404) fprintf(stderr, "brood: '%s' was removed\n", name);
     else return false; /* the next request for the output reports an error that persists */
     return true;
@@ -74,9 +78,10 @@ static bool confirm_end(struct api *api, const char *name)
 static bool confirm_epoch_end(struct api *api, const char *name)
 {
     g_auto(api_response) response = {0};
-    if (!api_read(api, "/v1/children/{}?stale", name, &response)) return response.status == 404;
-    return (uint64_t)json_number(response.json, "epoch") != options.epoch ||
-           json_number(response.json, "pid") <= 0;
+    message_autofree Brood__Child *child =
+        api_fetch(api, "/v1/children/{}?stale", name, &brood__child__descriptor, &response);
+    if (child == NULL) return response.status == 404;
+    return child->epoch != options.epoch || child->pid <= 0;
 }
 
 /* The same for merged output. The next request for the output finds out whether it was removed. */
@@ -84,27 +89,34 @@ static bool confirm_merged_end(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children?stale&about=", name, "");
     g_auto(api_response) list = {0};
-    if (!pages_get(api, path, &list) || cJSON_GetArraySize(pages_items(&list)) == 0) return false;
-    JSON_EACH (replica, pages_items(&list))
+    g_autoptr(GPtrArray) replicas = pages_get(api, path, &brood__child__descriptor, &list);
+    if (replicas == NULL || replicas->len == 0) return false;
+    EACH_POINTER (const Brood__Child, replica, replicas)
         if (!has_finished(replica)) return false;
     fprintf(stderr, "brood: '%s' has ended: every replica has completed or failed\n", name);
     return true;
 }
 
+static bool confirm_stream_end(struct api *api, const char *name, bool merged)
+{
+    if (merged) return confirm_merged_end(api, name);
+    if (options.epoch != ANY_EPOCH) return confirm_epoch_end(api, name);
+    return confirm_end(api, name);
+}
+
 /* Follows until the resource has finished or is removed, and reconnects when a server fails. */
 static int follow(struct api *api, const char *name, bool merged, const char *path)
 {
-    log_follower_autoclear struct log_follower follower = {0};
+    log_tail_autoclear struct log_tail tail = {0};
     int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
     uint64_t index = 0;                 /* the highest index seen from any server */
     api_learn_servers(api);
     for (;;) {
-        bool resumes = log_follower_has_begun(&follower) || (merged && index > 0);
-        g_autofree char *query = log_follower_path(&follower, path);
-        struct api_request request = {
-            .method = "GET", .path = query, .headers = log_follower_headers};
+        bool resumes = log_tail_has_begun(&tail) || (merged && index > 0);
+        g_autofree char *query = log_tail_path(&tail, path);
+        struct api_request request = {.method = "GET", .path = query, .headers = log_tail_headers};
         g_auto(api_response) response = {0};
-        api_stream(api, &request, log_follower_feed, &follower, &response);
+        api_stream(api, &request, log_tail_feed, &tail, &response);
         /* A server that was just started may not know the child yet. */
         bool behind = resumes && response.status == 404 && response.index < index;
         bool ended = response.exit_code == EXIT_DONE;
@@ -117,12 +129,11 @@ static int follow(struct api *api, const char *name, bool merged, const char *pa
             if (options.epoch == ANY_EPOCH) fprintf(stderr, "brood: '%s' was removed\n", name);
             return EXIT_DONE;
         }
-        if (ended && (merged                       ? confirm_merged_end(api, name)
-                      : options.epoch == ANY_EPOCH ? confirm_end(api, name)
-                                                   : confirm_epoch_end(api, name)))
-            return EXIT_DONE;
+        if (ended) {
+            if (confirm_stream_end(api, name, merged)) return EXIT_DONE;
+        }
         if (response.overloaded || (!ended && !lost)) return report_failure(&response);
-        log_follower_begin_again(&follower);
+        log_tail_begin_again(&tail);
         g_usleep(LOG_RESUME_PAUSE_MS * 1000);
     }
 }
@@ -141,17 +152,18 @@ static int read_once(struct api *api, const char *path)
     struct api_request request = {.method = "GET", .path = path};
     g_auto(api_response) response = {0};
     api_stream(api, &request, on_log, NULL, &response);
-    return response.exit_code == EXIT_DONE ? EXIT_DONE : report_failure(&response);
+    if (response.exit_code != EXIT_DONE) return report_failure(&response);
+    return EXIT_DONE;
 }
 
 /* The newest event of a run whose node differs from that of the latest run, or NULL. */
-static const cJSON *find_earlier_run(const cJSON *events)
+static const Brood__Event *find_earlier_run(const GPtrArray *events)
 {
     const char *latest = NULL;
-    for (int i = cJSON_GetArraySize(events) - 1; i >= 0; i--) {
-        const cJSON *event = cJSON_GetArrayItem(events, i);
-        const char *node = json_string(event, "node");
-        if (node == NULL || json_number(event, "incarnation") == 0) continue; /* it did not run */
+    for (guint i = events->len; i > 0; i--) {
+        const Brood__Event *event = events->pdata[i - 1];
+        const char *node = event->node;
+        if (node == NULL || event->incarnation == 0) continue; /* it did not run */
         if (latest == NULL) latest = node;
         if (!g_str_equal(node, latest)) return event;
     }
@@ -162,33 +174,40 @@ static const cJSON *find_earlier_run(const cJSON *events)
 static void mention_earlier_run(struct api *api, const char *name)
 {
     g_auto(api_response) response = {0};
-    if (!api_read(api, "/v1/children/{}/events", name, &response)) return;
-    const cJSON *event = find_earlier_run(json_member(response.json, "items"));
+    api_read(api, "/v1/children/{}/events", name, &response);
+    g_autoptr(GPtrArray) events = page_decode(&response, &brood__event__descriptor);
+    if (events == NULL) return;
+    const Brood__Event *event = find_earlier_run(events);
     if (event == NULL) return;
-    fprintf(stderr, "brood: earlier output is on node %s; run 'brood logs %s --epoch %.0f'\n",
-            json_string(event, "node"), name, json_number(event, "epoch"));
+    fprintf(stderr,
+            "brood: earlier output is on node %s; run 'brood logs %s --epoch %" PRIu64 "'\n",
+            event->node, name, event->epoch);
 }
 
 /* Turns --run into --epoch. */
 static int find_run_epoch(struct api *api, const char *name)
 {
-    g_auto(api_response) run = {0};
+    g_auto(api_response) response = {0};
     g_autofree char *path =
         g_strdup_printf("/v1/children/{}/runs?run=%" G_GUINT64_FORMAT, options.run);
-    if (!api_read(api, path, name, &run)) return api_fail(&run);
-    options.epoch = (uint64_t)json_number(run.json, "epoch");
+    message_autofree Brood__Run *run =
+        api_fetch(api, path, name, &brood__run__descriptor, &response);
+    if (run == NULL) return api_fail(&response);
+    options.epoch = run->epoch;
     if (options.epoch != 0) return EXIT_DONE;
     return command_fail(EXIT_NOT_FOUND,
                         "run %" G_GUINT64_FORMAT " of '%s' has no output: its state is %s",
-                        options.run, name, json_string_or_empty(run.json, "state"));
+                        options.run, name, ENUM_TEXT(run, state));
 }
 
 /* `name` is a child's, unless the output is `merged`. */
 static int print_output(struct api *api, const char *name, bool merged, bool can_end)
 {
-    g_autofree char *since_time = options.since != NULL ? command_since_time(options.since) : NULL;
+    g_autofree char *since_time = NULL;
+    if (options.since != NULL) since_time = command_since_time(options.since);
     if (options.since != NULL && since_time == NULL) return EXIT_USAGE;
-    int exit_code = options.run != ANY_RUN ? find_run_epoch(api, name) : EXIT_DONE;
+    int exit_code = EXIT_DONE;
+    if (options.run != ANY_RUN) exit_code = find_run_epoch(api, name);
     if (exit_code != EXIT_DONE) return exit_code;
     g_autofree char *tail = g_strdup_printf("%" G_GUINT64_FORMAT, options.tail);
     g_autofree char *epoch = g_strdup_printf("%" G_GUINT64_FORMAT, options.epoch);
@@ -212,10 +231,12 @@ static int print_output(struct api *api, const char *name, bool merged, bool can
 
 static int print_worker_output(struct api *api, const char *service)
 {
-    g_auto(api_response) worker = {0};
-    int exit_code = workers_look_up(api, service, options.key, true, &worker);
+    g_auto(api_response) response = {0};
+    int exit_code = workers_look_up(api, service, options.key, true, &response);
     if (exit_code != EXIT_DONE) return exit_code;
-    return print_output(api, json_string_or_empty(worker.json, "name"), false, true);
+    message_autofree Brood__Worker *worker = api_decode(&response, &brood__worker__descriptor);
+    if (worker == NULL) return api_fail(&response);
+    return print_output(api, worker->name, false, true);
 }
 
 static int run_logs(const struct invocation *call)
@@ -231,22 +252,21 @@ static int run_logs(const struct invocation *call)
         options.tail = options.run != ANY_RUN || options.since != NULL ? LOG_TAIL_ALL : 100;
     if (options.key != NULL) return print_worker_output(call->api, call->arguments[0]);
     /* Output can be read while the cluster has no leader. */
-    g_autoptr(cJSON) meaning = NULL;
+    message_autofree Brood__Selection *meaning = NULL;
     const char *text = call->arguments[0];
     int exit_code = resource_identify(call->api, text, true, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
     bool of_one = options.epoch != ANY_EPOCH || options.run != ANY_RUN || options.node != NULL;
-    if (of_one && json_is(meaning, "kind", "service"))
+    if (of_one && meaning->kind == BROOD__SELECTION__KIND__SERVICE)
         return command_fail(EXIT_USAGE,
                             "--epoch, --run and --node require the name of one replica; run 'brood "
                             "ps %s' to list the replicas",
                             text);
-    if (of_one || json_is(meaning, "kind", "child"))
-        return print_output(call->api, name_of(meaning), false, true);
+    if (of_one || meaning->kind == BROOD__SELECTION__KIND__CHILD)
+        return print_output(call->api, meaning->name, false, true);
     /* If a service is removed, a resumed request must not find a supervisor of the same name. */
-    g_autofree char *exact =
-        g_strconcat(json_string_or_empty(meaning, "kind"), "/", name_of(meaning), NULL);
-    return print_output(call->api, exact, true, !json_is(meaning, "kind", "node"));
+    g_autofree char *exact = g_strconcat(ENUM_TEXT(meaning, kind), "/", meaning->name, NULL);
+    return print_output(call->api, exact, true, meaning->kind != BROOD__SELECTION__KIND__NODE);
 }
 
 const struct command logs_command = {

@@ -189,7 +189,7 @@ static int run_manual(const struct invocation *call)
         saved = save(call->arguments[0], name);
     }
     write_overview(); /* last, because make uses this page as its target */
-    saved = saved && save(call->arguments[0], "brood");
+    if (saved) saved = save(call->arguments[0], "brood");
     g_string_free(page, TRUE);
     return saved ? EXIT_DONE : EXIT_FAILED;
 }

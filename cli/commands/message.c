@@ -2,6 +2,7 @@
 #include "cli/command.h"
 #include "cli/commands/workers.h"
 #include "cli/output/show.h"
+#include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include <stdio.h>
 #include <string.h>
@@ -40,46 +41,88 @@ static char *read_message(const char *given)
     return NULL;
 }
 
-static void cell_status(struct table *table, const cJSON *reply)
+/* Each member's reply is a JSON value of its own, because it has one of two types. */
+static void *decode_reply(struct api_response *response, const ProtobufCMessageDescriptor *type,
+                          const Brood__JsonValue *value)
 {
-    bool good = json_is(reply, "status", "ok");
-    table_add_coloured(table, json_string(reply, "status"),
-                       state_colour(good ? "running" : "failed"));
+    g_autoptr(cJSON) json = cJSON_ParseWithLength((const char *)value->text.data, value->text.len);
+    return api_decode_part(response, type, json);
 }
 
-/* The body of a member's reply, or why there is none. */
-static void cell_body(struct table *table, const cJSON *reply)
+static bool add_reply_row(struct table *table, struct api_response *response,
+                          const Brood__JsonValue *value, size_t *failures)
 {
-    g_autofree char *body = cJSON_PrintUnformatted(json_member(reply, "body"));
-    table_add(table, json_is(reply, "status", "ok") ? body : json_string(reply, "detail"));
-}
-
-static const struct column member_columns[] = {
-    {"NAME", "name", cell_text},
-    {"STATUS", NULL, cell_status},
-    {"MS", "ms", cell_number},
-    {"REPLY", NULL, cell_body},
-    {0},
-};
-
-static void print_published(const struct api_response *response, const char *group)
-{
-    double count = json_number(response->json, "count");
-    printf("%s: sent to %.0f %s\n", group, count, count == 1 ? "member" : "members");
-    JSON_EACH (failure, json_member(response->json, "failed")) {
-        g_autofree char *detail = text_for_terminal(json_string(failure, "detail"));
-        fprintf(stderr, "brood: %s: %s\n", json_string(failure, "name"), detail);
+    message_autofree Brood__Reply *reply = decode_reply(response, &brood__reply__descriptor, value);
+    if (reply == NULL) return false;
+    bool has_succeeded = strcmp(reply->status, "ok") == 0;
+    table_add(table, reply->name);
+    table_add_coloured(table, reply->status, state_colour(has_succeeded ? "running" : "failed"));
+    cell_number(table, reply->ms);
+    if (!has_succeeded) {
+        *failures += 1;
+        message_autofree Brood__FailedReply *failure =
+            decode_reply(response, &brood__failed_reply__descriptor, value);
+        if (failure == NULL) return false;
+        table_add(table, failure->detail);
+    } else if (reply->body == NULL) {
+        table_add(table, "null");
+    } else {
+        table_add_format(table, "%.*s", (int)reply->body->text.len,
+                         (const char *)reply->body->text.data);
     }
+    return true;
 }
 
-static void print_response(const struct api_response *response, const char *name, bool is_call)
+static int print_replies(struct api_response *response, const char *group)
+{
+    static const char *const headings[] = {"NAME", "STATUS", "MS", "REPLY", NULL};
+    message_autofree Brood__Replies *all = api_decode(response, &brood__replies__descriptor);
+    if (all == NULL) return api_fail(response);
+    if (all->n_replies == 0)
+        return command_fail(EXIT_NOT_FOUND, "the group '%s' has no members to call", group);
+    size_t failures = 0;
+    struct table *table = table_new(headings);
+    EACH_REPEATED (const Brood__JsonValue, value, all, replies) {
+        if (!add_reply_row(table, response, value, &failures)) {
+            table_free(table);
+            return api_fail(response);
+        }
+    }
+    if (global_options.output == OUTPUT_JSON) table_free(table);
+    else show_table(table);
+    if (failures == 0) return EXIT_DONE;
+    return command_fail(EXIT_FAILED, "the call failed for %zu of %zu members", failures,
+                        all->n_replies);
+}
+
+static int print_published(struct api_response *response, const char *group)
+{
+    message_autofree Brood__GroupSendResponse *sent =
+        api_decode(response, &brood__group_send_response__descriptor);
+    if (sent == NULL) return api_fail(response);
+    if (global_options.output != OUTPUT_JSON)
+        printf("%s: sent to %u %s\n", group, sent->count, sent->count == 1 ? "member" : "members");
+    EACH_REPEATED (const Brood__JsonValue, value, sent, failed) {
+        message_autofree Brood__FailedReply *failure =
+            decode_reply(response, &brood__failed_reply__descriptor, value);
+        if (failure == NULL) return api_fail(response);
+        g_autofree char *detail = text_for_terminal(failure->detail);
+        fprintf(stderr, "brood: %s: %s\n", failure->name, detail);
+    }
+    return sent->n_failed == 0 ? EXIT_DONE : EXIT_FAILED;
+}
+
+static int print_response(struct api_response *response, const char *name, bool is_call)
 {
     bool raw = global_options.output == OUTPUT_JSON;
-    if (raw || (is_call && !options.group)) show_json_text(response->body);
-    else if (is_call)
-        show_table(columns_table(member_columns, json_member(response->json, "replies")));
-    else if (options.group) print_published(response, name);
+    if (options.group) {
+        if (raw) show_json_text(response->body);
+        if (is_call) return print_replies(response, name);
+        return print_published(response, name);
+    }
+    if (raw || is_call) show_json_text(response->body);
     else printf("%s: sent\n", name);
+    return EXIT_DONE;
 }
 
 /* An empty header would not be sent, and a newline would begin another one. */
@@ -124,8 +167,7 @@ static int run_delivery(const struct invocation *call)
                                   .overload_deadline_ms = monotonic_ms() + options.timeout_ms,
                                   .wait_ms = (uint64_t)options.timeout_ms};
     if (!api_send(call->api, &request, &response)) return api_fail(&response);
-    print_response(&response, call->arguments[0], is_call);
-    return EXIT_DONE;
+    return print_response(&response, call->arguments[0], is_call);
 }
 
 const struct command call_command = {

@@ -1,4 +1,4 @@
-/* register, unregister: names for external services. whereis: looks up any name. */
+/* name register and name rm: names for external programs. name show: looks up any name. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include <stdio.h>
@@ -45,17 +45,20 @@ static bool add_pairs(cJSON *body, const char *field, char **pairs, bool numbers
 static int send_and_print(struct api *api, const char *method, const char *name, const char *body,
                           const char *const *headers)
 {
-    int exit_code = EXIT_DONE;
     g_autofree char *path = api_path("/v1/names/", name, "");
     struct api_request request = {.method = method, .path = path, .body = body, .headers = headers};
     g_auto(api_response) response = {0};
-    if (!api_send(api, &request, &response)) exit_code = api_fail(&response);
-    else if (body == NULL && global_options.output == OUTPUT_JSON)
-        show_action(name, "delete", "removed");
-    else if (body == NULL || global_options.output == OUTPUT_NAME) printf("%s\n", name);
-    else if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
-    else show_place(response.json);
-    return exit_code;
+    if (!api_send(api, &request, &response)) return api_fail(&response);
+    if (body == NULL) {
+        if (global_options.output == OUTPUT_JSON) return show_action(name, "delete", "removed");
+        puts(name);
+        return EXIT_DONE;
+    }
+    if (!output_is_for_people()) return show_outcome(name, response.body, "");
+    message_autofree Brood__Name *place = api_decode(&response, &brood__name__descriptor);
+    if (place == NULL) return api_fail(&response);
+    show_place(place);
+    return EXIT_DONE;
 }
 
 static int run_register(const struct invocation *call)
@@ -64,9 +67,8 @@ static int run_register(const struct invocation *call)
     g_autoptr(cJSON) json = cJSON_CreateObject();
     cJSON_AddStringToObject(json, "address", call->arguments[1]);
     cJSON_AddNumberToObject(json, "ttl_ms", (double)options.ttl_ms);
-    if (!add_pairs(json, "ports", options.ports, true) ||
-        !add_pairs(json, "meta", options.meta, false))
-        return EXIT_USAGE;
+    if (!add_pairs(json, "ports", options.ports, true)) return EXIT_USAGE;
+    if (!add_pairs(json, "meta", options.meta, false)) return EXIT_USAGE;
     g_autofree char *body = cJSON_PrintUnformatted(json);
     return send_and_print(call->api, "PUT", call->arguments[0], body,
                           options.create ? create_only : NULL);
@@ -85,41 +87,43 @@ const struct command register_command = {
     .run = run_register,
 };
 
-static int run_unregister(const struct invocation *call)
+static int run_remove(const struct invocation *call)
 {
     return send_and_print(call->api, "DELETE", call->arguments[0], NULL, NULL);
 }
 
-const struct command unregister_command = {
+const struct command name_remove_command = {
     .name = "name rm",
     .summary = "Remove a registered name",
     .usage = "NAME",
     .description = "Removes a name created by 'brood name register'.",
     .arguments = {1, 1},
-    .run = run_unregister,
+    .run = run_remove,
 };
 
-static int run_whereis(const struct invocation *call)
+static int run_show(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
     if (!api_read(call->api, "/v1/names/{}", call->arguments[0], &response)) {
         if (response.status != 404) return api_fail(&response);
         g_autofree char *path = api_path("/v1/names/", call->arguments[0], "/members");
-        return show_list(
-            call->api, &(struct listing){.path = path, .columns = place_columns, .key = "members"});
+        return show_list(call->api, &(struct listing){
+                                        .path = path, .columns = &place_columns, .key = "members"});
     }
+    message_autofree Brood__Name *place = api_decode(&response, &brood__name__descriptor);
+    if (place == NULL) return api_fail(&response);
     if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
-    else if (output_is_for_people()) show_place(response.json);
-    else puts(json_string_or_empty(response.json, "node"));
+    else if (output_is_for_people()) show_place(place);
+    else puts(text_or(place->node, ""));
     return EXIT_DONE;
 }
 
-const struct command whereis_command = {
+const struct command name_show_command = {
     .name = "name show",
     .summary = "Look up the node, address and ports of a name",
     .usage = "NAME",
     .description = "Shows the node, address and ports of a name. For a service or group, lists\n"
                    "those of its members.",
     .arguments = {1, 1},
-    .run = run_whereis,
+    .run = run_show,
 };

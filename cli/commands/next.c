@@ -26,13 +26,8 @@ static const struct cli_option next_options[] = {
     {0},
 };
 
-static const struct column due_columns[] = {
-    {"LOCAL TIME", "local_time", cell_text},
-    {"UTC", "due_at", cell_text},
-    {0},
-};
-
-static void add_due_time(cJSON *items, GTimeZone *zone, uint64_t due_ms)
+/* Adds the time to the array and the table, and prints it for -o name. */
+static void add_due_time(cJSON *items, struct table *table, GTimeZone *zone, uint64_t due_ms)
 {
     g_autoptr(GDateTime) utc = g_date_time_new_from_unix_utc((int64_t)(due_ms / 1000));
     g_autoptr(GDateTime) local = utc == NULL ? NULL : g_date_time_to_timezone(utc, zone);
@@ -44,16 +39,9 @@ static void add_due_time(cJSON *items, GTimeZone *zone, uint64_t due_ms)
     cJSON_AddStringToObject(item, "due_at", due_at);
     cJSON_AddStringToObject(item, "local_time", local_time);
     cJSON_AddItemToArray(items, item);
-}
-
-static void print_due_times(const cJSON *list)
-{
-    const cJSON *items = json_member(list, "items");
-    if (global_options.output == OUTPUT_JSON) show_json(list);
-    else if (output_is_for_people()) show_table(columns_table(due_columns, items));
-    else
-        JSON_EACH (item, items)
-            puts(json_string(item, "due_at"));
+    table_add(table, local_time);
+    table_add(table, due_at);
+    if (global_options.output == OUTPUT_NAME) puts(due_at);
 }
 
 /* `expression` is NULL for a schedule that has the interval `every_ms`. */
@@ -78,13 +66,16 @@ static int show_due_times(const char *expression, uint64_t every_ms, const char 
     }
     g_autoptr(cJSON) list = cJSON_CreateObject();
     cJSON *items = cJSON_AddArrayToObject(list, "items");
+    struct table *table = table_new((const char *const[]){"LOCAL TIME", "UTC", NULL});
     for (int i = 0; i < options.count; i++) {
         due_ms = expression != NULL ? cron_next_ms(&cron, zone, due_ms)
                                     : interval_next_ms(every_ms, due_ms);
         if (due_ms == 0) break;
-        add_due_time(items, zone, due_ms);
+        add_due_time(items, table, zone, due_ms);
     }
-    print_due_times(list);
+    if (global_options.output == OUTPUT_JSON) show_json(list);
+    if (output_is_for_people()) show_table(table);
+    else table_free(table);
     return EXIT_DONE;
 }
 
@@ -100,19 +91,20 @@ static int show_due_times_of_job(const char *name)
     g_auto(api_response) response = {0};
     exit_code = resource_get(api, &resource, &response);
     if (exit_code != EXIT_DONE) return exit_code;
-    const cJSON *schedule = json_member_at(response.json, "spec.schedule");
-    const cJSON *status = json_member(response.json, "schedule");
-    const char *expression = json_string(schedule, "cron");
-    uint64_t every_ms = (uint64_t)json_number(schedule, "every_ms");
-    if (expression == NULL && every_ms == 0)
+    const Brood__Child *job = resource.child;
+    if (job == NULL || job->spec->schedule == NULL || job->schedule == NULL)
         return command_fail(EXIT_FAILED, "%s has no schedule", name);
-    if (json_string(status, "error") != NULL)
-        return command_fail(EXIT_FAILED, "%s is never due to run: %s", name,
-                            json_string(status, "error"));
-    if (json_true(status, "paused") || json_is(response.json, "desired", "stopped"))
+    const Brood__Schedule *schedule = job->spec->schedule;
+    const Brood__ScheduleStatus *status = job->schedule;
+    if (schedule->cron == NULL && schedule->every_ms <= 0)
+        return command_fail(EXIT_FAILED,
+                            "%s has a kind of schedule that this version does not support", name);
+    if (status->error != NULL)
+        return command_fail(EXIT_FAILED, "%s is never due to run: %s", name, status->error);
+    if (status->paused || g_strcmp0(job->desired, "stopped") == 0)
         fprintf(stderr, "%s is %s, and will not run at these times\n", name,
-                json_true(status, "paused") ? "paused" : "stopped");
-    return show_due_times(expression, every_ms, json_string(schedule, "time_zone"));
+                status->paused ? "paused" : "stopped");
+    return show_due_times(schedule->cron, schedule->every_ms, schedule->time_zone);
 }
 
 static int run_next(const struct invocation *call)
@@ -121,8 +113,8 @@ static int run_next(const struct invocation *call)
     if (options.count < 1 || options.count > COUNT_MAX)
         return command_fail(EXIT_USAGE, "--count must be between 1 and %d", COUNT_MAX);
     bool is_expression = strpbrk(subject, "@* \t") != NULL; /* no name has these */
-    return is_expression ? show_due_times(subject, 0, options.time_zone)
-                         : show_due_times_of_job(subject);
+    if (is_expression) return show_due_times(subject, 0, options.time_zone);
+    return show_due_times_of_job(subject);
 }
 
 const struct command next_command = {

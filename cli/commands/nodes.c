@@ -1,5 +1,6 @@
 /* node, cluster rebalance: list the nodes; change, remove or empty one; spread the children. */
 #include "cli/command.h"
+#include "cli/commands/machines.h"
 #include "cli/output/show.h"
 #include "cli/wait/wait.h"
 #include "lib/base/message.h"
@@ -18,35 +19,49 @@ static struct {
     int64_t deadline_ms; /* -1: not given */
 } options = {.deadline_ms = -1, .timeout_ms = -1, .weight = NO_WEIGHT};
 
-static void cell_lease(struct table *table, const cJSON *remaining_ms)
+static void cell_lease(struct table *table, const Brood__Node *node)
 {
-    if (cJSON_IsNumber(remaining_ms))
-        table_add_format(table, "%.1fs", remaining_ms->valuedouble / 1000);
+    if (node->has_lease_remaining_ms)
+        table_add_format(table, "%.1fs", (double)node->lease_remaining_ms / 1000);
     else table_add(table, NULL);
 }
 
 /* Committed memory and capacity. */
-static void cell_memory(struct table *table, const cJSON *node)
+static void cell_memory(struct table *table, const Brood__Node *node)
 {
-    uint64_t committed = (uint64_t)json_number(node, "memory_committed_bytes");
-    uint64_t capacity = (uint64_t)json_number(node, "memory_bytes");
+    uint64_t committed = node->memory_committed_bytes;
+    uint64_t capacity = node->memory_bytes;
     if (capacity == 0) table_add(table, NULL);
     else table_add_format(table, "%s/%s", size_text(committed).text, size_text(capacity).text);
 }
 
-static const struct column node_columns[] = {
-    {"NAME", "name", cell_text},
-    {"STATE", "state", cell_state},
-    {"ADDRESS", "address", cell_text},
-    {"CHILDREN", "children", cell_number},
-    {"LEASE", "lease_remaining_ms", cell_lease},
-    {"ELIGIBLE", "eligible", cell_yes_no},
-    {"MEMORY", NULL, cell_memory},
-    {"LABELS", "labels", cell_pairs},
-    {"CONTAINMENT", "containment", cell_text},
-    {"VERSION", "version", cell_text},
-    {"REASON", "reason", cell_text},
-    {0},
+static const char *state_of_node(const void *item)
+{
+    const Brood__Node *node = item;
+    return node->state;
+}
+
+static void add_node_row(struct table *table, const void *item)
+{
+    const Brood__Node *node = item;
+    table_add(table, node->name);
+    cell_state(table, node->state);
+    table_add(table, node->address);
+    cell_number(table, node->children);
+    cell_lease(table, node);
+    cell_yes_no(table, node->eligible);
+    cell_memory(table, node);
+    cell_pairs(table, node->labels, node->n_labels);
+    table_add(table, ENUM_TEXT(node, containment));
+    table_add(table, node->version);
+    table_add(table, node->reason);
+}
+
+static const struct columns node_columns = {
+    .type = &brood__node__descriptor,
+    .headings = {"NAME", "STATE", "ADDRESS", "CHILDREN", "LEASE", "ELIGIBLE", "MEMORY", "LABELS",
+                 "CONTAINMENT", "VERSION", "REASON"},
+    .add_row = add_node_row,
 };
 
 const struct command nodes_command = {
@@ -56,7 +71,7 @@ const struct command nodes_command = {
     .description = "Lists the nodes, problems first. MEMORY shows the sum of the children's\n"
                    "memory limits and the node's memory capacity.",
     .run = run_listing,
-    .data = &(const struct listing){"/v1/nodes", node_columns, .problems_first = true},
+    .data = &(const struct listing){"/v1/nodes", &node_columns, .state_of = state_of_node},
 };
 
 const struct command nodes_show_command = {
@@ -66,7 +81,7 @@ const struct command nodes_show_command = {
     .description = "Shows a node. -o yaml prints all its fields.",
     .arguments = {1, 1},
     .run = run_listing,
-    .data = &(const struct listing){.path = "/v1/nodes/{}", .columns = node_columns},
+    .data = &(const struct listing){.path = "/v1/nodes/{}", .columns = &node_columns},
 };
 
 /* ------------------------------------------------------------------ drain, rm */
@@ -84,52 +99,57 @@ static const struct cli_option drain_options[] = {
     {0},
 };
 
-static const struct column drain_columns[] = {
-    {"NAME", "name", cell_text},
-    {"ACTION", "action", cell_text},
-    {"WAITS FOR", "waits_for", cell_text},
-    {"REASON", "reason", cell_text},
-    {0},
-};
-
-static void print_data_left_behind(const struct api_response *response)
+static void add_step_row(struct table *table, const void *item)
 {
-    const char *text = json_string(response->json, "data_left_behind");
-    if (text != NULL) fprintf(stderr, "%s\n", text);
+    const Brood__DrainStep *step = item;
+    table_add(table, step->name);
+    table_add(table, ENUM_TEXT(step, action));
+    table_add(table, step->waits_for);
+    table_add(table, step->reason);
 }
+
+static const struct columns drain_columns = {
+    .type = &brood__drain_step__descriptor,
+    .headings = {"NAME", "ACTION", "WAITS FOR", "REASON"},
+    .add_row = add_step_row,
+};
 
 static int show_drain_plan(struct api *api, const char *node, const char *body)
 {
     g_auto(api_response) response = {0};
-    if (!api_call(api, "POST", "/v1/nodes/{}/drain?dry_run", node, body, &response))
-        return api_fail(&response);
-    print_data_left_behind(&response);
-    const cJSON *steps = json_member(response.json, "steps");
+    api_call(api, "POST", "/v1/nodes/{}/drain?dry_run", node, body, &response);
+    message_autofree Brood__DrainPlan *plan = api_decode(&response, &brood__drain_plan__descriptor);
+    if (plan == NULL) return api_fail(&response);
+    if (plan->data_left_behind != NULL) fprintf(stderr, "%s\n", plan->data_left_behind);
     if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
-    else if (global_options.output != OUTPUT_NAME) show_table(columns_table(drain_columns, steps));
+    else if (global_options.output != OUTPUT_NAME)
+        show_rows(&drain_columns, plan->steps, plan->n_steps);
     else
-        JSON_EACH (step, steps)
-            puts(json_string_or_empty(step, "name"));
-    if (!json_true(response.json, "blocked")) return EXIT_DONE;
+        EACH_REPEATED (const Brood__DrainStep, step, plan, steps)
+            puts(step->name);
+    if (!plan->blocked) return EXIT_DONE;
     fflush(stdout);
     return command_fail(
         EXIT_BLOCKED,
         "the drain would be blocked by children that wait for a peer or fit on no other node");
 }
 
-static void print_node(const char *name, const struct api_response *response)
+static void print_node(const char *name, struct api_response *response)
 {
-    show_outcome(name, response->body, json_string_or(response->json, "state", "accepted"));
+    message_autofree Brood__Node *node = api_decode(response, &brood__node__descriptor);
+    const char *state = node != NULL ? node->state : NULL;
+    show_outcome(name, response->body, text_or(state, "accepted"));
 }
 
 /* `response` holds the response to the drain request. With --no-wait, prints only the notes. */
 static int await_drain(struct api *api, const char *name, struct api_response *response)
 {
-    struct wait wait = {
-        .goal = GOAL_DRAINED,
-        .name = name,
-        .since = MIN(response->index, (uint64_t)json_number(response->json, "modify_index")),
-        .deadline_ms = wait_deadline(options.no_wait ? 0 : options.timeout_ms)};
+    message_autofree Brood__Node *node = api_decode(response, &brood__node__descriptor);
+    if (node == NULL) return api_fail(response);
+    struct wait wait = {.goal = GOAL_DRAINED,
+                        .name = name,
+                        .since = MIN(response->index, node->modify_index),
+                        .deadline_ms = wait_deadline(options.no_wait ? 0 : options.timeout_ms)};
     g_auto(api_response) failure = {0};
     api_learn_servers(api);
     message_autofree Brood__Verdict *verdict = wait_verdict(api, &wait, &failure);
@@ -137,7 +157,8 @@ static int await_drain(struct api *api, const char *name, struct api_response *r
     g_autofree char *path = api_path("/v1/nodes/", name, "");
     if (!options.no_wait) wait_refresh(api, path, response);
     print_node(name, response);
-    int exit_code = options.no_wait ? EXIT_DONE : wait_report(verdict);
+    int exit_code = EXIT_DONE;
+    if (!options.no_wait) exit_code = wait_report(verdict);
     if (exit_code == EXIT_BLOCKED || exit_code == EXIT_TIMED_OUT)
         fprintf(
             stderr,
@@ -188,7 +209,11 @@ static int run_nodes_remove(const struct invocation *call)
     g_auto(api_response) response = {0};
     if (!api_call(call->api, "DELETE", "/v1/nodes/{}", name, NULL, &response))
         return api_fail(&response);
-    print_data_left_behind(&response);
+    message_autofree Brood__NodeRemoval *removal =
+        api_decode(&response, &brood__node_removal__descriptor);
+    if (removal != NULL && removal->data_left_behind != NULL)
+        fprintf(stderr, "%s\n", removal->data_left_behind);
+    machine_print_remains(call->api, name);
     return show_action(name, "delete", "removed");
 }
 
@@ -198,7 +223,7 @@ const struct command nodes_remove_command = {
     .usage = "NODE",
     .description =
         "Removes a node that is lost or has left. If its agent starts again, it registers\n"
-        "as a new node.",
+        "as a new node. See also 'brood machine rm'.",
     .arguments = {1, 1},
     .run = run_nodes_remove,
 };
@@ -211,28 +236,37 @@ static const struct cli_option confirm_dead_options[] = {
     {0},
 };
 
-static int run_nodes_confirm_dead(const struct invocation *call)
+static int confirm_dead(struct api *api, const char *name)
 {
-    const char *name = call->arguments[0];
     Brood__ConfirmDeadRequest confirmation = BROOD__CONFIRM_DEAD_REQUEST__INIT;
     confirmation.by = (char *)g_get_user_name();
     confirmation.reason = options.reason;
     g_autofree char *body = json_encode_text(&confirmation.base, NULL);
     g_auto(api_response) response = {0};
-    if (!api_call(call->api, "POST", "/v1/nodes/{}/confirm-dead", name, body, &response))
+    if (!api_call(api, "POST", "/v1/nodes/{}/confirm-dead", name, body, &response))
         return api_fail(&response);
     /* A witness that a recovered state has no record of is confirmed without a body. */
     return show_outcome(name, response.json != NULL ? response.body : "{}", "confirmed dead");
 }
 
+static int run_nodes_confirm_dead(const struct invocation *call)
+{
+    int first_failure = EXIT_DONE;
+    for (int i = 0; i < call->count; i++) {
+        int exit_code = confirm_dead(call->api, call->arguments[i]);
+        if (first_failure == EXIT_DONE) first_failure = exit_code;
+    }
+    return first_failure;
+}
+
 const struct command nodes_confirm_dead_command = {
     .name = "node confirm-dead",
     .summary = "Confirm that nothing runs on an unreachable node",
-    .usage = "NODE [OPTION...]",
+    .usage = "NODE... [OPTION...]",
     .description = "Declares that no child is running on an unreachable or lost node, so that\n"
                    "its children start elsewhere at once. Check first that the machine is off:\n"
                    "if you are wrong, a child may run on two nodes at the same time.",
-    .arguments = {1, 1},
+    .arguments = {1, UNLIMITED},
     .options = {confirm_dead_options},
     .run = run_nodes_confirm_dead,
 };
@@ -358,15 +392,15 @@ const struct command cordon_command = {
 static int run_uncordon(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
-    if (!api_call(call->api, "POST", "/v1/nodes/{}/uncordon", call->arguments[0], NULL, &response))
-        return api_fail(&response);
+    api_call(call->api, "POST", "/v1/nodes/{}/uncordon", call->arguments[0], NULL, &response);
+    message_autofree Brood__Node *node = api_decode(&response, &brood__node__descriptor);
+    if (node == NULL) return api_fail(&response);
     int exit_code = show_outcome(call->arguments[0], response.body, "uncordoned");
-    const char *state = json_string_or_empty(response.json, "state");
+    const char *state = text_or(node->state, "");
     if (!g_str_equal(state, "ready"))
         fprintf(stderr, "The node receives no children while its state is '%s'.\n", state);
-    else if (!json_true(response.json, "eligible"))
-        fprintf(stderr, "The node still receives no children: %s\n",
-                json_string_or_empty(response.json, "reason"));
+    else if (!node->eligible)
+        fprintf(stderr, "The node still receives no children: %s\n", node->reason);
     else if (global_options.output == OUTPUT_TABLE)
         puts("Children that were moved do not move back; run 'brood cluster rebalance' to spread "
              "them.");
@@ -395,35 +429,53 @@ static const struct cli_option rebalance_options[] = {
     {0},
 };
 
-static const struct column move_columns[] = {
-    {"NAME", "name", cell_text},
-    {"FROM", "from", cell_text},
-    {"TO", "to", cell_text},
-    {0},
-};
-
-static void print_moves(const cJSON *plan)
+static void add_move_row(struct table *table, const void *item)
 {
-    const cJSON *moves = json_member(plan, "moves");
-    if (cJSON_GetArraySize(moves) == 0) {
-        puts(json_true(plan, "complete")
-                 ? "the nodes are balanced; nothing to move"
-                 : "no moves found so far; not all children have been examined yet");
-        return;
-    }
-    show_table(columns_table(move_columns, moves));
-    if (!json_true(plan, "complete")) printf("… and more\n");
+    const Brood__Move *move = item;
+    table_add(table, move->name);
+    table_add(table, move->from);
+    table_add(table, move->to);
 }
 
-static void print_rebalance(const struct api_response *response)
+static const struct columns move_columns = {
+    .type = &brood__move__descriptor,
+    .headings = {"NAME", "FROM", "TO"},
+    .add_row = add_move_row,
+};
+
+static void print_moves(const Brood__RebalancePlan *plan)
 {
-    if (global_options.output == OUTPUT_JSON) show_json_text(response->body);
-    else if (options.policy != NULL)
-        printf("rebalance: %s\n", json_string(response->json, "rebalance"));
-    else if (global_options.output == OUTPUT_NAME)
-        JSON_EACH (move, json_member(response->json, "moves"))
-            printf("%s\n", json_string(move, "name"));
-    else print_moves(response->json);
+    if (plan->n_moves == 0) {
+        puts(plan->complete ? "the nodes are balanced; nothing to move"
+                            : "no moves found so far; not all children have been examined yet");
+        return;
+    }
+    show_rows(&move_columns, plan->moves, plan->n_moves);
+    if (!plan->complete) printf("… and more\n");
+}
+
+/* Returns false if the response cannot be decoded. */
+static bool print_rebalance(struct api_response *response)
+{
+    if (global_options.output == OUTPUT_JSON) {
+        show_json_text(response->body);
+        return true;
+    }
+    if (options.policy != NULL) {
+        message_autofree Brood__Cluster *cluster =
+            api_decode(response, &brood__cluster__descriptor);
+        if (cluster == NULL) return false;
+        printf("rebalance: %s\n", ENUM_TEXT(cluster, rebalance));
+        return true;
+    }
+    message_autofree Brood__RebalancePlan *plan =
+        api_decode(response, &brood__rebalance_plan__descriptor);
+    if (plan == NULL) return false;
+    if (output_is_for_people()) print_moves(plan);
+    else
+        EACH_REPEATED (const Brood__Move, move, plan, moves)
+            puts(name_of(move));
+    return true;
 }
 
 static int run_rebalance(const struct invocation *call)
@@ -443,7 +495,7 @@ static int run_rebalance(const struct invocation *call)
         .method = body == NULL ? "POST" : "PATCH", .path = path, .body = body};
     g_auto(api_response) response = {0};
     if (!api_send(call->api, &request, &response)) return api_fail(&response);
-    print_rebalance(&response);
+    if (!print_rebalance(&response)) return api_fail(&response);
     if (!waits || options.dry_run) return EXIT_DONE;
     api_learn_servers(call->api);
     fflush(stdout);

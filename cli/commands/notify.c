@@ -8,6 +8,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/log/log.h"
+#include "lib/client/call.h"
 #include "lib/libbrood/brood.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
@@ -43,7 +44,7 @@ static const struct cli_option notify_options[] = {
     {0},
 };
 
-struct follower {
+struct watcher {
     struct api *api;
     struct notifier *notifier;
     struct delivery *delivery;
@@ -58,11 +59,11 @@ struct follower {
     int64_t refresh_at_ms, learn_at_ms;
 };
 
-static bool send_request(struct follower *follower, const char *method, const char *path,
+static bool send_request(struct watcher *watcher, const char *method, const char *path,
                          const char *body, struct api_response *response)
 {
-    api_limit(follower->api, REQUEST_LIMIT_MS);
-    return api_send(follower->api,
+    api_limit(watcher->api, REQUEST_LIMIT_MS);
+    return api_send(watcher->api,
                     &(struct api_request){.method = method, .path = path, .body = body}, response);
 }
 
@@ -75,65 +76,67 @@ static bool reject_response(struct api_response *response, char *error)
     return false;
 }
 
-static bool load_state(struct follower *follower, struct api_response *response)
+static bool load_state(struct watcher *watcher, struct api_response *response)
 {
-    if (send_request(follower, "GET", follower->state_path, NULL, response)) {
-        if (!json_is(response->json, "address", STATE_ADDRESS))
+    if (send_request(watcher, "GET", watcher->state_path, NULL, response)) {
+        message_autofree Brood__Name *name = api_decode(response, &brood__name__descriptor);
+        if (name == NULL) return false;
+        if (g_strcmp0(name->address, STATE_ADDRESS) != 0)
             return reject_response(
                 response, g_strdup_printf("cannot use '%s' for the notification state: the name "
                                           "is in use; choose another with --state-name",
-                                          follower->state_name));
-        if (!notifier_restore(follower->notifier, json_member(response->json, "meta")))
+                                          watcher->state_name));
+        if (!notifier_restore(watcher->notifier, name->meta, name->n_meta))
             g_warning("cannot parse part of the state stored in the registered name '%s'; "
                       "some problems may be reported again",
-                      follower->state_name);
-    } else if (!json_is(response->json, "code", "not_found")) {
+                      watcher->state_name);
+    } else if (g_strcmp0(call_problem_read(response->json).code, "not_found") != 0) {
         return false;
     }
-    follower->loaded = true;
+    watcher->loaded = true;
     g_message("watching for problems; the state is stored in the registered name '%s'",
-              follower->state_name);
+              watcher->state_name);
     return true;
 }
 
 /* A failure does not hold up messages: the next call tries again. */
-static void store_state(struct follower *follower)
+static void store_state(struct watcher *watcher)
 {
-    if (!follower->loaded) return;
+    if (!watcher->loaded) return;
     g_autoptr(cJSON) body = cJSON_CreateObject();
-    json_put(body, "meta", notifier_save(follower->notifier));
-    if (follower->delivery_error != NULL)
-        cJSON_AddStringToObject(body, "notifier_error", follower->delivery_error);
+    json_put(body, "meta", notifier_save(watcher->notifier));
+    if (watcher->delivery_error != NULL)
+        cJSON_AddStringToObject(body, "notifier_error", watcher->delivery_error);
     cJSON_AddStringToObject(body, "address", STATE_ADDRESS);
     cJSON_AddNumberToObject(body, "ttl_ms", LIMIT_NAME_TTL_MAX_MS);
-    if (cJSON_Compare(body, follower->stored, true) && monotonic_ms() < follower->refresh_at_ms)
+    if (cJSON_Compare(body, watcher->stored, true) && monotonic_ms() < watcher->refresh_at_ms)
         return;
     g_autofree char *text = cJSON_PrintUnformatted(body);
     g_auto(api_response) response = {0};
-    g_clear_pointer(&follower->stored, cJSON_Delete);
-    if (send_request(follower, "PUT", follower->state_path, text, &response)) {
-        follower->stored = g_steal_pointer(&body);
-        follower->refresh_at_ms = monotonic_ms() + REFRESH_MS;
-        g_clear_pointer(&follower->store_error, g_free);
-        if (!follower->is_ready) brood_notify("READY=1");
-        follower->is_ready = true;
-    } else if (follower->store_error == NULL) {
-        follower->store_error = g_strdup_printf("cannot store the notification state in '%s': %s",
-                                                follower->state_name, response.error);
-        g_warning("%s", follower->store_error);
+    g_clear_pointer(&watcher->stored, cJSON_Delete);
+    if (send_request(watcher, "PUT", watcher->state_path, text, &response)) {
+        watcher->stored = g_steal_pointer(&body);
+        watcher->refresh_at_ms = monotonic_ms() + REFRESH_MS;
+        g_clear_pointer(&watcher->store_error, g_free);
+        if (!watcher->is_ready) brood_notify("READY=1");
+        watcher->is_ready = true;
+    } else if (watcher->store_error == NULL) {
+        watcher->store_error = g_strdup_printf("cannot store the notification state in '%s': %s",
+                                               watcher->state_name, response.error);
+        g_warning("%s", watcher->store_error);
     }
 }
 
-static bool read_problems(struct follower *follower, struct api_response *response)
+static Brood__ClusterProblems *read_problems(struct watcher *watcher, struct api_response *response)
 {
-    if (!follower->loaded && !load_state(follower, response)) return false;
-    if (!send_request(follower, "GET", "/v1/problems", NULL, response)) return false;
-    return (cJSON_IsArray(json_member(response->json, "items")) &&
-            cJSON_IsObject(json_member(response->json, "counts"))) ||
-           reject_response(response, g_strdup("the response has no list of problems"));
+    if (!watcher->loaded) {
+        if (!load_state(watcher, response)) return NULL;
+    }
+    if (!send_request(watcher, "GET", "/v1/problems", NULL, response)) return NULL;
+    return api_decode(response, &brood__cluster_problems__descriptor);
 }
 
-static void add_read_failure(cJSON *problems, const struct api_response *response)
+static void add_read_failure(Brood__ClusterProblems *problems, const struct api_response *response)
 {
     bool is_outage = response->exit_code == EXIT_NO_SERVER || response->status >= 500;
     if (is_outage && !response->overloaded) {
@@ -150,62 +153,60 @@ static void add_read_failure(cJSON *problems, const struct api_response *respons
 }
 
 /* Returns whether a leader has listed the problems. */
-static bool observe(struct follower *follower)
+static bool observe(struct watcher *watcher)
 {
     g_auto(api_response) response = {0};
-    bool complete = read_problems(follower, &response);
-    g_autoptr(cJSON) problems =
-        complete ? cJSON_DetachItemFromObjectCaseSensitive(response.json, "items")
-                 : cJSON_CreateArray();
+    message_autofree Brood__ClusterProblems *problems = read_problems(watcher, &response);
+    bool complete = problems != NULL;
     if (!complete) {
-        if (!follower->is_blind) g_warning("cannot read the problems: %s", response.error);
+        problems = message_new(&brood__cluster_problems__descriptor);
+        if (!watcher->is_blind) g_warning("cannot read the problems: %s", response.error);
         add_read_failure(problems, &response);
-    } else if (follower->store_error != NULL) {
+    } else if (watcher->store_error != NULL) {
         notifier_add_own_problem(
-            problems, "notifier/store", "notifier_cannot_store", follower->store_error,
+            problems, "notifier/store", "notifier_cannot_store", watcher->store_error,
             "Check the token of brood cluster notify. If brood cluster notify restarts before this "
             "is fixed, it "
             "will repeat messages, and will not report some problems as resolved.");
     }
-    follower->is_blind = !complete;
-    notifier_observe(follower->notifier, problems,
-                     complete ? json_member(response.json, "counts") : NULL,
-                     (uint64_t)monotonic_ms(), clock_wall_ms());
+    watcher->is_blind = !complete;
+    notifier_observe(watcher->notifier, problems, complete, (uint64_t)monotonic_ms(),
+                     clock_wall_ms());
     return complete;
 }
 
 /* Returns whether a message was delivered. */
-static bool deliver_next(struct follower *follower)
+static bool deliver_next(struct watcher *watcher)
 {
     g_autoptr(GError) error = NULL;
-    g_autoptr(cJSON) message = notifier_next(follower->notifier, (uint64_t)monotonic_ms());
+    g_autoptr(cJSON) message = notifier_next(watcher->notifier, (uint64_t)monotonic_ms());
     if (message == NULL) return false;
-    bool succeeded = delivery_send(follower->delivery, message, options.timeout_ms, &error);
-    notifier_delivered(follower->notifier, succeeded, (uint64_t)monotonic_ms());
+    bool succeeded = delivery_send(watcher->delivery, message, options.timeout_ms, &error);
+    notifier_delivered(watcher->notifier, succeeded, (uint64_t)monotonic_ms());
     const char *title = json_string(message, "title");
     if (succeeded) g_message("sent \"%s\"", title);
     else g_warning("cannot send \"%s\": %s; retrying", title, error->message);
-    follower->failures = succeeded ? 0 : follower->failures + 1;
-    g_clear_pointer(&follower->delivery_error, g_free);
-    if (!succeeded && follower->failures >= FAILURES_REPORTED) /* an invalid byte becomes three */
-        follower->delivery_error = g_utf8_make_valid(
+    watcher->failures = succeeded ? 0 : watcher->failures + 1;
+    g_clear_pointer(&watcher->delivery_error, g_free);
+    if (!succeeded && watcher->failures >= FAILURES_REPORTED) /* an invalid byte becomes three */
+        watcher->delivery_error = g_utf8_make_valid(
             error->message, (gssize)strnlen(error->message, LIMIT_TEXT_BYTES / 3));
     return succeeded;
 }
 
-static void follow(struct follower *follower)
+static void follow(struct watcher *watcher)
 {
     int64_t poll_ms =
         CLAMP(MIN(options.report_after_ms, options.resolve_after_ms) / 4, POLL_MIN_MS, POLL_MAX_MS);
     while (!foreground_is_stopping()) {
-        bool has_leader = observe(follower);
-        if (has_leader && monotonic_ms() >= follower->learn_at_ms) {
-            api_learn_servers(follower->api);
-            follower->learn_at_ms = monotonic_ms() + LEARN_SERVERS_MS;
+        bool has_leader = observe(watcher);
+        if (has_leader && monotonic_ms() >= watcher->learn_at_ms) {
+            api_learn_servers(watcher->api);
+            watcher->learn_at_ms = monotonic_ms() + LEARN_SERVERS_MS;
         }
         do { /* stores before each delivery and after it, also when stopping */
-            if (has_leader) store_state(follower);
-        } while (!foreground_is_stopping() && deliver_next(follower));
+            if (has_leader) store_state(watcher);
+        } while (!foreground_is_stopping() && deliver_next(watcher));
         foreground_sleep(poll_ms);
     }
 }
@@ -223,7 +224,9 @@ static struct delivery *open_delivery(const struct invocation *call, GError **er
                   "--webhook-file or $" URL_VARIABLE ")");
         return NULL;
     }
-    if (url == NULL && !g_file_get_contents(options.webhook_file, &url, NULL, error)) return NULL;
+    if (url == NULL) {
+        if (!g_file_get_contents(options.webhook_file, &url, NULL, error)) return NULL;
+    }
     struct delivery *delivery = delivery_open_webhook(api_loop(call->api), g_strstrip(url), error);
     g_prefix_error(error, "%s: ", options.webhook_file != NULL ? "--webhook-file" : URL_VARIABLE);
     return delivery;
@@ -239,7 +242,8 @@ static int send_test(const struct invocation *call)
     bool sent = delivery_send(delivery, message, options.timeout_ms, &error);
     foreground_end();
     delivery_close(delivery);
-    return sent ? EXIT_DONE : command_fail(EXIT_FAILED, "%s", error->message);
+    if (!sent) return command_fail(EXIT_FAILED, "%s", error->message);
+    return EXIT_DONE;
 }
 
 static int run_notify(const struct invocation *call)
@@ -259,22 +263,22 @@ static int run_notify(const struct invocation *call)
     if (!name_check(name, "", &fault))
         return command_fail(EXIT_USAGE, "--state-name: %s", fault.detail);
     g_autofree char *path = api_path("/v1/names/", name, "");
-    struct follower follower = {.api = call->api,
-                                .delivery = open_delivery(call, &error),
-                                .state_name = name,
-                                .state_path = path};
-    if (follower.delivery == NULL) return command_fail(EXIT_USAGE, "%s", error->message);
-    follower.notifier =
+    struct watcher watcher = {.api = call->api,
+                              .delivery = open_delivery(call, &error),
+                              .state_name = name,
+                              .state_path = path};
+    if (watcher.delivery == NULL) return command_fail(EXIT_USAGE, "%s", error->message);
+    watcher.notifier =
         notifier_new((uint64_t)options.report_after_ms, (uint64_t)options.resolve_after_ms);
     log_start("notify");
     foreground_begin(api_loop(call->api));
-    follow(&follower);
+    follow(&watcher);
     foreground_end();
-    delivery_close(follower.delivery);
-    notifier_free(follower.notifier);
-    cJSON_Delete(follower.stored);
-    g_free(follower.store_error);
-    g_free(follower.delivery_error);
+    delivery_close(watcher.delivery);
+    notifier_free(watcher.notifier);
+    cJSON_Delete(watcher.stored);
+    g_free(watcher.store_error);
+    g_free(watcher.delivery_error);
     return EXIT_DONE;
 }
 

@@ -205,7 +205,8 @@ static int run_proxy(const struct invocation *call)
     stop_serving(&visitors);
     routes_close(visitors.routes);
     foreground_end();
-    return error == NULL ? EXIT_DONE : command_fail(EXIT_FAILED, "%s", error->message);
+    if (error != NULL) return command_fail(EXIT_FAILED, "%s", error->message);
+    return EXIT_DONE;
 }
 
 const struct command proxy_command = {

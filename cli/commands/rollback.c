@@ -1,99 +1,184 @@
-/* rollback: a service, a child, a deployment or a whole release. */
+/* rollback: shows the server's plan, and then has exactly that plan carried out. */
 #include "cli/command.h"
+#include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
-#include "cli/pages.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define NOT_GIVEN UINT64_MAX
 
 static struct {
-    char *owner, *supervisor, *to;
-    bool discard_state;
-} options;
+    char *owner, *if_plan;
+    char **only;
+    uint64_t to;
+    bool dry_run, discard_state;
+} options = {.to = NOT_GIVEN};
 
 static const struct cli_option rollback_options[] = {
-    {"to", 0, OPTION_TEXT(&options.to, "REVISION|DEPLOYMENT"),
-     "Revision to return to; with --owner or --supervisor, the deployment to return to"},
-    {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"),
-     "Roll back the latest release of this owner"},
-    {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"),
-     "Roll back the latest release of this supervisor"},
+    {"to", 0, OPTION_NUMBER(&options.to, "RELEASE"),
+     "Release to return to (default: the previous one that worked)"},
+    {"only", 0, OPTION_TEXTS(&options.only, "WORKLOAD"),
+     "Roll back only this workload; can be repeated"},
+    {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Undo the latest apply of this owner"},
+    {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Show the plan, and change nothing"},
+    {"if-plan", 0, OPTION_TEXT(&options.if_plan, "ID"),
+     "Roll back only if the plan still has this ID (plan_id in '--dry-run -o json')"},
     {"discard-state", 0, OPTION_FLAG(&options.discard_state),
      "Start the new processes without the state of the old ones"},
     {0},
 };
 
-static int roll_back_name(struct api *api, const char *name, cJSON *body)
+static void append_release(GString *text, uint64_t number, const char *commit)
 {
-    guint64 revision = 0;
-    if (options.to != NULL) {
-        if (!g_ascii_string_to_unsigned(options.to, 10, 1, G_MAXINT64, &revision, NULL)) {
-            return command_fail(
-                EXIT_USAGE, "--to: invalid revision number '%s'; run 'brood rollout history %s'",
-                options.to, name);
-        }
-        cJSON_AddNumberToObject(body, "revision", (double)revision);
+    if (number > 0) g_string_append_printf(text, "release %" PRIu64, number);
+    else g_string_append(text, "what ran before");
+    if (commit != NULL) g_string_append_printf(text, " (commit %s)", commit);
+}
+
+static void print_names(char *const *names, size_t count, const char *explanation)
+{
+    if (count == 0) return;
+    g_autofree char *text = words_text(names, count);
+    printf("%s: %s\n", explanation, text);
+}
+
+static void print_plan(const Brood__RollbackResponse *plan)
+{
+    EACH_REPEATED (const Brood__RollbackTarget, target, plan, targets) {
+        g_autoptr(GString) line = g_string_new(target->application);
+        g_string_append(line, ": roll back from ");
+        append_release(line, target->from_release, target->from_git_sha);
+        g_string_append(line, " to ");
+        append_release(line, target->release, target->git_sha);
+        const char *message = target->message;
+        if (message != NULL) g_string_append_printf(line, ": %s", message);
+        g_autofree char *safe = text_for_terminal(line->str);
+        puts(safe);
     }
-    resource_autoclear struct resource resource = {.name = name};
-    int exit_code = resource_resolve(api, &resource);
-    if (exit_code != EXIT_DONE) return exit_code;
-    return rollout_change(api, &resource, "POST", "/rollback", body);
+    g_autofree char *steps = plan_steps_text(plan->plan, plan->n_plan);
+    fputs(*steps != '\0' ? steps : "No workload has to change.\n", stdout);
+    EACH_REPEATED (const Brood__RollbackTarget, target, plan, targets) {
+        if (target->settings)
+            printf("The settings of the supervisor %s are restored.\n", target->application);
+        print_names(target->jobs, target->n_jobs, "Jobs that are neither undone nor run again");
+        print_names(target->kept, target->n_kept, "Not rolled back, so two releases will run");
+        print_names(target->aborts, target->n_aborts, "Rollouts in progress that are aborted");
+    }
+    fflush(stdout);
 }
 
-static int roll_back_release(struct api *api, cJSON *body)
+/* In the API, a supervisor hides another application's workload of the same name. On the command
+ * line the workload usually wins, and a guess could roll back the wrong application. */
+static int check_unambiguous(struct api *api, const char *name)
 {
-    if (options.owner != NULL) cJSON_AddStringToObject(body, "owner", options.owner);
-    if (options.supervisor != NULL) cJSON_AddStringToObject(body, "supervisor", options.supervisor);
-    if (options.to != NULL) cJSON_AddStringToObject(body, "to", options.to);
-    return rollout_roll_back_release(api, body);
+    g_auto(api_response) response = {0};
+    if (!api_read(api, "/v1/supervisors/{}", name, &response)) return EXIT_DONE;
+    message_autofree Brood__Service *workload =
+        api_fetch(api, "/v1/services/{}", name, &brood__service__descriptor, &response);
+    if (workload == NULL) return EXIT_DONE;
+    const char *own = workload->spec->supervisor;
+    if (strcmp(own, name) == 0 || strcmp(own, "default") == 0) return EXIT_DONE;
+    return command_fail(EXIT_USAGE,
+                        "'%s' is both an application and a workload of '%s'; specify "
+                        "supervisor/%s or supervisor/%s",
+                        name, own, name, own);
 }
 
-/* A removed workload can be restored, so it still hides a supervisor of the same name. */
-static int roll_back_any(struct api *api, const char *text, cJSON *body)
+/* Sets `*path`, for g_free, and adds the selection to the body. Returns the exit code. */
+static int select_subject(const struct invocation *call, cJSON *body, char **path)
 {
-    g_autoptr(cJSON) meaning = NULL;
-    g_auto(api_response) history = {0};
-    int exit_code = resource_identify(api, text, false, &meaning);
+    const char *word = call->count > 0 ? call->arguments[0] : NULL;
+    if (word == NULL || is_rollout_id(word)) {
+        if (options.to != NOT_GIVEN || options.only != NULL)
+            return command_fail(EXIT_USAGE, "--to and --only require the name of an application");
+        if (word == NULL) cJSON_AddStringToObject(body, "owner", options.owner);
+        *path =
+            word != NULL ? api_path("/v1/rollouts/", word, "/rollback") : g_strdup("/v1/rollback");
+        return EXIT_DONE;
+    }
+    message_autofree Brood__Selection *meaning = NULL;
+    int exit_code = resource_identify(call->api, word, false, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (resource_is_workload(meaning)) return roll_back_name(api, name_of(meaning), body);
-    if (!api_read(api, "/v1/deployments?limit=1&about=service/{}", text, &history))
-        return api_fail(&history);
-    if (!json_is(meaning, "kind", "supervisor") || cJSON_GetArraySize(pages_items(&history)) > 0)
-        return roll_back_name(api, text, body);
-    options.supervisor = g_strdup(name_of(meaning));
-    return roll_back_release(api, body);
+    bool is_workload = resource_is_workload(meaning);
+    if (is_workload || meaning->kind == BROOD__SELECTION__KIND__SUPERVISOR) word = meaning->name;
+    *path = api_path("/v1/applications/", word, "/rollback");
+    if (options.to != NOT_GIVEN) cJSON_AddNumberToObject(body, "to", (double)options.to);
+    if (options.only != NULL)
+        json_put(body, "only",
+                 cJSON_CreateStringArray((const char *const *)options.only,
+                                         (int)g_strv_length(options.only)));
+    if (is_workload) return check_unambiguous(call->api, word);
+    return EXIT_DONE;
+}
+
+/* `plan_id` may be NULL. */
+static bool post(struct api *api, struct api_request request, bool dry_run, const char *plan_id,
+                 struct api_response *response)
+{
+    g_autoptr(GString) path = g_string_new(request.path);
+    if (dry_run) g_string_append(path, "?dry_run");
+    if (plan_id != NULL) {
+        g_string_append(path, dry_run ? "&if_plan=" : "?if_plan=");
+        g_string_append_uri_escaped(path, plan_id, NULL, FALSE);
+    }
+    request.path = path->str;
+    return api_send(api, &request, response);
 }
 
 static int run_rollback(const struct invocation *call)
 {
-    if ((call->count > 0) == (options.owner != NULL || options.supervisor != NULL))
-        return command_fail_usage(call);
+    if ((call->count > 0) == (options.owner != NULL)) return command_fail_usage(call);
     g_autoptr(cJSON) body = NULL;
+    g_autofree char *path = NULL;
     int exit_code = rollout_body_new(&body);
+    if (exit_code == EXIT_DONE) exit_code = select_subject(call, body, &path);
     if (exit_code != EXIT_DONE) return exit_code;
     if (options.discard_state) cJSON_AddTrueToObject(body, "discard_state");
-    if (call->count == 0) return roll_back_release(call->api, body);
-    if (!is_deployment_id(call->arguments[0]))
-        return roll_back_any(call->api, call->arguments[0], body);
-    if (options.to != NULL) return command_fail_usage(call);
-    return rollout_steer(call->api, call->arguments, "/rollback", body, !wait_options.no_wait);
+    g_autofree char *text = cJSON_PrintUnformatted(body);
+    struct api_request request = {.method = "POST", .path = path, .body = text};
+
+    g_auto(api_response) response = {0};
+    post(call->api, request, true, options.if_plan, &response);
+    message_autofree Brood__RollbackResponse *plan =
+        api_decode(&response, &brood__rollback_response__descriptor);
+    if (plan == NULL) return api_fail(&response);
+    if (output_is_for_people()) print_plan(plan);
+    g_autofree char *warnings = plan_warnings(plan->plan, plan->n_plan);
+    fputs(warnings, stderr);
+    if (options.dry_run) {
+        if (output_is_for_people()) puts("This was a dry run; nothing has changed.");
+        if (global_options.output == OUTPUT_JSON) show_json(response.json);
+        return EXIT_DONE;
+    }
+    /* A rollback that is already under way may end at any moment, so it is only followed. */
+    const char *id = plan->rollout;
+    if (id != NULL) return rollout_follow_rollback(call->api, id);
+    post(call->api, request, false, plan->plan_id, &response);
+    message_autofree Brood__RollbackResponse *begun =
+        api_decode(&response, &brood__rollback_response__descriptor);
+    if (begun == NULL) return api_fail(&response);
+    return rollout_follow_rollback(call->api, text_or(begun->rollout, ""));
 }
 
 const struct command rollback_command = {
     .name = "rollback",
-    .summary = "Return to an earlier revision or release",
-    .usage = "NAME | DEPLOYMENT | --owner OWNER | --supervisor NAME [OPTION...]",
-    .description = "Rolls out an earlier revision, and exits with 0 once every replica runs it. A\n"
-                   "service or child returns to the previous revision that ran well (see 'brood\n"
-                   "rollout history'), or to the one given by --to. Later changes to the replica\n"
-                   "count and to secrets are kept.\n\n"
-                   "  brood rollback web\n"
-                   "  brood rollback web --to 3 --rolling 2 --stable 0\n\n"
-                   "With DEPLOYMENT, undoes that deployment, even if it is still in progress.\n"
-                   "With --owner or --supervisor, undoes the latest release of that owner or\n"
-                   "supervisor. Add --to to undo all releases after the given deployment.\n"
-                   "The NAME of a supervisor has the same effect as --supervisor.\n\n"
-                   "  brood rollback d-46\n"
-                   "  brood rollback --owner git:shop --to d-31",
+    .summary = "Return an application to an earlier release",
+    .usage = "NAME | ROLLOUT | --owner OWNER [OPTION...]",
+    .description =
+        "Returns a whole application to its previous release that worked, or reverses\n"
+        "the release that is in progress. NAME is the application or one of its\n"
+        "workloads; 'brood history NAME' lists the releases. The command prints its\n"
+        "target and plan, and exits with 0 once that plan has been carried out.\n"
+        "Values of secrets, counts set by 'brood scale' and one-off jobs are kept.\n\n"
+        "  brood rollback shop --dry-run\n"
+        "  brood rollback shop --to 3 --rolling 2 --stable 0\n"
+        "  brood rollback shop --only worker\n\n"
+        "With ROLLOUT or --owner, undoes one apply in every application that it changed.\n"
+        "Repeating such a command never goes further back, which suits pipelines.\n\n"
+        "  brood rollback d-46",
     .arguments = {0, 1},
     .options = {rollback_options, pace_options, rollout_wait_options},
     .run = run_rollback,

@@ -42,19 +42,13 @@ static const struct cli_option run_options[] = {
     {0},
 };
 
-/* Whether this write changed the record. */
-static bool has_changed(const struct api_response *response)
-{
-    return (uint64_t)json_number(response->json, "modify_index") == response->index;
-}
-
 /* Describes a successful response to the write. */
-static const char *outcome(const struct api_response *response, bool begins_run)
+static const char *outcome(const struct api_response *response, const Brood__Child *child,
+                           bool begins_run)
 {
-    if (options.dry_run) return "accepted (dry run): nothing was changed";
     if (response->status == 201) return "created";
     if (begins_run) return "started again";
-    return has_changed(response) ? "changed" : "unchanged";
+    return child->modify_index == response->index ? "changed" : "unchanged";
 }
 
 static bool put_child(struct api *api, const cJSON *spec, bool begins_run,
@@ -92,19 +86,19 @@ static bool has_schedule(const cJSON *spec)
 }
 
 /* Whether the child exited by itself. A child that was stopped stays down until `brood start`. */
-static bool is_over(const cJSON *child)
+static bool is_over(const Brood__Child *child)
 {
-    const char *state = json_string(child, "state");
-    bool ended = g_strcmp0(state, "completed") == 0 || g_strcmp0(state, "failed") == 0;
-    return ended && json_is(child, "desired", "running");
+    bool ended =
+        child->state == BROOD__CHILD_STATE__COMPLETED || child->state == BROOD__CHILD_STATE__FAILED;
+    return ended && g_strcmp0(child->desired, "running") == 0;
 }
 
 /* `run` is imperative: it starts a child that had ended and that the write did not restart. */
-static bool start_again(struct api *api, const char *name, struct api_response *response)
+static bool start_again(struct api *api, const Brood__Child *child, struct api_response *response)
 {
-    g_autofree char *path = api_path("/v1/children/", name, "/start");
-    g_autofree char *match = g_strdup_printf("If-Match: \"%" G_GUINT64_FORMAT "\"",
-                                             (uint64_t)json_number(response->json, "modify_index"));
+    g_autofree char *path = api_path("/v1/children/", child->name, "/start");
+    g_autofree char *match =
+        g_strdup_printf("If-Match: \"%" G_GUINT64_FORMAT "\"", child->modify_index);
     const char *const headers[] = {match, NULL};
     struct api_request request = {.method = "POST", .path = path, .headers = headers};
     return api_send(api, &request, response);
@@ -115,15 +109,36 @@ static bool prints_progress(void)
     return output_is_for_people() && !options.attach; /* --attach prints only the job's output */
 }
 
-/* A dry run returns the warnings directly. After a real write they are read from the child's
- * placement explanation. */
-static void print_warnings(struct api *api, const cJSON *spec, const struct api_response *written)
+/* Prints the warnings after the progress lines, even if those are buffered. */
+static void print_warnings(const char *name, char *const *warnings, size_t count)
 {
-    g_autofree char *path = api_path("/v1/children/", json_string(spec, "name"), "?explain");
-    g_auto(api_response) placing = {0};
-    if (!options.dry_run && !api_get(api, path, &placing)) return;
-    g_autofree char *warnings = plan_step_warnings(options.dry_run ? written->json : placing.json);
-    fputs(warnings, stderr);
+    g_autofree char *text = plan_step_warnings(name, warnings, count);
+    fflush(stdout);
+    fputs(text, stderr);
+}
+
+/* Unlike a dry run, a real write does not return the warnings. */
+static void print_placement_warnings(struct api *api, const char *name)
+{
+    fflush(stdout);
+    g_auto(api_response) response = {0};
+    message_autofree Brood__Placing *placing =
+        api_fetch(api, "/v1/children/{}?explain", name, &brood__placing__descriptor, &response);
+    if (placing != NULL) print_warnings(name, placing->warnings, placing->n_warnings);
+}
+
+static bool print_dry_run(const char *name, struct api_response *response)
+{
+    message_autofree Brood__PlanStep *step = api_decode(response, &brood__plan_step__descriptor);
+    if (step == NULL) return false;
+    if (prints_progress()) {
+        printf("%s: accepted (dry run): nothing was changed\n", name);
+        if (step->reason != NULL) printf("%s: %s\n", name, step->reason);
+        g_autofree char *root = plan_root_text(step);
+        if (root != NULL) printf("%s: %s\n", name, root);
+    }
+    print_warnings(name, step->warnings, step->n_warnings);
+    return true;
 }
 
 /* Writes the spec, and starts the child if the write did not. */
@@ -132,36 +147,27 @@ static bool begin(struct api *api, const cJSON *spec, bool begins_run,
 {
     const char *name = json_string(spec, "name");
     if (!put_child(api, spec, begins_run, response)) return false;
-    if (prints_progress()) printf("%s: %s\n", name, outcome(response, begins_run));
-    if (prints_progress() && options.dry_run && json_string(response->json, "reason") != NULL)
-        printf("%s: %s\n", name, json_string(response->json, "reason"));
-    g_autofree char *root = plan_root_text(response->json);
-    if (prints_progress() && root != NULL) printf("%s: %s\n", name, root);
-    fflush(stdout);
-    print_warnings(api, spec, response);
-    if (options.dry_run || begins_run || has_schedule(spec) || !is_over(response->json))
-        return true;
-    if (!start_again(api, name, response)) return false;
+    if (options.dry_run) return print_dry_run(name, response);
+    message_autofree Brood__Child *child = api_decode(response, &brood__child__descriptor);
+    if (child == NULL) return false;
+    if (prints_progress()) printf("%s: %s\n", name, outcome(response, child, begins_run));
+    print_placement_warnings(api, name);
+    if (begins_run || has_schedule(spec) || !is_over(child)) return true;
+    if (!start_again(api, child, response)) return false;
     if (prints_progress()) printf("%s: started again\n", name);
     return true;
 }
 
-static void print_result(const char *name, const struct api_response *response, bool waited)
+static int await_start(struct api *api, const char *name, struct api_response *written)
 {
-    if (global_options.output == OUTPUT_JSON) show_json_text(response->body);
-    else if (global_options.output == OUTPUT_NAME) printf("%s\n", name);
-    else if (waited) show_state_line(name, response->json);
-}
-
-static int await_start(struct api *api, const char *name, const struct api_response *written)
-{
+    message_autofree Brood__Child *child = api_decode(written, &brood__child__descriptor);
+    if (child == NULL) return api_fail(written);
     api_learn_servers(api);
-    return wait_await(api,
-                      &(struct wait){.goal = GOAL_RUNNING,
-                                     .name = name,
-                                     .since = written->index,
-                                     .revision = (uint64_t)json_number(written->json, "revision"),
-                                     .deadline_ms = wait_deadline(options.timeout_ms)});
+    return wait_await(api, &(struct wait){.goal = GOAL_RUNNING,
+                                          .name = name,
+                                          .since = written->index,
+                                          .revision = child->revision,
+                                          .deadline_ms = wait_deadline(options.timeout_ms)});
 }
 
 static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
@@ -169,19 +175,24 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
     const char *name = json_string(spec, "name");
     bool waits = !options.no_wait && !options.dry_run;
     g_auto(api_response) response = {0};
-    int exit_code = EXIT_DONE;
     bool is_job = to_its_end || json_is(spec, "restart", "temporary");
     if (!begin(api, spec, is_job && !has_schedule(spec), &response)) return api_fail(&response);
     if (waits) {
-        exit_code = to_its_end ? job_await(api, name, &response, options.timeout_ms, options.attach,
-                                           options.like != NULL)
-                               : await_start(api, name, &response);
+        int exit_code;
+        if (to_its_end)
+            exit_code = job_await(api, name, &response, options.timeout_ms, options.attach,
+                                  options.like != NULL);
+        else exit_code = await_start(api, name, &response);
         if (exit_code != EXIT_DONE || options.attach) return exit_code;
         g_autofree char *path = api_path("/v1/children/", name, "");
         wait_refresh(api, path, &response);
     }
-    print_result(name, &response, waits);
-    return exit_code;
+    if (!output_is_for_people()) return show_outcome(name, response.body, "");
+    if (!waits) return EXIT_DONE;
+    message_autofree Brood__Child *child = api_decode(&response, &brood__child__descriptor);
+    if (child == NULL) return api_fail(&response);
+    show_state_line(name, child);
+    return EXIT_DONE;
 }
 
 /* A job with a generated name is never run again, so it is deleted after a while. */

@@ -1,44 +1,53 @@
 /* runs, dismiss: list the past runs of a job, and acknowledge its failure. */
 #include "cli/command.h"
 #include "cli/output/show.h"
+#include "cli/pages.h"
 #include "lib/model/human.h"
+#include <inttypes.h>
 #include <stdio.h>
 
-static void cell_due(struct table *table, const cJSON *run)
+static void cell_due(struct table *table, const Brood__Run *run)
 {
-    const char *first = json_string(run, "due_at");
-    double count = json_number(run, "due_count");
-    if (count > 1) table_add_format(table, "%s and %.0f more", first, count - 1);
-    else table_add(table, first);
+    struct time_text first = time_text(run->due_at);
+    if (run->due_count > 1)
+        table_add_format(table, "%s and %" PRIu64 " more", first.text, run->due_count - 1);
+    else table_add(table, first.text);
 }
 
-static void cell_duration(struct table *table, const cJSON *run)
+static void cell_duration(struct table *table, const Brood__Run *run)
 {
-    int64_t started_ms = 0, ended_ms = 0;
-    bool is_known = human_parse_time(json_string_or_empty(run, "started_at"), &started_ms) &&
-                    human_parse_time(json_string_or_empty(run, "ended_at"), &ended_ms);
-    g_autofree char *text = is_known ? human_format_duration(MAX(ended_ms - started_ms, 0)) : NULL;
+    int64_t duration_ms = run->ended_at - run->started_at;
+    g_autofree char *text = NULL;
+    if (run->has_started_at && run->has_ended_at) text = human_format_duration(MAX(duration_ms, 0));
     table_add(table, text);
 }
 
-static void cell_exit(struct table *table, const cJSON *exit)
+static void cell_exit(struct table *table, const Brood__LastExit *exit)
 {
-    const cJSON *code = json_member(exit, "code");
-    if (cJSON_IsNumber(code)) cell_number(table, code);
-    else table_add(table, json_string(exit, "signal"));
+    if (exit == NULL) table_add(table, NULL);
+    else if (exit->has_code) table_add_format(table, "%d", exit->code);
+    else table_add(table, exit->signal);
 }
 
-static const struct column run_columns[] = {
-    {"RUN", "number", cell_number},
-    {"STATE", "state", cell_state},
-    {"DUE", NULL, cell_due},
-    {"STARTED", "started_at", cell_text},
-    {"DURATION", NULL, cell_duration},
-    {"NODE", "node", cell_text},
-    {"ATTEMPTS", "attempts", cell_positive},
-    {"EXIT", "exit", cell_exit},
-    {"REASON", "reason", cell_text},
-    {0},
+static void add_run_row(struct table *table, const void *item)
+{
+    const Brood__Run *run = item;
+    cell_number(table, run->number);
+    cell_state(table, ENUM_TEXT(run, state));
+    cell_due(table, run);
+    table_add(table, time_text(run->started_at).text);
+    cell_duration(table, run);
+    table_add(table, run->node);
+    cell_positive(table, run->attempts);
+    cell_exit(table, run->exit);
+    table_add(table, run->reason);
+}
+
+static const struct columns run_columns = {
+    .type = &brood__run__descriptor,
+    .headings = {"RUN", "STATE", "DUE", "STARTED", "DURATION", "NODE", "ATTEMPTS", "EXIT",
+                 "REASON"},
+    .add_row = add_run_row,
 };
 
 static int run_runs(const struct invocation *call)
@@ -46,10 +55,11 @@ static int run_runs(const struct invocation *call)
     if (global_options.output == OUTPUT_NAME)
         return command_fail(EXIT_USAGE, "'brood job runs' does not support -o name; use -o json");
     g_auto(api_response) response = {0};
-    if (!api_read(call->api, "/v1/children/{}/runs", call->arguments[0], &response))
-        return api_fail(&response);
+    api_read(call->api, "/v1/children/{}/runs", call->arguments[0], &response);
+    g_autoptr(GPtrArray) runs = page_decode(&response, &brood__run__descriptor);
+    if (runs == NULL) return api_fail(&response);
     if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
-    else show_table(columns_table(run_columns, json_member(response.json, "items")));
+    else show_rows(&run_columns, runs->pdata, runs->len);
     return EXIT_DONE;
 }
 

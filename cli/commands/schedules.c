@@ -28,7 +28,9 @@ static int run_trigger(const struct invocation *call)
     g_auto(api_response) response = {0};
     if (!post(call, "/trigger", &response)) return api_fail(&response);
     const char *name = call->arguments[0];
-    uint64_t run = (uint64_t)json_number(json_member(response.json, "run"), "number");
+    message_autofree Brood__Child *job = api_decode(&response, &brood__child__descriptor);
+    if (job == NULL) return api_fail(&response);
+    uint64_t run = job->run != NULL ? job->run->number : 0;
     if (options.wait || options.attach) {
         int exit_code =
             job_await(call->api, name, &response, options.timeout_ms, options.attach, false);
@@ -74,8 +76,10 @@ static int run_resume(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
     if (!post(call, "/resume", &response)) return api_fail(&response);
+    message_autofree Brood__Child *job = api_decode(&response, &brood__child__descriptor);
+    if (job == NULL) return api_fail(&response);
     return show_outcome(call->arguments[0], response.body,
-                        json_is(response.json, "desired", "stopped")
+                        g_strcmp0(job->desired, "stopped") == 0
                             ? "resumed, but the job stays stopped until you run 'brood start'"
                             : "resumed");
 }

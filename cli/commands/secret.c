@@ -1,4 +1,4 @@
-/* secret: list, set and remove the secrets of services and children; make a sealing key, and
+/* secret: list, set and remove the secrets of applications; make a sealing key, and
  * re-seal all secrets with it. */
 #include "cli/command.h"
 #include "cli/output/show.h"
@@ -12,35 +12,46 @@
 #include <string.h>
 #include <unistd.h>
 
-static void cell_key(struct table *table, const cJSON *member)
+/* Resolves the name of an application, a workload or a replica. For an application that is no
+ * workload, resource_workload then returns NULL. Returns the exit code. */
+static int resolve(struct api *api, struct resource *resource)
 {
-    table_add(table, member->string);
+    static const char prefix[] = "supervisor/";
+    if (!g_str_has_prefix(resource->name, prefix)) return resource_resolve(api, resource);
+    resource->name += strlen(prefix);
+    return EXIT_DONE;
 }
 
-static const struct column secret_columns[] = {
-    {"VARIABLE", NULL, cell_key},
-    {"SET AT", "set_at", cell_text},
-    {"SEALED WITH", "sealed_with", cell_text},
-    {0},
+static void add_secret_row(struct table *table, const void *item)
+{
+    const Brood__ApplicationSecret *secret = item;
+    table_add(table, secret->name);
+    cell_words(table, secret->used_by, secret->n_used_by);
+    table_add(table, time_text(secret->changed_at).text);
+    table_add(table, secret->sealed_with);
+}
+
+static const struct columns secret_columns = {
+    .type = &brood__application_secret__descriptor,
+    .headings = {"NAME", "USED BY", "CHANGED", "SEALED WITH"},
+    .add_row = add_secret_row,
 };
 
 static int run_secret(const struct invocation *call)
 {
     resource_autoclear struct resource resource = {.name = call->arguments[0]};
-    g_auto(api_response) response = {0};
-    int exit_code = resource_resolve(call->api, &resource);
-    if (exit_code == EXIT_DONE && resource_workload(&resource) == NULL) /* it may be a replica */
-        exit_code = resource_get(call->api, &resource, &response);
+    int exit_code = resolve(call->api, &resource);
     if (exit_code != EXIT_DONE) return exit_code;
-    const cJSON *found = response.json != NULL ? response.json : resource_workload(&resource);
-    const cJSON *secrets = json_member_at(found, "spec.secrets");
-    g_autofree char *text = cJSON_PrintUnformatted(secrets);
-    if (global_options.output == OUTPUT_JSON) show_json_text(text != NULL ? text : "{}");
-    else if (global_options.output != OUTPUT_NAME)
-        show_table(columns_table(secret_columns, secrets));
-    else
-        JSON_EACH (secret, secrets)
-            puts(secret->string);
+    g_auto(api_response) response = {0};
+    api_read(call->api, "/v1/applications/{}", resource.name, &response);
+    message_autofree Brood__Application *application =
+        api_decode(&response, &brood__application__descriptor);
+    if (application == NULL) return api_fail(&response);
+    if (global_options.output == OUTPUT_JSON) show_json(json_member(response.json, "secrets"));
+    else if (global_options.output == OUTPUT_NAME)
+        EACH_REPEATED (const Brood__ApplicationSecret, secret, application, secrets)
+            puts(secret->name);
+    else show_rows(&secret_columns, application->secrets, application->n_secrets);
     return EXIT_DONE;
 }
 
@@ -48,28 +59,79 @@ const struct command secret_command = {
     .name = "secret ls",
     .summary = "List secrets, without their values",
     .usage = "NAME",
-    .description = "Lists the secrets of a service or child, and when they were set. Their\n"
-                   "values are never shown. See also 'brood secret set', 'secret rm' and 'secret\n"
-                   "key'.",
+    .description = "Lists the secrets of an application, and the workloads that use them. NAME is\n"
+                   "the application or one of its workloads. Values are never shown. See also\n"
+                   "'brood secret set', 'secret rm' and 'secret key'.",
     .arguments = {1, 1},
     .run = run_secret,
 };
 
-/* `value` NULL removes it. */
-static int change(struct api *api, const char *name, const char *variable, const char *value)
+/* The body of a request that sets a secret, or removes it if `value` is NULL. For cJSON_Delete. */
+static cJSON *patch_new(const char *secret, const char *value)
+{
+    cJSON *body = cJSON_CreateObject();
+    cJSON_AddStringToObject(body, "by", g_get_user_name());
+    json_put(cJSON_AddObjectToObject(body, "secrets"), secret,
+             value != NULL ? cJSON_CreateString(value) : cJSON_CreateNull());
+    return body;
+}
+
+static bool patch_application(struct api *api, const char *name, const char *secret,
+                              const char *value, struct api_response *response)
+{
+    g_autoptr(cJSON) body = patch_new(secret, value);
+    g_autofree char *text = cJSON_PrintUnformatted(body);
+    g_autofree char *path = api_path("/v1/applications/", name, "/secrets");
+    struct api_request request = {.method = "PATCH", .path = path, .body = text};
+    return api_send(api, &request, response);
+}
+
+/* Changes a value without changing any spec. A NULL `value` deletes it. */
+static int change_value(struct api *api, const char *name, const char *secret, const char *value)
+{
+    g_auto(api_response) response = {0};
+    if (!patch_application(api, name, secret, value, &response)) return api_fail(&response);
+    message_autofree Brood__ActionResponse *change =
+        api_decode(&response, &brood__action_response__descriptor);
+    if (change == NULL) return api_fail(&response);
+    const char *id = change->rollout;
+    if (id != NULL) return rollout_follow(api, id);
+    bool changed = g_strcmp0(change->action, "none") != 0;
+    if (value == NULL && !changed)
+        return command_fail(EXIT_NOT_FOUND, "'%s' has no secret '%s'", name, secret);
+    if (global_options.output == OUTPUT_JSON) show_json(response.json);
+    if (!output_is_for_people()) return EXIT_DONE;
+    if (!changed) printf("%s: unchanged\n", name);
+    else if (value == NULL) printf("%s: deleted the secret %s\n", name, secret);
+    else printf("%s: stored the secret %s; nothing needs a restart\n", name, secret);
+    return EXIT_DONE;
+}
+
+/* The entry of the workload's `secrets` for this variable, or else for the secret of this name.
+ * NULL if there is none. */
+static const Brood__SecretEntry *find_entry(const struct resource *resource, const char *word)
+{
+    const Brood__Service *workload = resource_workload(resource);
+    if (workload == NULL) return NULL;
+    EACH_REPEATED (const Brood__SecretEntry, entry, workload->spec, secrets)
+        if (g_strcmp0(entry->key, word) == 0) return entry;
+    EACH_REPEATED (const Brood__SecretEntry, entry, workload->spec, secrets)
+        if (g_strcmp0(entry->value->name, word) == 0) return entry;
+    return NULL;
+}
+
+static int set_secret(struct api *api, const char *name, const char *secret, const char *value)
 {
     resource_autoclear struct resource resource = {.name = name};
-    int exit_code = resource_resolve(api, &resource);
+    int exit_code = resolve(api, &resource);
     if (exit_code != EXIT_DONE) return exit_code;
-    const cJSON *workload = resource_workload(&resource);
-    if (value == NULL && workload != NULL &&
-        json_member(json_member_at(workload, "spec.secrets"), variable) == NULL)
-        return command_fail(EXIT_NOT_FOUND, "'%s' has no secret '%s'", name, variable);
-    g_autoptr(cJSON) body = NULL;
-    exit_code = rollout_body_new(&body);
-    json_put(cJSON_AddObjectToObject(body, "secrets"), variable,
-             value != NULL ? cJSON_CreateString(value) : cJSON_CreateNull());
-    return exit_code == EXIT_DONE ? rollout_change(api, &resource, "PATCH", "", body) : exit_code;
+    if (resource_workload(&resource) == NULL)
+        return change_value(api, resource.name, secret, value);
+    const Brood__SecretEntry *entry = find_entry(&resource, secret);
+    if (entry != NULL && entry->value->name != NULL)
+        return change_value(api, resource.name, entry->value->name, value);
+    g_autoptr(cJSON) body = patch_new(secret, value);
+    return rollout_change(api, &resource, "PATCH", "", body);
 }
 
 static int run_secret_set(const struct invocation *call)
@@ -78,39 +140,65 @@ static int run_secret_set(const struct invocation *call)
     if (strchr(call->arguments[1], '=') != NULL)
         return command_fail(EXIT_USAGE,
                             "the value must be passed on standard input, not after '='");
-    g_autofree char *value =
-        isatty(STDIN_FILENO) ? g_strdup(getpass("Value: ")) : secret_read_file("-", &error);
+    g_autofree char *value = NULL;
+    if (isatty(STDIN_FILENO)) value = g_strdup(getpass("Value: "));
+    else value = secret_read_file("-", &error);
     if (value == NULL || *value == '\0')
         return command_fail(EXIT_USAGE, "%s",
                             error != NULL ? error->message : "the value must not be empty");
-    return change(call->api, call->arguments[0], call->arguments[1], value);
+    return set_secret(call->api, call->arguments[0], call->arguments[1], value);
 }
 
 const struct command secret_set_command = {
     .name = "secret set",
     .summary = "Set a secret from standard input",
-    .usage = "NAME VARIABLE [OPTION...]",
-    .description = "Sets a secret from standard input. On a terminal, the command prompts for the\n"
-                   "value and hides what you type. If the value is new, the command rolls out a\n"
-                   "new revision and waits for the rollout to finish. A job is not started; it\n"
-                   "uses the value in its next run.\n\n"
-                   "  brood secret set web DB_PASSWORD <password.txt",
+    .usage = "NAME SECRET [OPTION...]",
+    .description =
+        "Sets a secret from standard input. On a terminal, the command prompts for the\n"
+        "value and hides what you type. NAME is an application or one of its workloads.\n"
+        "If it is a workload whose spec lacks the secret, the secret is added to it.\n\n"
+        "A new value restarts all workloads that use the secret, and the command waits\n"
+        "for that rollout. A job uses the value in its next run. No rollback restores\n"
+        "the previous value.\n\n"
+        "  brood secret set shop DB_PASSWORD <password.txt",
     .arguments = {2, 2},
     .options = {rollout_wait_options},
     .run = run_secret_set,
 };
 
+/* Deletes a value that a workload has just stopped using, unless others still need it. */
+static int delete_if_unused(struct api *api, const char *name, const char *secret)
+{
+    g_auto(api_response) response = {0};
+    if (patch_application(api, name, secret, NULL, &response)) return EXIT_DONE;
+    if (response.status != 409 && response.status != 403) return api_fail(&response);
+    fprintf(stderr,
+            "note: the value is kept, because it is still in use; see 'brood secret ls %s'\n",
+            name);
+    return EXIT_DONE;
+}
+
 static int run_secret_remove(const struct invocation *call)
 {
-    return change(call->api, call->arguments[0], call->arguments[1], NULL);
+    resource_autoclear struct resource resource = {.name = call->arguments[0]};
+    int exit_code = resolve(call->api, &resource);
+    if (exit_code != EXIT_DONE) return exit_code;
+    const Brood__SecretEntry *entry = find_entry(&resource, call->arguments[1]);
+    if (entry == NULL) return change_value(call->api, resource.name, call->arguments[1], NULL);
+    g_autoptr(cJSON) body = patch_new(entry->key, NULL);
+    exit_code = rollout_change(call->api, &resource, "PATCH", "", body);
+    if (exit_code != EXIT_DONE) return exit_code;
+    return delete_if_unused(call->api, resource.name, text_or(entry->value->name, entry->key));
 }
 
 const struct command secret_remove_command = {
     .name = "secret rm",
     .summary = "Remove a secret",
-    .usage = "NAME VARIABLE [OPTION...]",
+    .usage = "NAME SECRET [OPTION...]",
     .description =
-        "Removes a secret. The new revision is rolled out as with 'brood secret set'.\n\n"
+        "Deletes a secret of an application, unless a workload uses it. If NAME is a\n"
+        "workload, the secret is first removed from its spec. You cannot roll back to a\n"
+        "release that needs the secret until you set it again.\n\n"
         "  brood secret rm web DB_PASSWORD",
     .arguments = {2, 2},
     .options = {rollout_wait_options},
@@ -126,7 +214,10 @@ static int run_secret_key(const struct invocation *call)
     if (text == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     /* Never overwrite a key: all secrets sealed with it would be lost. */
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0 || !new_file_write_all(fd, text, strlen(text)) || fsync(fd) != 0)
+    bool is_written = false;
+    if (fd >= 0) is_written = new_file_write_all(fd, text, strlen(text));
+    if (is_written) is_written = fsync(fd) == 0;
+    if (!is_written)
         exit_code = command_fail(EXIT_FAILED, "cannot create '%s': %s", path, g_strerror(errno));
     if (fd < 0) return exit_code;
     close(fd);
@@ -229,13 +320,11 @@ const struct command secret_reseal_command = {
     .name = "secret reseal",
     .summary = "Seal all secrets with the servers' first key",
     .usage = "[OPTION...]",
-    .description =
-        "Seals (encrypts) all stored secrets with the first key in the servers'\n"
-        "--secrets-key-file. This includes the secrets in earlier versions of specs and\n"
-        "in deployment records. No child is restarted. The command lists the keys in\n"
-        "use, and exits with code 0 only if the cluster's state needs no other key.\n"
-        "Earlier backups still need the keys that they were sealed with.\n\n"
-        "  brood secret reseal",
+    .description = "Seals (encrypts) all stored secrets with the first key in the servers'\n"
+                   "--secrets-key-file. No child is restarted. The command lists the keys in\n"
+                   "use, and exits with code 0 only if the cluster's state needs no other key.\n"
+                   "Earlier backups still need the keys that they were sealed with.\n\n"
+                   "  brood secret reseal",
     .options = {reseal_options},
     .run = run_secret_reseal,
 };

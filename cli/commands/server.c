@@ -2,13 +2,17 @@
  * the data directory of a stopped server. */
 #include "cli/command.h"
 #include "cli/commands/server_main.h"
+#include "cli/options/settings_options.h"
 #include "cli/secret_input.h"
+#include "cli/setup/local_address.h"
 #include "controlplane/consensus/raft_inspect.h"
+#include "controlplane/key_file.h"
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 
 static struct config config = CONFIG_DEFAULTS;
+static char *address_interface;
 static char *secrets_key_file;
 
 static bool parse_lease(const struct cli_option *option, const char *text, GError **error)
@@ -19,12 +23,17 @@ static bool parse_lease(const struct cli_option *option, const char *text, GErro
 
 static const struct cli_option server_options[] = {
     {"id", 0, OPTION_NUMBER(&config.id, "N"), "Server id; never reuse one within a cluster"},
+    {"name", 0, OPTION_TEXT(&config.name, "NAME"),
+     "Name of this machine; the same as that of its node"},
     {"data-dir", 0, OPTION_TEXT(&config.data_dir, "DIR"),
      "Directory for the Raft log and snapshots"},
     {"http", 0, OPTION_TEXT(&config.http, "HOST:PORT"),
      "Listen address for the API and the dashboard"},
     {"raft", 0, OPTION_TEXT(&config.raft, "HOST:PORT"),
      "Listen address for Raft connections from the other servers"},
+    {"address-interface", 0, OPTION_TEXT(&address_interface, "NAME"),
+     "Network interface whose address replaces the IP address in --http and --raft if the machine "
+     "no longer has that one"},
     {"advertise-http", 0, OPTION_TEXT(&config.advertise_http, "HOST:PORT"),
      "API address to advertise (default: --http)"},
     {"bootstrap-expect", 0, OPTION_NUMBER(&config.bootstrap_expect, "N"),
@@ -46,11 +55,6 @@ static const struct cli_option server_options[] = {
     {"disk-reserve", 0, OPTION_SIZE(&config.disk_reserve),
      "Refuse writes when free disk space is below this size; 0 disables the check (default: 64MiB, "
      "at most a quarter of the disk)"},
-    {"snapshot-dir", 0, OPTION_TEXT(&config.snapshot_dir, "DIR"),
-     "Existing directory in which this server saves periodic backups while it is the leader"},
-    {"snapshot-every", 0, OPTION_DURATION(&config.snapshot_every_ms),
-     "Interval between backups (default: 1h)"},
-    {"keep", 0, OPTION_NUMBER(&config.keep, "N"), "Number of backups to keep (default: 24)"},
     {"blob-store-size", 0, OPTION_SIZE(&config.blob_store_bytes),
      "Maximum total size of the files stored with 'brood artifact push' (default: 20GiB)"},
     {"blob-grace", 0, OPTION_DURATION(&config.blob_grace_ms),
@@ -67,8 +71,6 @@ static const struct cli_option server_options[] = {
      "CA certificate for verifying servers, agents and clients"},
     {"insecure", 0, OPTION_SWITCH(&config.insecure),
      "Allow non-loopback addresses without TLS and tokens; for test networks only"},
-    {"allow-host", 0, OPTION_TEXTS(&config.allow_hosts, "NAME"),
-     "Another DNS name by which clients reach the API, such as a proxy's (repeatable)"},
     {"trusted-proxy", 0, OPTION_TEXTS(&config.trusted_proxies, "IP"),
      "Trust the X-Forwarded-For header from this proxy (repeatable)"},
     {"admin-token-file", 0, OPTION_TEXT(&config.admin_token_file, "FILE"),
@@ -79,6 +81,15 @@ static const struct cli_option server_options[] = {
      "File to write the process id to (default: server.pid in the data directory)"},
     {0},
 };
+
+/* config_check reports a missing address. */
+static bool follow_interface(char **address, GError **error)
+{
+    if (*address == NULL) return true;
+    g_autofree char *configured = *address;
+    *address = local_address_follow(configured, address_interface, config.join, error);
+    return *address != NULL;
+}
 
 static int run_server(const struct invocation *call)
 {
@@ -92,15 +103,23 @@ static int run_server(const struct invocation *call)
     if (config.tls_dir != NULL && secrets_key_file == NULL)
         return command_fail(EXIT_USAGE, "--secrets-key-file is required with --tls-dir; to set up "
                                         "this machine, run 'brood init' or 'brood join'");
+    /* Not a usage error, so that the service manager tries again until the network is up. */
+    if (!follow_interface(&config.http, &error))
+        return command_fail(EXIT_FAILED, "%s", error->message);
+    if (!follow_interface(&config.raft, &error))
+        return command_fail(EXIT_FAILED, "%s", error->message);
     if (!config_check(&config, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     if (config.pid_file == NULL)
         config.pid_file = g_build_filename(config.data_dir, "server.pid", NULL);
-    if (config.snapshot_every_ms < 1000)
-        return command_fail(EXIT_USAGE, "--snapshot-every must be at least 1s");
+    config.initial_settings = settings_options_given();
     if (!secret_read_keys(secrets_key_file, &config.secret_keys)) return EXIT_USAGE;
+    if (secrets_key_file != NULL)
+        config.key_file = key_file_open(secrets_key_file, config.secret_keys);
     int exit_code = server_main(&config, &error);
+    key_file_close(config.key_file);
     secret_keys_free(config.secret_keys);
-    return error != NULL ? command_fail(EXIT_FAILED, "%s", error->message) : exit_code;
+    if (error != NULL) return command_fail(EXIT_FAILED, "%s", error->message);
+    return exit_code;
 }
 
 const struct command server_command = {
@@ -116,7 +135,7 @@ const struct command server_command = {
         "To add a server to a running cluster, omit --bootstrap-expect and list only\n"
         "existing servers in --join.\n\n"
         "See also 'brood server check' and 'brood server recover'.",
-    .options = {server_options},
+    .options = {server_options, initial_settings_options},
     .api = API_NONE,
     .has_config_file = true,
     .run = run_server,
@@ -147,8 +166,8 @@ static void print_inspection(const struct raft_inspect *report)
            report->snapshot_term);
     printf("log       %" PRIu64 " to %" PRIu64 " (last entry in term %" PRIu64 ")\n",
            report->first_index, report->last_index, report->last_term);
+    printf("applied   %" PRIu64 "\n", report->applied_raft_index);
     printf("index     %" PRIu64 "\n", report->applied_index);
-    printf("revision  %" PRIu64 "\n", report->revision);
     printf("sha256    %s\n", report->digest);
 }
 

@@ -3,7 +3,10 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
 #include "controlplane/server/certificate_keeper.h"
+#include "controlplane/server/clone_check.h"
+#include "controlplane/server/era_exchange.h"
 #include "controlplane/server/first_start.h"
+#include "controlplane/server/key_keeper.h"
 #include "controlplane/server/readmission.h"
 #include "controlplane/server/removal_watch.h"
 #include "controlplane/server/server.h"
@@ -30,6 +33,8 @@ struct run {
     struct server_tokens tokens;
     struct http_server *http;
     struct removal_watch *removal_watch;
+    struct era_exchange *era_exchange;
+    struct key_keeper *key_keeper;     /* NULL: there is no --secrets-key-file */
     struct certificate_keeper *keeper; /* NULL: there is no --tls-dir */
 };
 
@@ -52,12 +57,10 @@ static struct server_options options_of(const struct config *config)
                                    .snapshot_trailing = (unsigned)config->snapshot_trailing,
                                    .disk_reserve = config->disk_reserve,
                                    .cluster_name = config->cluster_name,
+                                   .initial_settings = config->initial_settings,
                                    .lease_ms = config->lease_ms,
                                    .lease_given = config->lease_given,
-                                   .backups = {.folder = config->snapshot_dir,
-                                               .data_dir = config->data_dir,
-                                               .every_ms = (uint64_t)config->snapshot_every_ms,
-                                               .keep = (unsigned)config->keep,
+                                   .backups = {.data_dir = config->data_dir,
                                                .disk_reserve = config->disk_reserve,
                                                .version = PACKAGE_VERSION},
                                    .pid_file = config->pid_file};
@@ -83,6 +86,7 @@ static bool open_credentials(struct run *run, GError **error)
     files.name = id;
     /* The certificate may already be the one for its next id. */
     if (readmission_is_pending(config->data_dir)) files.role = TLS_NOBODY;
+    run->options.peers.addresses = peer_addresses_new();
     run->options.peers.credentials = run->https = tls_watch_open(&files, error);
     return run->options.peers.credentials != NULL;
 }
@@ -111,8 +115,10 @@ static bool open_identity(struct run *run, GError **error)
                                                     .http = config->advertise_http,
                                                     .join = config->join,
                                                     .https = run->https,
+                                                    .era_id = mark.era_id,
                                                     .initialised =
                                                         mark.phase == RAFT_DIRECTORY_INITIALISED};
+    if (!clone_check(&options, error)) return false;
     run->identity = server_identity_open(&options, error);
     return run->identity != NULL;
 }
@@ -129,7 +135,6 @@ static char **hosts_of(const struct config *config)
     g_auto(GStrv) join = g_strsplit(config->join != NULL ? config->join : "", ",", -1);
     g_strv_builder_add_many(hosts, config->http, config->advertise_http, NULL);
     g_strv_builder_addv(hosts, (const char **)join);
-    if (config->allow_hosts != NULL) g_strv_builder_addv(hosts, (const char **)config->allow_hosts);
     return g_strv_builder_end(hosts);
 }
 
@@ -151,11 +156,13 @@ static bool open_http(struct run *run, GError **error)
                                          .insecure = run->config->insecure,
                                          .local_token_hash = run->tokens.local_hash,
                                          .admin_token_hash = run->tokens.admin_hash,
+                                         .own_token_hash = run->tokens.own_hash,
                                          .audit = true,
                                          .hosts = (const char *const *)hosts,
                                          .trusted_proxies =
                                              (const char *const *)run->config->trusted_proxies,
                                          .secret_keys = run->config->secret_keys,
+                                         .key_file = run->config->key_file,
                                          .self_json = server_identity_json,
                                          .self_data = run->identity,
                                          .transfer = transfer,
@@ -173,8 +180,9 @@ static bool start_raft(struct run *run, GError **error)
         first[i] = (struct raft_node_member){member->id, member->raft, member->http};
     }
     g_autofree char *cluster = bootstrap_cluster_name(self);
-    return server_start(run->server, first, self->n_members, cluster, error) &&
-           server_identity_set_initialised(run->identity, error);
+    run->options.peers.era_id = self->era_id;
+    if (!server_start(run->server, first, self->n_members, cluster, error)) return false;
+    return server_identity_set_initialised(run->identity, error);
 }
 
 /* On entry, `*error` describes the damage. */
@@ -193,26 +201,51 @@ static int await_readmission(struct run *run, GError **error)
     return EXIT_FAILURE;
 }
 
+/* A mark that cannot be read is reported by open_identity. */
+static bool is_superseded(const char *data_dir)
+{
+    struct raft_directory_mark mark;
+    if (!raft_directory_read_mark(data_dir, &mark, NULL)) return false;
+    return mark.superseded_by != 0;
+}
+
 static int open_and_serve(struct run *run, GError **error)
 {
     bool moved;
+    if (is_superseded(run->config->data_dir)) {
+        g_warning("cannot start: " ERA_SUPERSEDED_TEXT);
+        return SERVER_EXIT_REMOVED;
+    }
     if (!open_server(run, error)) return EXIT_FAILURE;
     if (!readmission_finish(run->config->data_dir, &moved, error)) return EXIT_FAILURE;
     if (moved) return START_AGAIN;
-    if (!open_identity(run, error) || !open_http(run, error)) return EXIT_FAILURE;
+    if (!open_identity(run, error)) return *error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;
+    if (!open_http(run, error)) return EXIT_FAILURE;
     /* HTTP is served from now on. /readyz reports whether it has a cluster, which needs other
      * servers. */
     brood_notify("READY=1\nSTATUS=waiting for the cluster");
     if (!first_start_wait(run->identity, (unsigned)run->config->bootstrap_expect, error))
         return *error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;
-    if (!start_raft(run, error))
-        return error_is(*error, ERROR_DAMAGED) ? await_readmission(run, error) : EXIT_FAILURE;
+    if (!start_raft(run, error)) {
+        if (error_is(*error, ERROR_DAMAGED)) return await_readmission(run, error);
+        return EXIT_FAILURE;
+    }
+    removal_forget(run->config->data_dir);
     brood_notify("STATUS=running as a cluster member");
     g_message("server %" G_GUINT64_FORMAT " is listening on %s://%s", run->options.id,
               tls_scheme(run->https), run->config->http);
-    run->removal_watch = removal_watch_open(run->server, run->identity, &run->tokens,
-                                            PACKAGE_VERSION, run->config->secret_keys, error);
-    return run->removal_watch != NULL ? server_run(run->server) : EXIT_FAILURE;
+    run->era_exchange = era_exchange_open(run->server, run->identity, error);
+    if (run->era_exchange == NULL) return EXIT_FAILURE;
+    if (run->config->key_file != NULL) {
+        run->key_keeper = key_keeper_open(server_controlplane(run->server), run->config->key_file,
+                                          run->options.id, run->https, error);
+        if (run->key_keeper == NULL) return EXIT_FAILURE;
+    }
+    run->removal_watch =
+        removal_watch_open(run->server, run->identity, run->config->name, &run->tokens,
+                           PACKAGE_VERSION, run->config->key_file, error);
+    if (run->removal_watch != NULL) return server_run(run->server);
+    return EXIT_FAILURE;
 }
 
 int server_main(const struct config *config, GError **error)
@@ -234,14 +267,18 @@ int server_main(const struct config *config, GError **error)
     do {
         struct run run = {.config = config, .options = options_of(config)};
         exit_code = open_and_serve(&run, error);
+        if (exit_code == SERVER_EXIT_REMOVED) removal_record(config->data_dir, run.options.id);
         if (exit_code != START_AGAIN) brood_notify("STOPPING=1");
         removal_watch_close(run.removal_watch);
+        key_keeper_close(run.key_keeper);
         certificate_keeper_close(run.keeper);
         http_server_close(run.http);
+        era_exchange_close(run.era_exchange);
         server_close(run.server);
         http_server_free(run.http);
         server_identity_close(run.identity);
         tls_watch_close(run.options.peers.credentials);
+        peer_addresses_free(run.options.peers.addresses);
         g_free(run.tokens.local);
     } while (exit_code == START_AGAIN);
     return exit_code;

@@ -59,8 +59,8 @@ static void print_risk(void)
            "- a majority of servers is permanently lost: if you can, restart them instead;\n"
            "- no surviving server has a newer log: compare 'last entry' by term, then by\n"
            "  index. Writes that are not in this log are lost, even if acknowledged;\n"
-           "- no other server will ever start with its old directory: rename the data\n"
-           "  directories of the other servers first, and keep them until all is well.\n"
+           "- no other server is still running behind a partition. A server that returns\n"
+           "  exits when it learns of the recovery, and its newer writes are lost.\n"
            "This command cannot check these conditions.\n");
 }
 
@@ -74,8 +74,10 @@ static int recover(const struct raft_files *found)
     }
     /* Change the log last: the server does not start until that is done. */
     bool moved = options.raft != NULL || options.http != NULL;
-    if (moved && !identity_file_readdress(options.data_dir, options.raft, options.http, &error))
-        return command_fail(EXIT_FAILED, "%s", error->message);
+    if (moved) {
+        if (!identity_file_readdress(options.data_dir, options.raft, options.http, &error))
+            return command_fail(EXIT_FAILED, "%s", error->message);
+    }
     /* The state may not include this server yet, if its restore was interrupted. */
     g_autofree char *http = identity_file_http(options.data_dir);
     if (!raft_node_recover(options.data_dir, options.raft, http, &error))
@@ -131,8 +133,10 @@ static int run_server_recover(const struct invocation *call)
         (options.raft != NULL && !config_check_advertised("raft", &options.raft, &error))) {
         return command_fail(EXIT_USAGE, "%s", error->message);
     }
-    if (options.yes && !raft_directory_check_owner(options.data_dir, &error))
-        return command_fail(EXIT_FAILED, "%s", error->message);
+    if (options.yes) {
+        if (!raft_directory_check_owner(options.data_dir, &error))
+            return command_fail(EXIT_FAILED, "%s", error->message);
+    }
     int lock = raft_directory_lock(options.data_dir, &error);
     if (lock < 0) return command_fail(EXIT_FAILED, "stop the server first: %s", error->message);
     int exit_code = inspect_and_recover();

@@ -1,58 +1,104 @@
-/* services: list them; scale: change the number of replicas. */
+/* ls: list the workloads; scale: change the number of replicas. */
 #include "cli/command.h"
+#include "cli/output/release_text.h"
 #include "cli/output/show.h"
+#include "cli/pages.h"
 #include "cli/rollout_request.h"
+#include <stdio.h>
 
 static struct {
     char *owner, *supervisor;
 } options;
 
-static const struct cli_option services_options[] = {
+static const struct cli_option ls_options[] = {
     {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Filter by owner"},
     {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Filter by supervisor"},
     {0},
 };
 
-static void cell_ready(struct table *table, const cJSON *service)
-{
-    if (json_true(service, "on_demand"))
-        table_add_format(table, "%.0f/%.0f (%.0f asleep)", json_number(service, "ready"),
-                         json_number(service, "replicas"), json_number(service, "sleeping"));
-    else
-        table_add_format(table, "%.0f/%.0f%s", json_number(service, "ready"),
-                         json_number(service, "count"),
-                         json_true(service, "per_node") ? " (per node)" : "");
-}
-
-static const struct column service_columns[] = {
-    {"NAME", "name", cell_text},
-    {"STATE", "state", cell_state},
-    {"READY", NULL, cell_ready},
-    {"REVISION", "revision", cell_number},
-    {"OUTDATED", "outdated", cell_positive},
-    {"DEPLOYMENT", "deployment", cell_text},
-    {"SUPERVISOR", "spec.supervisor", cell_text},
-    {"OWNER", "spec.owner", cell_text},
-    {0},
+/* Only the output is kept between pages, because each child may be an application. */
+struct ls_output {
+    struct api *api;
+    struct table *table;
+    cJSON *items; /* for -o json */
+    int exit_code;
 };
 
-static int run_services(const struct invocation *call)
+static void add_workloads(struct ls_output *output, const Brood__Application *application)
+{
+    EACH_REPEATED (const Brood__ApplicationWorkload, workload, application, workloads) {
+        if (global_options.output == OUTPUT_NAME) puts(workload->name);
+        if (output_is_for_people()) workload_table_add(output->table, application->name, workload);
+    }
+}
+
+/* Joins two parts of an application for -o json, with the fields that this version does not know.
+ */
+static void append_workloads(cJSON *json, const cJSON *rest)
+{
+    cJSON *workloads = json_member(json, "workloads");
+    JSON_EACH (workload, json_member(rest, "workloads"))
+        cJSON_AddItemToArray(workloads, cJSON_Duplicate(workload, true));
+    json_put(json, "more_workloads_after", cJSON_CreateNull());
+}
+
+/* Also reads the workloads that did not fit into the first response. */
+static void add_application(void *item, cJSON *json, void *data)
+{
+    message_autofree Brood__Application *part = item;
+    struct ls_output *output = data;
+    if (output->exit_code != EXIT_DONE) return;
+    add_workloads(output, part);
+    while (part->more_workloads_after != NULL) {
+        const struct api_filter filters[] = {
+            {"workloads_after", part->more_workloads_after}, {"owner", options.owner}, {0}};
+        g_autofree char *base = api_path("/v1/applications/", part->name, "");
+        g_autofree char *path = api_list_path(base, filters);
+        g_auto(api_response) response = {0};
+        api_get(output->api, path, &response);
+        message_free(part);
+        part = api_decode(&response, &brood__application__descriptor);
+        if (part == NULL) {
+            output->exit_code = api_fail(&response);
+            return;
+        }
+        add_workloads(output, part);
+        if (global_options.output == OUTPUT_JSON) append_workloads(json, response.json);
+    }
+    if (global_options.output == OUTPUT_JSON)
+        cJSON_AddItemToArray(output->items, cJSON_Duplicate(json, true));
+}
+
+static int run_ls(const struct invocation *call)
 {
     const struct api_filter filters[] = {
         {"owner", options.owner}, {"supervisor", options.supervisor}, {0}};
-    g_autofree char *path = api_list_path("/v1/services", filters);
-    return show_list(
-        call->api, &(struct listing){.path = path, .has_specs = true, .columns = service_columns});
+    g_autofree char *path = api_list_path("/v1/applications", filters);
+    g_autoptr(cJSON) document = cJSON_CreateObject();
+    struct ls_output output = {.api = call->api,
+                               .table = workload_table_new(),
+                               .items = cJSON_AddArrayToObject(document, "items")};
+    cJSON_AddNullToObject(document, "next_cursor");
+    g_auto(api_response) response = {0};
+    const struct pages_query query = {.path = path, .type = &brood__application__descriptor};
+    if (pages_each(call->api, &query, add_application, &output, &response) == 0)
+        output.exit_code = api_fail(&response);
+
+    bool is_complete = output.exit_code == EXIT_DONE;
+    if (is_complete && global_options.output == OUTPUT_JSON) show_json(document);
+    if (is_complete && output_is_for_people()) show_table(output.table);
+    else table_free(output.table);
+    return output.exit_code;
 }
 
-const struct command services_command = {
+const struct command ls_command = {
     .name = "ls",
-    .summary = "List the services",
+    .summary = "List the applications and their workloads",
     .usage = "[OPTION...]",
-    .description = "Lists the services, that is, the manifest entries with a 'count'. To list the\n"
-                   "replicas of a service, run 'brood ps --service NAME'.",
-    .options = {services_options},
-    .run = run_services,
+    .description = "Lists every workload with the release and commit that it runs, grouped by\n"
+                   "application. To list the processes, run 'brood ps NAME'.",
+    .options = {ls_options},
+    .run = run_ls,
 };
 
 static int run_scale(const struct invocation *call)

@@ -41,16 +41,15 @@ static void print_keys(const char *label, const Brood__SnapshotDescription *desc
 
 static void print_description(const Brood__SnapshotDescription *description)
 {
-    g_autoptr(cJSON) json = json_encode(&description->base);
     if (global_options.output == OUTPUT_JSON) {
         g_autofree char *text = json_encode_text(&description->base, NULL);
         show_json_text(text);
         return;
     }
     printf("saved        %s by server %" G_GUINT64_FORMAT ", brood %s\n",
-           json_string(json, "saved_at"), description->server_id, description->version);
+           time_text(description->saved_at).text, description->server_id, description->version);
     printf("cluster      %s\n", description->cluster_id);
-    printf("revision     %" G_GUINT64_FORMAT "\n", description->revision);
+    printf("index        %" G_GUINT64_FORMAT "\n", description->index);
     printf("children     %" G_GUINT64_FORMAT "\n", description->children);
     printf("supervisors  %" G_GUINT64_FORMAT "\n", description->supervisors);
     printf("nodes        %" G_GUINT64_FORMAT "\n", description->nodes);
@@ -117,9 +116,11 @@ static int run_snapshot_inspect(const struct invocation *call)
     if (description == NULL)
         return command_fail(EXIT_FAILED, "'%s': %s", call->arguments[0], error->message);
     g_autofree char *blobs = g_strconcat(call->arguments[0], BACKUP_BLOBS_SUFFIX, NULL);
-    if (!backup_blobs_verify(blobs, description, &error) && !accept_missing_blob(&error))
-        return command_fail(EXIT_FAILED, "'%s' is incomplete: %s", call->arguments[0],
-                            error->message);
+    if (!backup_blobs_verify(blobs, description, &error)) {
+        if (!accept_missing_blob(&error))
+            return command_fail(EXIT_FAILED, "'%s' is incomplete: %s", call->arguments[0],
+                                error->message);
+    }
     print_description(description);
     return EXIT_DONE;
 }
@@ -159,9 +160,10 @@ static bool download_blob(const char *sum, struct summed_file *to, void *api, GE
     struct saving download = {.blob = to};
     g_auto(api_response) response = {0};
     api_stream(api, &request, on_bytes, &download, &response);
-    if (download.error == NULL)
-        return response.exit_code == EXIT_DONE ||
-               error_set(error, ERROR_FAILED, "%s", response.error);
+    if (download.error == NULL) {
+        if (response.exit_code == EXIT_DONE) return true;
+        return error_set(error, ERROR_FAILED, "%s", response.error);
+    }
     g_propagate_error(error, download.error);
     return false;
 }
@@ -302,10 +304,11 @@ static bool make_server(const struct snapshot_file_contents *contents, const cha
                                         .size = contents->size};
     g_autofree char *store = g_build_filename(options.data_dir, "blobs", NULL);
     struct blob_source source = {.folder = blobs, .skipped = warn_skipped};
-    return identity_file_begin(&identity, error) &&
-           (backup_blobs_copy(store, contents->description, &source, error) ||
-            accept_missing_blob(error)) &&
-           raft_node_restore(options.data_dir, &restore, error);
+    if (!identity_file_begin(&identity, error)) return false;
+    if (!backup_blobs_copy(store, contents->description, &source, error)) {
+        if (!accept_missing_blob(error)) return false;
+    }
+    return raft_node_restore(options.data_dir, &restore, error);
 }
 
 static bool restore_locked(const struct snapshot_file_contents *contents, const struct state *state,
@@ -315,11 +318,13 @@ static bool restore_locked(const struct snapshot_file_contents *contents, const 
     int lock = raft_directory_lock(options.data_dir, error);
     if (lock < 0) return false;
     bool done = is_empty(options.data_dir, error);
-    if (done && !(restore_authority(state_authority(state), error) &&
-                  make_server(contents, blobs, error))) {
-        g_prefix_error(error, "writing to '%s' failed (empty the directory before you try again): ",
-                       options.data_dir);
-        done = false;
+    if (done) {
+        done = restore_authority(state_authority(state), error);
+        if (done) done = make_server(contents, blobs, error);
+        if (!done)
+            g_prefix_error(error,
+                           "writing to '%s' failed (empty the directory before you try again): ",
+                           options.data_dir);
     }
     close(lock);
     return done;
@@ -338,14 +343,15 @@ static void print_valid_tokens(const struct state *state)
          "Then run 'brood token confirm'.");
 }
 
-/* Decodes the state before writing anything, because it may come from a newer release. */
+/* Decodes the state before writing anything, because it may come from a newer version. */
 static bool restore(GMappedFile *file, const char *blobs, GError **error)
 {
     struct snapshot_file_contents contents;
     message_autofree Brood__SnapshotDescription *description = describe(file, &contents, error);
     if (description == NULL) return false;
-    if (!options.allow_missing_blobs && !backup_blobs_verify(blobs, description, error))
-        return accept_missing_blob(error);
+    if (!options.allow_missing_blobs) {
+        if (!backup_blobs_verify(blobs, description, error)) return accept_missing_blob(error);
+    }
     struct state *state = snapshot_restore(contents.records, contents.size, error);
     bool done = state != NULL && restore_locked(&contents, state, blobs, error);
     if (done) {
@@ -353,9 +359,9 @@ static bool restore(GMappedFile *file, const char *blobs, GError **error)
         bool local = address_is_loopback(options.raft) && address_is_loopback(options.http);
         const char *tls = local ? "" : " --tls-ca FILE --tls-cert FILE --tls-key FILE";
         const char *key = description->n_secrets_keys > 0 ? " --secrets-key-file FILE" : "";
-        printf("server %" G_GINT64_FORMAT " has the state of revision %" G_GUINT64_FORMAT
+        printf("server %" G_GINT64_FORMAT " has the state of index %" G_GUINT64_FORMAT
                ", with %" G_GUINT64_FORMAT " children, and is the only member of its cluster.\n",
-               options.id, description->revision, description->children);
+               options.id, description->index, description->children);
         if (state_authority(state) != NULL)
             puts("To start it, restore the file secrets.key, and run 'brood init'.\n"
                  "Add other servers with 'brood join --server', with empty data directories.");
@@ -380,18 +386,20 @@ static bool restore(GMappedFile *file, const char *blobs, GError **error)
 
 static bool check_options(GError **error)
 {
-    if (options.data_dir == NULL || options.http == NULL || options.raft == NULL)
-        return error_set(error, ERROR_INVALID, "--data-dir, --id, --http and --raft are required");
+    if (options.data_dir == NULL) return error_set(error, ERROR_INVALID, "--data-dir is required");
+    if (options.http == NULL) return error_set(error, ERROR_INVALID, "--http is required");
+    if (options.raft == NULL) return error_set(error, ERROR_INVALID, "--raft is required");
     if (options.id < 1 || options.id > G_MAXINT32)
         return error_set(error, ERROR_INVALID, "--id must be between 1 and %d", G_MAXINT32);
-    return config_check_advertised("http", &options.http, error) &&
-           config_check_advertised("raft", &options.raft, error);
+    if (!config_check_advertised("http", &options.http, error)) return false;
+    return config_check_advertised("raft", &options.raft, error);
 }
 
 static int run_snapshot_restore(const struct invocation *call)
 {
     g_autoptr(GError) error = NULL;
-    if (!check_options(&error) || !check_regular(call->arguments[0], &error))
+    if (!check_options(&error)) return command_fail(EXIT_USAGE, "%s", error->message);
+    if (!check_regular(call->arguments[0], &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
     g_autoptr(GMappedFile) file = g_mapped_file_new(call->arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
@@ -410,7 +418,8 @@ const struct command snapshot_restore_command = {
         "are restored from the directory FILE.blobs.\n\n"
         "  brood cluster snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
         "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
-        "See docs/guides/recovery.md for the whole procedure.",
+        "For a cluster from 'brood init', use 'brood init --restore' instead. See\n"
+        "docs/guides/recovery.md for the whole procedure.",
     .arguments = {1, 1},
     .options = {restore_options, blob_options},
     .api = API_NONE,

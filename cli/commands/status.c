@@ -64,13 +64,13 @@ static unsigned count_of(const Brood__ClusterStatus *status, const char *code)
 }
 
 /* Appends the problems of one severity to `out`, and returns their number. */
-static unsigned describe(GString *out, const Brood__ClusterStatus *status,
-                         Brood__ClusterProblem__Severity severity, const char *label)
+static unsigned describe(GString *out, const Brood__ClusterStatus *status, int severity,
+                         const char *label)
 {
     unsigned total = 0, shown = 0;
     const char *code = "";
     EACH_REPEATED (const Brood__ClusterProblem, problem, status, problems) {
-        if (problem->severity != severity) continue;
+        if ((int)problem->severity != severity) continue;
         shown = g_str_equal(code, problem->code) ? shown + 1 : 0;
         code = problem->code;
         if (shown == 0) total += count_of(status, code);
@@ -92,6 +92,7 @@ static void print_status(const Brood__ClusterStatus *status, bool of_cluster)
     unsigned warnings =
         describe(rest, status, BROOD__CLUSTER_PROBLEM__SEVERITY__WARNING, "warning: ");
     describe(rest, status, BROOD__CLUSTER_PROBLEM__SEVERITY__INFO, "note: ");
+    describe(rest, status, JSON_ENUM_UNKNOWN, "problem: ");
     if (status->ok) printf("%s: ", warnings > 0 ? "no errors" : "all is well");
     else printf("%u %s found:\n%s", errors, errors == 1 ? "problem" : "problems", top->str);
     puts(status->summary);
@@ -114,7 +115,9 @@ static int run_status(const struct invocation *call)
     int exit_code = response.exit_code == EXIT_DENIED ? EXIT_DENIED : EXIT_NO_SERVER;
     if (status != NULL) exit_code = status->ok ? EXIT_DONE : EXIT_FAILED;
     else status = status_unavailable(&response);
-    if (global_options.output == OUTPUT_JSON) {
+    if (global_options.output == OUTPUT_JSON && response.exit_code == EXIT_DONE) {
+        show_json(response.json);
+    } else if (global_options.output == OUTPUT_JSON) {
         g_autofree char *text = json_encode_text(&status->base, NULL);
         show_json_text(text);
     } else {

@@ -3,49 +3,50 @@
 #include "cli/output/show.h"
 
 /* Such as "3 in 10 s, stop_all". */
-static void cell_limit(struct table *table, const cJSON *supervisor)
+static void cell_limit(struct table *table, const Brood__Supervisor *supervisor)
 {
-    const cJSON *max = json_member(supervisor, "max_restarts");
-    if (!cJSON_IsNumber(max)) {
+    if (!supervisor->has_max_restarts) {
         table_add(table, NULL);
         return;
     }
-    table_add_format(table, "%.0f in %.0f s, %s", max->valuedouble,
-                     json_number(supervisor, "max_seconds"), json_string(supervisor, "on_limit"));
+    table_add_format(table, "%u in %u s, %s", supervisor->max_restarts, supervisor->max_seconds,
+                     ENUM_TEXT(supervisor, on_limit));
 }
 
 /* Why the supervisor stopped all its children, or its next planned step. */
-static void cell_reason(struct table *table, const cJSON *supervisor)
+static void cell_reason(struct table *table, const Brood__Supervisor *supervisor)
 {
-    const cJSON *plan = json_member(supervisor, "plan");
-    const char *reason = json_string(supervisor, "reason");
-    if (reason != NULL && reason[0] != '\0') {
-        table_add(table, reason);
-    } else if (cJSON_IsObject(plan)) {
-        table_add_format(table, "%s %.0f: %s", json_string(plan, "step"),
-                         json_number(plan, "waiting"), json_string(plan, "reason"));
-    } else {
-        table_add(table, NULL);
-    }
-}
-
-static void cell_maximum(struct table *table, const cJSON *max)
-{
-    if (cJSON_IsNumber(max)) cell_number(table, max);
+    const Brood__Supervisor__Plan *plan = supervisor->plan;
+    const char *reason = supervisor->reason;
+    if (reason[0] != '\0') table_add(table, reason);
+    else if (plan != NULL)
+        table_add_format(table, "%s %u: %s", plan->step, plan->waiting, plan->reason);
     else table_add(table, NULL);
 }
 
-static const struct column supervisor_columns[] = {
-    {"NAME", "name", cell_text},
-    {"STRATEGY", "strategy", cell_text},
-    {"MAX", "max_children", cell_maximum},
-    {"RESTARTS", NULL, cell_limit},
-    {"SPECS", "counts.specs", cell_number},
-    {"ACTIVE", "counts.active", cell_number},
-    {"STOPPED", "counts.stopped", cell_number},
-    {"FAILED", "counts.failed", cell_number},
-    {"REASON", NULL, cell_reason},
-    {0},
+static void add_supervisor_row(struct table *table, const void *item)
+{
+    const Brood__Supervisor *supervisor = item;
+    static const Brood__Supervisor__Counts none = BROOD__SUPERVISOR__COUNTS__INIT;
+    const Brood__Supervisor__Counts *counts =
+        supervisor->counts != NULL ? supervisor->counts : &none;
+    table_add(table, supervisor->name);
+    table_add(table, ENUM_TEXT(supervisor, strategy));
+    if (supervisor->has_max_children) cell_number(table, supervisor->max_children);
+    else table_add(table, NULL);
+    cell_limit(table, supervisor);
+    cell_number(table, counts->specs);
+    cell_number(table, counts->active);
+    cell_number(table, counts->stopped);
+    cell_number(table, counts->failed);
+    cell_reason(table, supervisor);
+}
+
+static const struct columns supervisor_columns = {
+    .type = &brood__supervisor__descriptor,
+    .headings = {"NAME", "STRATEGY", "MAX", "RESTARTS", "SPECS", "ACTIVE", "STOPPED", "FAILED",
+                 "REASON"},
+    .add_row = add_supervisor_row,
 };
 
 const struct command supervisors_command = {
@@ -54,5 +55,5 @@ const struct command supervisors_command = {
     .usage = "[OPTION...]",
     .description = "Lists the supervisors and counts their children.",
     .run = run_listing,
-    .data = &(const struct listing){.path = "/v1/supervisors", .columns = supervisor_columns},
+    .data = &(const struct listing){.path = "/v1/supervisors", .columns = &supervisor_columns},
 };

@@ -32,8 +32,8 @@ static char *path_of(const char *stem, const char *extension)
 
 static bool check_days(int days, GError **error)
 {
-    return (days >= 1 && days <= DAYS_MAX) ||
-           error_set(error, ERROR_INVALID, "--days must be between 1 and %d, not %d", DAYS_MAX,
+    if (days >= 1 && days <= DAYS_MAX) return true;
+    return error_set(error, ERROR_INVALID, "--days must be between 1 and %d, not %d", DAYS_MAX,
                      days);
 }
 
@@ -70,12 +70,13 @@ static int run_tls_ca(const struct invocation *call)
                             "overwritten; use another --dir",
                             certificate, key);
     }
-    if (options.dir != NULL && g_mkdir_with_parents(options.dir, 0755) != 0)
-        return command_fail(EXIT_FAILED, "cannot create directory %s: %s", options.dir,
-                            g_strerror(errno));
-    if (tls_issue_authority(options.ca_days * DAY_S, &pair, &error) &&
-        write_pair(&pair, "ca", &error)) {
-        return EXIT_DONE;
+    if (options.dir != NULL) {
+        if (g_mkdir_with_parents(options.dir, 0755) != 0)
+            return command_fail(EXIT_FAILED, "cannot create directory %s: %s", options.dir,
+                                g_strerror(errno));
+    }
+    if (tls_issue_authority(options.ca_days * DAY_S, &pair, &error)) {
+        if (write_pair(&pair, "ca", &error)) return EXIT_DONE;
     }
     return command_fail(EXIT_FAILED, "cannot create the certificate authority: %s", error->message);
 }
@@ -149,8 +150,8 @@ static bool read_subject(struct tls_subject *subject, GPtrArray *hosts, GError *
         subject->name = options.agent != NULL ? options.agent : options.client;
         if (options.hosts != NULL)
             return error_set(error, ERROR_INVALID, "--host requires --server");
-        return name_is_valid(subject->name) ||
-               error_set(error, ERROR_INVALID,
+        if (name_is_valid(subject->name)) return true;
+        return error_set(error, ERROR_INVALID,
                          "--%s: invalid name '%s': only a-z, 0-9, '.', '_' and '-' are allowed",
                          role_names[subject->role], subject->name);
     }
@@ -181,9 +182,8 @@ static int run_tls_cert(const struct invocation *call)
         return command_fail(EXIT_FAILED,
                             "%s; run 'brood cluster tls ca' to create a certificate authority",
                             error->message);
-    if (tls_issue_certificate(&authority, &subject, &pair, &error) &&
-        write_pair(&pair, stem, &error)) {
-        return EXIT_DONE;
+    if (tls_issue_certificate(&authority, &subject, &pair, &error)) {
+        if (write_pair(&pair, stem, &error)) return EXIT_DONE;
     }
     return command_fail(EXIT_FAILED, "cannot create the certificate: %s", error->message);
 }
@@ -218,7 +218,8 @@ static int run_tls_metrics(const struct invocation *call)
     bool has_key = g_file_test(key_path, G_FILE_TEST_EXISTS);
     if (has_key) g_file_get_contents(key_path, &key, NULL, &error);
     else key = tls_key_generate(&error);
-    g_autofree char *csr = key != NULL ? tls_request_new(key, &error) : NULL;
+    g_autofree char *csr = NULL;
+    if (key != NULL) csr = tls_request_new(key, &error);
     if (csr == NULL) return command_fail(EXIT_FAILED, "%s: %s", key_path, error->message);
 
     Brood__CertificateRequest request = BROOD__CERTIFICATE_REQUEST__INIT;
@@ -232,8 +233,11 @@ static int run_tls_metrics(const struct invocation *call)
     message_autofree Brood__IssuedCertificate *issued =
         api_decode(&response, &brood__issued_certificate__descriptor);
     if (issued == NULL) return api_fail(&response);
-    if (!(has_key || new_file_replace(key_path, key, strlen(key), &error)) ||
-        !tls_write_certificate(path, issued->certificate, &error))
+    if (!has_key) {
+        if (!new_file_replace(key_path, key, strlen(key), &error))
+            return command_fail(EXIT_FAILED, "%s", error->message);
+    }
+    if (!tls_write_certificate(path, issued->certificate, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     printf("wrote %s for the key in %s\n", path, key_path);
     return EXIT_DONE;

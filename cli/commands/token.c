@@ -1,5 +1,6 @@
 /* token, node revoke, server recover-token: manage tokens and their rights. */
 #include "cli/command.h"
+#include "cli/commands/machines.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/token_lookup.h"
@@ -26,28 +27,35 @@ static const struct cli_option file_options[] = {
 /* ------------------------------------------------------------------ showing */
 
 /* "deploy supervisor:shop as www-data, read all" */
-static void cell_rights(struct table *table, const cJSON *token)
+static void cell_rights(struct table *table, const Brood__Token *token)
 {
     g_autoptr(GString) text = g_string_new(NULL);
-    JSON_EACH (rule, json_member(token, "rules")) {
-        g_autofree char *users = words_text(json_member(rule, "users"));
+    EACH_REPEATED (const Brood__Rule, rule, token, rules) {
+        g_autofree char *users = words_text(rule->users, rule->n_users);
         g_string_append_printf(text, "%s%s %s%s%s", text->len > 0 ? ", " : "",
-                               json_string(rule, "right"), json_string(rule, "scope"),
-                               *users != '\0' ? " as " : "", users);
+                               ENUM_TEXT(rule, right), rule->scope, *users != '\0' ? " as " : "",
+                               users);
     }
-    if (json_string(token, "revoked_at") != NULL)
-        g_string_append_printf(text, "revoked at %s", json_string(token, "revoked_at"));
+    if (token->has_revoked_at)
+        g_string_append_printf(text, "revoked at %s", time_text(token->revoked_at).text);
     table_add(table, text->str);
 }
 
-static const struct column token_columns[] = {
-    {"ID", "id", cell_text},
-    {"NAME", "name", cell_text},
-    {"KIND", "kind", cell_text},
-    {"EXPIRES", "expires_at", cell_text},
-    {"CREATED BY", "created_by", cell_text},
-    {"RIGHTS", NULL, cell_rights},
-    {0},
+static void add_token_row(struct table *table, const void *item)
+{
+    const Brood__Token *token = item;
+    table_add(table, token->id);
+    table_add(table, token->name);
+    table_add(table, ENUM_TEXT(token, kind));
+    table_add(table, time_text(token->expires_at).text);
+    table_add(table, token->created_by);
+    cell_rights(table, token);
+}
+
+static const struct columns token_columns = {
+    .type = &brood__token__descriptor,
+    .headings = {"ID", "NAME", "KIND", "EXPIRES", "CREATED BY", "RIGHTS"},
+    .add_row = add_token_row,
 };
 
 const struct command token_list_command = {
@@ -57,12 +65,13 @@ const struct command token_list_command = {
     .description = "Lists the tokens that your token may manage. Their secrets cannot be shown\n"
                    "again.",
     .run = run_listing,
-    .data = &(const struct listing){.path = "/v1/tokens", .columns = token_columns},
+    .data = &(const struct listing){.path = "/v1/tokens", .columns = &token_columns},
 };
 
-static void warn_if_open(const cJSON *self)
+static void warn_if_open(struct api_response *response)
 {
-    if (!json_true(self, "enforced"))
+    message_autofree Brood__OwnToken *self = api_decode(response, &brood__own_token__descriptor);
+    if (self != NULL && !self->enforced)
         fputs("brood: this server does not require authentication: it also accepts requests "
               "without a token\n",
               stderr);
@@ -73,15 +82,16 @@ static void warn_if_open(const cJSON *self)
 static int find_id(struct api *api, const char *word, char **id)
 {
     g_auto(api_response) list = {0};
-    if (!pages_get(api, "/v1/tokens", &list)) return api_fail(&list);
-    const cJSON *found = NULL;
+    g_autoptr(GPtrArray) tokens = pages_get(api, "/v1/tokens", &brood__token__descriptor, &list);
+    if (tokens == NULL) return api_fail(&list);
+    const Brood__Token *found = NULL;
     unsigned count = 0;
-    JSON_EACH (token, pages_items(&list)) {
-        if (json_is(token, "id", word)) {
+    EACH_POINTER (const Brood__Token, token, tokens) {
+        if (g_strcmp0(token->id, word) == 0) {
             *id = g_strdup(word);
             return EXIT_DONE;
         }
-        if (!json_is(token, "name", word) || json_is(token, "kind", "node")) continue;
+        if (g_strcmp0(token->name, word) != 0 || token->kind == BROOD__TOKEN__KIND__NODE) continue;
         found = token;
         count++;
     }
@@ -91,24 +101,24 @@ static int find_id(struct api *api, const char *word, char **id)
     if (count > 1)
         return command_fail(EXIT_CONFLICT, "%u tokens are named '%s'; specify the token by id",
                             count, word);
-    *id = g_strdup(json_string(found, "id"));
+    *id = g_strdup(found->id);
     return EXIT_DONE;
 }
 
 static int run_token_show(const struct invocation *call)
 {
     g_autofree char *id = NULL;
-    int exit_code = call->count > 0 ? find_id(call->api, call->arguments[0], &id) : EXIT_DONE;
+    int exit_code = EXIT_DONE;
+    if (call->count > 0) exit_code = find_id(call->api, call->arguments[0], &id);
     if (exit_code != EXIT_DONE) return exit_code;
     g_auto(api_response) response = {0};
-    if (!api_read(call->api, "/v1/tokens/{}", id != NULL ? id : "self", &response))
-        return api_fail(&response);
-    g_autoptr(cJSON) items = cJSON_CreateArrayReference(response.json);
+    api_read(call->api, "/v1/tokens/{}", id != NULL ? id : "self", &response);
+    message_autofree Brood__Token *token = api_decode(&response, &brood__token__descriptor);
+    if (token == NULL) return api_fail(&response);
     if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
-    else if (global_options.output == OUTPUT_NAME)
-        puts(json_string_or_empty(response.json, "name"));
-    else show_table(columns_table(token_columns, items));
-    if (id == NULL) warn_if_open(response.json);
+    else if (global_options.output == OUTPUT_NAME) puts(text_or(token->name, ""));
+    else show_rows(&token_columns, &token, 1);
+    if (id == NULL) warn_if_open(&response);
     return EXIT_DONE;
 }
 
@@ -134,20 +144,20 @@ static char *make_secret(void)
 }
 
 /* Prints only the secret on standard output, for use in $(…). */
-static void print_made(cJSON *token, const char *secret)
+static void print_made(const Brood__CreatedToken *token, cJSON *json, const char *secret)
 {
     if (global_options.output == OUTPUT_JSON) {
-        const char *field = json_is(token, "kind", "user") ? "secret" : "join_token";
+        const char *field = token->kind == BROOD__TOKEN__KIND__USER ? "secret" : "join_token";
         cJSON_ReplaceItemInObjectCaseSensitive(
-            token, field, options.file == NULL ? cJSON_CreateString(secret) : cJSON_CreateNull());
-        show_json(token);
+            json, field, options.file == NULL ? cJSON_CreateString(secret) : cJSON_CreateNull());
+        show_json(json);
         return;
     }
-    const char *expires = json_string(token, "expires_at");
+    struct time_text expires = time_text(token->expires_at);
     if (options.file == NULL) puts(secret);
     fflush(stdout);
-    fprintf(stderr, "brood: created token %s (%s), expires: %s\n", json_string(token, "id"),
-            json_string(token, "name"), expires != NULL ? expires : "never");
+    fprintf(stderr, "brood: created token %s (%s), expires: %s\n", token->id, token->name,
+            text_or(expires.text, "never"));
 }
 
 static int make(struct api *api, const char *path, Brood__TokenRequest request)
@@ -160,23 +170,25 @@ static int make(struct api *api, const char *path, Brood__TokenRequest request)
         if (options.file != NULL) remove(options.file);
         return api_fail(&response);
     }
-    if (response.json == NULL)
-        return command_fail(EXIT_FAILED, "the server's response is not valid JSON");
+    message_autofree Brood__CreatedToken *token =
+        api_decode(&response, &brood__created_token__descriptor);
+    if (token == NULL) return api_fail(&response);
     /* The server composes a join token up to the secret, which only this client knows. */
-    g_autofree char *text =
-        g_strconcat(json_string_or_empty(response.json, "join_token"), secret, NULL);
+    g_autofree char *text = g_strconcat(text_or(token->join_token, ""), secret, NULL);
     g_autofree char *line = g_strconcat(text, "\n", NULL);
     g_autoptr(GError) error = NULL;
-    if (options.file != NULL && request.kind != BROOD__TOKEN__KIND__USER &&
-        !new_file_replace(options.file, line, strlen(line), &error))
-        return command_fail(EXIT_FAILED, "%s", error->message);
-    print_made(response.json, text);
+    if (options.file != NULL && request.kind != BROOD__TOKEN__KIND__USER) {
+        if (!new_file_replace(options.file, line, strlen(line), &error))
+            return command_fail(EXIT_FAILED, "%s", error->message);
+    }
+    print_made(token, response.json, text);
     if (ferror(stdout) || fflush(stdout) != 0)
         return command_fail(EXIT_FAILED, "cannot write the secret to standard output");
     if (request.kind != BROOD__TOKEN__KIND__USER) return EXIT_DONE; /* an open cluster has none */
     int ignored = EXIT_DONE;
     api_autoclose struct api *own = api_open_as(secret, &ignored);
-    if (own != NULL && api_get(own, "/v1/tokens/self", &response)) warn_if_open(response.json);
+    if (own == NULL) return EXIT_DONE;
+    if (api_get(own, "/v1/tokens/self", &response)) warn_if_open(&response);
     return EXIT_DONE;
 }
 
@@ -297,8 +309,8 @@ static int make_admin(const char *token, const char *path)
 {
     int exit_code = EXIT_DONE;
     api_autoclose struct api *api = api_open_as(token, &exit_code);
-    return api != NULL ? make(api, path, (Brood__TokenRequest)BROOD__TOKEN_REQUEST__INIT)
-                       : exit_code;
+    if (api != NULL) return make(api, path, (Brood__TokenRequest)BROOD__TOKEN_REQUEST__INIT);
+    return exit_code;
 }
 
 static int run_token_bootstrap(const struct invocation *call)
@@ -384,7 +396,8 @@ static int run_token_revoke(const struct invocation *call)
     /* 404: an earlier attempt revoked the token, but its response was lost. */
     bool gone = api_call(call->api, "DELETE", "/v1/tokens/{}", id, NULL, &response) ||
                 response.status == 404;
-    return gone ? show_action(id, "revoke", "revoked") : api_fail(&response);
+    if (!gone) return api_fail(&response);
+    return show_action(id, "revoke", "revoked");
 }
 
 const struct command token_revoke_command = {
@@ -430,9 +443,10 @@ static int run_nodes_revoke(const struct invocation *call)
     g_auto(api_response) response = {0};
     g_autofree char *path =
         api_path("/v1/nodes/", call->arguments[0], options.force ? "/revoke?force" : "/revoke");
-    return api_send(call->api, &(struct api_request){.method = "POST", .path = path}, &response)
-               ? show_action(call->arguments[0], "revoke", "revoked")
-               : api_fail(&response);
+    if (!api_send(call->api, &(struct api_request){.method = "POST", .path = path}, &response))
+        return api_fail(&response);
+    machine_print_remains(call->api, call->arguments[0]);
+    return show_action(call->arguments[0], "revoke", "revoked");
 }
 
 const struct command nodes_revoke_command = {

@@ -20,52 +20,101 @@ static const struct cli_option top_options[] = {
     {0},
 };
 
-/* Children are sorted by these fields, largest first, and then by name. */
 struct order {
     const char *name;
-    const char *fields[3]; /* ends with NULL */
+    int (*compare)(const Brood__ChildUsage *left, const Brood__ChildUsage *right);
 };
 
-static const struct order orders[] = {
-    {"cpu", {"cpu_millis", "memory_bytes"}},
-    {"memory", {"memory_bytes", "cpu_millis"}},
-    {"name", {NULL}},
+static int by_name(const Brood__ChildUsage *left, const Brood__ChildUsage *right)
+{
+    return strcmp(left->name, right->name);
+}
+
+static int by_cpu(const Brood__ChildUsage *left, const Brood__ChildUsage *right)
+{
+    if (left->cpu_millis != right->cpu_millis) return left->cpu_millis > right->cpu_millis ? -1 : 1;
+    if (left->memory_bytes != right->memory_bytes)
+        return left->memory_bytes > right->memory_bytes ? -1 : 1;
+    return by_name(left, right);
+}
+
+static int by_memory(const Brood__ChildUsage *left, const Brood__ChildUsage *right)
+{
+    if (left->memory_bytes != right->memory_bytes)
+        return left->memory_bytes > right->memory_bytes ? -1 : 1;
+    if (left->cpu_millis != right->cpu_millis) return left->cpu_millis > right->cpu_millis ? -1 : 1;
+    return by_name(left, right);
+}
+
+static const struct order orders[] = {{"cpu", by_cpu}, {"memory", by_memory}, {"name", by_name}};
+
+static void add_node_row(struct table *table, const void *item)
+{
+    const Brood__NodeUsage *node = item;
+    table_add(table, node->name);
+    cell_cpu(table, node->has_cpu_millis, node->cpu_millis);
+    cell_cpu(table, node->has_cpu_capacity_millis, node->cpu_capacity_millis);
+    cell_bytes(table, node->has_memory_bytes, node->memory_bytes);
+    cell_bytes(table, node->has_memory_capacity_bytes, node->memory_capacity_bytes);
+    table_add(table, node->error);
+}
+
+static const struct columns node_columns = {
+    .type = &brood__node_usage__descriptor,
+    .headings = {"NODE", "CPU", "CPU-CAPACITY", "MEMORY", "MEMORY-CAPACITY", "ERROR"},
+    .add_row = add_node_row,
 };
 
-static const struct column node_columns[] = {
-    {"NODE", "name", cell_text},
-    {"CPU", "cpu_millis", cell_cpu},
-    {"CPU-CAPACITY", "cpu_capacity_millis", cell_cpu},
-    {"MEMORY", "memory_bytes", cell_bytes},
-    {"MEMORY-CAPACITY", "memory_capacity_bytes", cell_bytes},
-    {"ERROR", "error", cell_text},
-    {0},
+static void add_child_row(struct table *table, const void *item)
+{
+    const Brood__ChildUsage *child = item;
+    table_add(table, child->name);
+    table_add(table, child->node);
+    cell_cpu(table, child->has_cpu_millis, child->cpu_millis);
+    cell_cpu(table, child->has_cpu_limit_millis, child->cpu_limit_millis);
+    cell_bytes(table, child->has_memory_bytes, child->memory_bytes);
+    cell_bytes(table, child->has_memory_limit_bytes, child->memory_limit_bytes);
+    cell_positive(table, child->processes);
+    cell_bytes(table, child->has_read_bytes, child->read_bytes);
+    cell_bytes(table, child->has_written_bytes, child->written_bytes);
+    cell_time(table, child->has_throttled_ms, child->throttled_ms);
+}
+
+static const struct columns child_columns = {
+    .type = &brood__child_usage__descriptor,
+    .headings = {"NAME", "NODE", "CPU", "LIMIT", "MEMORY", "LIMIT", "PROCESSES", "READ", "WRITTEN",
+                 "THROTTLED"},
+    .add_row = add_child_row,
 };
 
-static const struct column child_columns[] = {
-    {"NAME", "name", cell_text},
-    {"NODE", "node", cell_text},
-    {"CPU", "cpu_millis", cell_cpu},
-    {"LIMIT", "cpu_limit_millis", cell_cpu},
-    {"MEMORY", "memory_bytes", cell_bytes},
-    {"LIMIT", "memory_limit_bytes", cell_bytes},
-    {"PROCESSES", "processes", cell_positive},
-    {"READ", "read_bytes", cell_bytes},
-    {"WRITTEN", "written_bytes", cell_bytes},
-    {"THROTTLED", "throttled_ms", cell_time},
-    {0},
+/* A child's usage, and the JSON that it was decoded from. */
+struct sorted_child {
+    Brood__ChildUsage *usage;
+    cJSON *json;
 };
 
 static int compare_children(const void *first, const void *second, void *data)
 {
-    const cJSON *left = *(const cJSON *const *)first, *right = *(const cJSON *const *)second;
+    const struct sorted_child *left = first, *right = second;
     const struct order *order = data;
-    for (const char *const *field = order->fields; *field != NULL; field++) {
-        double difference = json_number(right, *field) - json_number(left, *field);
-        if (difference > 0) return 1;
-        if (difference < 0) return -1;
+    return order->compare(left->usage, right->usage);
+}
+
+/* Sorts the report, and also the body that -o json prints. */
+static void sort_children(Brood__Usage *report, cJSON *body, const struct order *order)
+{
+    cJSON *array = json_member(body, "children");
+    g_autoptr(GArray) children = g_array_new(FALSE, FALSE, sizeof(struct sorted_child));
+    EACH_REPEATED (Brood__ChildUsage, usage, report, children) {
+        struct sorted_child child = {usage, cJSON_DetachItemFromArray(array, 0)};
+        g_array_append_val(children, child);
     }
-    return g_strcmp0(json_string(left, "name"), json_string(right, "name"));
+    g_array_sort_with_data(children, compare_children, (void *)order);
+    for (guint i = 0; i < children->len; i++) {
+        const struct sorted_child *child = &g_array_index(children, struct sorted_child, i);
+        report->children[i] = child->usage;
+        cJSON_AddItemToArray(array, child->json);
+    }
 }
 
 static const struct order *find_order(const char *name)
@@ -79,7 +128,9 @@ static const struct order *find_order(const char *name)
 static bool is_missing(struct api *api, const char *pattern, const char *name,
                        struct api_response *response)
 {
-    return name != NULL && !api_read(api, pattern, name, response) && response->status == 404;
+    if (name == NULL) return false;
+    api_read(api, pattern, name, response);
+    return response->status == 404;
 }
 
 static int run_top(const struct invocation *call)
@@ -91,25 +142,27 @@ static int run_top(const struct invocation *call)
                                 .about = call->arguments[0],
                                 .timeout_ms = options.timeout_ms};
     g_auto(api_response) response = {0};
-    if (!usage_get_report(call->api, &query, &response)) return api_fail(&response);
-    cJSON *children = json_member(response.json, "children");
-    g_auto(api_response) lookup = {0};
-    if (cJSON_GetArraySize(children) == 0 &&
-        (is_missing(call->api, "/v1/nodes/{}?stale", options.node, &lookup) ||
-         is_missing(call->api, "/v1/services/{}?stale", options.service, &lookup)))
-        return api_fail(&lookup);
-    sort_items(children, compare_children, order);
+    message_autofree Brood__Usage *report = usage_get_report(call->api, &query, &response);
+    if (report == NULL) return api_fail(&response);
+    if (report->n_children == 0) {
+        g_auto(api_response) lookup = {0};
+        if (is_missing(call->api, "/v1/nodes/{}?stale", options.node, &lookup))
+            return api_fail(&lookup);
+        if (is_missing(call->api, "/v1/services/{}?stale", options.service, &lookup))
+            return api_fail(&lookup);
+    }
+    sort_children(report, response.json, order);
     switch (global_options.output) {
     case OUTPUT_JSON: show_json(response.json); break;
     case OUTPUT_NAME:
-        JSON_EACH (child, children)
-            puts(name_of(child));
+        EACH_REPEATED (const Brood__ChildUsage, child, report, children)
+            puts(child->name);
         break;
     case OUTPUT_TABLE:
     case OUTPUT_WIDE:
-        show_table(columns_table(node_columns, json_member(response.json, "nodes")));
+        show_rows(&node_columns, report->nodes, report->n_nodes);
         putchar('\n');
-        show_table(columns_table(child_columns, children));
+        show_rows(&child_columns, report->children, report->n_children);
         break;
     }
     return EXIT_DONE;

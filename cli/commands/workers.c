@@ -38,7 +38,9 @@ int workers_show(struct api *api, const char *service, const char *key)
     int exit_code = workers_look_up(api, service, key, false, &response);
     if (exit_code != EXIT_DONE) return exit_code;
     if (!output_is_for_people()) return show_outcome(key, response.body, "");
-    show_worker(response.json);
+    message_autofree Brood__Worker *worker = api_decode(&response, &brood__worker__descriptor);
+    if (worker == NULL) return api_fail(&response);
+    show_worker(worker);
     return EXIT_DONE;
 }
 
@@ -52,8 +54,11 @@ int workers_remove(struct api *api, const char *service, const char *key)
     struct api_request request = {.method = "DELETE", .path = path};
     if (!api_send(api, &request, &response)) return api_fail(&response);
     if (wait_options.no_wait) return show_action(key, "delete", "removal requested");
+    message_autofree Brood__ActionResponse *removal =
+        api_decode(&response, &brood__action_response__descriptor);
+    if (removal == NULL) return api_fail(&response);
     struct wait wait = {.goal = GOAL_REMOVED,
-                        .name = json_string_or_empty(response.json, "name"),
+                        .name = removal->name,
                         .since = response.index,
                         .deadline_ms = wait_deadline(wait_options.timeout_ms)};
     exit_code = wait_await(api, &wait);
@@ -61,20 +66,27 @@ int workers_remove(struct api *api, const char *service, const char *key)
     return exit_code;
 }
 
-static void cell_worker_state(struct table *table, const cJSON *worker)
+static void cell_worker_state(struct table *table, const Brood__Worker *worker)
 {
-    if (json_true(worker, "asleep")) table_add_coloured(table, "asleep", state_colour("stopped"));
-    else cell_state(table, json_member(worker, "state"));
+    if (worker->asleep) table_add_coloured(table, "asleep", state_colour("stopped"));
+    else cell_state(table, ENUM_TEXT(worker, state));
 }
 
-static const struct column columns[] = {
-    {"KEY", "key", cell_text},
-    {"STATE", NULL, cell_worker_state},
-    {"NODE", "node", cell_text},
-    {"STORED-BYTES", "state_bytes", cell_number},
-    {"ASLEEP-FOR", "slept_at", cell_age},
-    {"REASON", "reason", cell_text},
-    {0},
+static void add_worker_row(struct table *table, const void *item)
+{
+    const Brood__Worker *worker = item;
+    table_add(table, worker->key);
+    cell_worker_state(table, worker);
+    table_add(table, worker->node);
+    cell_number(table, worker->state_bytes);
+    cell_age(table, worker->slept_at);
+    table_add(table, worker->reason);
+}
+
+static const struct columns columns = {
+    .type = &brood__worker__descriptor,
+    .headings = {"KEY", "STATE", "NODE", "STORED-BYTES", "ASLEEP-FOR", "REASON"},
+    .add_row = add_worker_row,
 };
 
 /* Prints each page as it arrives, because a service can have a million keys. */
@@ -85,13 +97,15 @@ static int print_pages(struct api *api, const char *path)
     do {
         const struct api_filter filters[] = {{"limit", "1000"}, {"cursor", cursor}, {0}};
         g_autofree char *query = api_list_path(path, filters);
-        if (!api_get(api, query, &page)) return api_fail(&page);
-        if (output_is_for_people()) show_table(columns_table(columns, pages_items(&page)));
+        api_get(api, query, &page);
+        g_autoptr(GPtrArray) workers = page_decode(&page, &brood__worker__descriptor);
+        if (workers == NULL) return api_fail(&page);
+        if (output_is_for_people()) show_rows(&columns, workers->pdata, workers->len);
         else
-            JSON_EACH (worker, pages_items(&page))
-                puts(json_string_or_empty(worker, "key"));
-        if (ferror(stdout)) return EXIT_FAILED;
-        cursor = json_string(page.json, "next_cursor");
+            EACH_POINTER (const Brood__Worker, worker, workers)
+                puts(worker->key);
+        if (ferror(stdout)) return command_fail(EXIT_FAILED, "cannot write to standard output");
+        cursor = page_cursor(page.json);
     } while (cursor != NULL);
     return EXIT_DONE;
 }
@@ -103,7 +117,7 @@ static int run_list(const struct invocation *call)
     if (exit_code != EXIT_DONE) return exit_code;
     g_autofree char *path = api_path("/v1/services/", service, "/workers");
     if (global_options.output != OUTPUT_JSON) return print_pages(call->api, path);
-    return show_list(call->api, &(struct listing){.path = path, .columns = columns});
+    return show_list(call->api, &(struct listing){.path = path, .columns = &columns});
 }
 
 const struct command worker_list_command = {

@@ -73,7 +73,8 @@ static void on_written(uv_write_t *write, int status)
 {
     struct connection *connection = write->handle->data;
     g_free(write);
-    if ((--connection->pending == 0 && connection->ended) || status != 0)
+    connection->pending--;
+    if ((connection->pending == 0 && connection->ended) || status != 0)
         connection_close(connection);
 }
 
@@ -85,8 +86,10 @@ static void connection_send(struct connection *connection, const void *bytes, si
     uint16_t length = g_htons((uint16_t)size);
     memcpy(message.base, &length, LENGTH_BYTES);
     memcpy(message.base + LENGTH_BYTES, bytes, size);
-    if (!is_closed(connection) && uv_stream_get_write_queue_size(stream) <= UNSENT_BYTES_MAX &&
-        uv_write(write, stream, &message, 1, on_written) == 0) {
+    bool is_queued = false;
+    if (!is_closed(connection) && uv_stream_get_write_queue_size(stream) <= UNSENT_BYTES_MAX)
+        is_queued = uv_write(write, stream, &message, 1, on_written) == 0;
+    if (is_queued) {
         connection->pending++;
     } else {
         g_free(write);
@@ -157,9 +160,10 @@ static void on_tick(uv_timer_t *tick)
         else g_queue_push_tail(&server->waiting, waiting);
     }
     struct connection *oldest;
-    while ((oldest = g_queue_peek_head(&server->connections)) != NULL &&
-           now_ms - oldest->active_ms > CONNECTION_IDLE_MS)
+    while ((oldest = g_queue_peek_head(&server->connections)) != NULL) {
+        if (now_ms - oldest->active_ms <= CONNECTION_IDLE_MS) break;
         connection_close(oldest);
+    }
 }
 
 /* One pass over the waiting queries handles all updates so far. The more queries wait, the later it
@@ -239,8 +243,9 @@ static void on_connection(uv_stream_t *listener, int status)
     connection->server = server;
     connection->active_ms = uv_now(listener->loop);
     g_queue_push_tail_link(&server->connections, &connection->link);
-    if (uv_accept(listener, stream) != 0 || uv_read_start(stream, lend_rest, on_bytes) != 0)
-        connection_close(connection);
+    status = uv_accept(listener, stream);
+    if (status == 0) status = uv_read_start(stream, lend_rest, on_bytes);
+    if (status != 0) connection_close(connection);
 }
 
 /* ---------------------------------------------------------------- the whole */

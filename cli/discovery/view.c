@@ -113,7 +113,7 @@ static bool acquire_turn(struct watch *watch)
     return watch->turn == TURN_HELD;
 }
 
-static void release_turn(struct watch *watch)
+static void end_turn(struct watch *watch)
 {
     struct view *view = watch->view;
     if (watch->turn == TURN_WAITS) g_queue_remove(&view->waiting, watch);
@@ -129,7 +129,7 @@ static void watch_close(void *data)
 {
     struct watch *watch = data;
     if (watch->call != NULL) client_cancel(watch->call);
-    release_turn(watch);
+    end_turn(watch);
     uv_close((uv_handle_t *)&watch->timer, on_closed);
 }
 
@@ -152,18 +152,14 @@ static bool add_member(struct watch *watch, Brood__Name *member, bool is_alone)
     return valid;
 }
 
-static Brood__Name *decode_member(const cJSON *object)
-{
-    g_autofree char *text = cJSON_PrintUnformatted(object);
-    if (text == NULL) return NULL;
-    return (Brood__Name *)json_decode_tolerant(&brood__name__descriptor, text, strlen(text), NULL);
-}
-
 /* Returns false if it is malformed. */
 static bool add_service(struct watch *watch, const cJSON *object)
 {
+    message_autofree Brood__Service *listed =
+        json_decode_response(&brood__service__descriptor, object, NULL);
+    if (listed == NULL) return false;
     Brood__Name service = BROOD__NAME__INIT;
-    service.name = (char *)json_string(object, "name");
+    service.name = listed->name;
     if (service.name == NULL || !name_is_valid(service.name)) return false;
     g_ptr_array_add(watch->gathered, message_copy(&service.base));
     return true;
@@ -178,10 +174,14 @@ static bool read_page(struct watch *watch, const struct call_response *response)
     const char *cursor = json_string(page, "next_cursor");
     if (!cJSON_IsArray(members)) return false;
     bool is_alone = cJSON_GetArraySize(members) == 1 && cursor == NULL && watch->gathered->len == 0;
-    for (const cJSON *member = members->child; member != NULL; member = member->next)
-        if (!(has_services ? add_service(watch, member)
-                           : add_member(watch, decode_member(member), is_alone)))
-            return false;
+    JSON_EACH (item, members) {
+        if (has_services) {
+            if (!add_service(watch, item)) return false;
+        } else {
+            Brood__Name *member = json_decode_response(&brood__name__descriptor, item, NULL);
+            if (!add_member(watch, member, is_alone)) return false;
+        }
+    }
     if (cursor != NULL) watch->cursor = g_uri_escape_string(cursor, NULL, FALSE);
     return true;
 }
@@ -204,8 +204,8 @@ static bool read_response(struct watch *watch, struct call_response *response)
 {
     if (response->index == 0 || is_out_of_touch(response)) return false;
     if (response->status != 200) return response->status == 403 || response->status == 404;
-    return watch->kind == WATCH_CLUSTER ? read_cluster(watch, response->message)
-                                        : read_page(watch, response);
+    if (watch->kind == WATCH_CLUSTER) return read_cluster(watch, response->message);
+    return read_page(watch, response);
 }
 
 static bool log_error(struct watch *watch, const struct call_response *response)
@@ -269,11 +269,11 @@ static void publish(struct watch *watch, unsigned status)
     g_ptr_array_unref(watch->ready);
     watch->ready = watch->gathered;
     watch->gathered = g_ptr_array_new_with_free_func(message_free);
-    watch->members = (struct members){.outcome = status == 200   ? MEMBERS_FOUND
-                                                 : status == 404 ? MEMBERS_ABSENT
-                                                                 : MEMBERS_DENIED,
+    watch->members = (struct members){.outcome = MEMBERS_DENIED,
                                       .ready = (Brood__Name *const *)watch->ready->pdata,
                                       .count = watch->ready->len};
+    if (status == 200) watch->members.outcome = MEMBERS_FOUND;
+    if (status == 404) watch->members.outcome = MEMBERS_ABSENT;
     if (watch->members.count == 1 && is_namesake(watch, watch->members.ready[0])) {
         watch->members.own = watch->members.ready[0];
         watch->members.count = member_is_ready(watch->members.own);
@@ -304,7 +304,7 @@ static void on_response(struct call_response *response, void *data)
             log_error(watch, response);
         publish(watch, response->status);
     }
-    release_turn(watch);
+    end_turn(watch);
 }
 
 /* ---------------------------------------------------------------- queries */
@@ -384,8 +384,11 @@ static bool make_room(struct view *view)
     if (g_hash_table_size(view->watches) < LIMIT_WATCHES) return true;
     if (now_ms < view->full_until_ms) return false;
     const struct watch *watch = least_needed(view);
-    if (watch == NULL) view->full_until_ms = now_ms + PAUSE_MS;
-    return watch != NULL && g_hash_table_remove(view->watches, watch->path);
+    if (watch == NULL) {
+        view->full_until_ms = now_ms + PAUSE_MS;
+        return false;
+    }
+    return g_hash_table_remove(view->watches, watch->path);
 }
 
 static bool is_too_stale(const struct watch *watch)
@@ -413,9 +416,10 @@ static struct members find(enum members_of kind, const char *name, void *data)
     static const enum watch_kind kinds[] = {[MEMBERS_OF_NAME] = WATCH_NAME,
                                             [MEMBERS_OF_GROUP] = WATCH_GROUP,
                                             [MEMBERS_OF_CLUSTER] = WATCH_SERVICES};
-    g_autofree char *path = kind == MEMBERS_OF_NAME    ? g_strdup_printf(NAME_PATH, name)
-                            : kind == MEMBERS_OF_GROUP ? g_strconcat(GROUPS, name, NULL)
-                                                       : g_strdup("/v1/services");
+    g_autofree char *path = NULL;
+    if (kind == MEMBERS_OF_NAME) path = g_strdup_printf(NAME_PATH, name);
+    else if (kind == MEMBERS_OF_GROUP) path = g_strconcat(GROUPS, name, NULL);
+    else path = g_strdup("/v1/services");
     struct watch *watch = g_hash_table_lookup(view->watches, path);
     if (watch == NULL) {
         if (!make_room(view)) return find_in_directory(view, kind, name, false);

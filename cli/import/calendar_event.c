@@ -21,7 +21,9 @@ static uint64_t parse_numbers(struct import *import, const char *text, int min, 
         if (parts == NULL) return 0;
         bool has_step = *parts[3] != '\0';
         int first = (int)text_integer(parts[1], 10);
-        int last = *parts[2] != '\0' ? (int)text_integer(parts[2], 10) : has_step ? max : first;
+        int last = first;
+        if (*parts[2] != '\0') last = (int)text_integer(parts[2], 10);
+        else if (has_step) last = max;
         int step = has_step ? (int)text_integer(parts[3], 10) : 1;
         if (first < min || last > max || first > last || step == 0) return 0;
         for (int value = first; value <= last; value += step)

@@ -180,8 +180,8 @@ static void convert_program(struct service *service)
 /* -------------------------------------------------------------------- life */
 
 /* Reports the keys of a map below `parent`, except `imported` ones and "restart: false". */
-static void judge_keys(struct draft *child, const cJSON *map, const char *parent,
-                       const char *imported)
+static void evaluate_keys(struct draft *child, const cJSON *map, const char *parent,
+                          const char *imported)
 {
     for (const cJSON *item = cJSON_IsObject(map) ? map->child : NULL; item; item = item->next)
         if (!text_among(item->string, imported) && !text_among(item->string, "x-*") &&
@@ -205,7 +205,8 @@ static void convert_health(struct service *service)
                    "marks it as unhealthy; use --healthchecks to import the check");
         return;
     }
-    judge_keys(child, check, "healthcheck", "test disable interval timeout retries start_period");
+    evaluate_keys(child, check, "healthcheck",
+                  "test disable interval timeout retries start_period");
     const char *script =
         text_among(list_text(test, 0), "CMD-SHELL") ? list_text(test, 1) : test->valuestring;
     cJSON *words = list_new(import);
@@ -241,11 +242,11 @@ static void convert_life(struct service *service)
     struct draft *child = service->child;
     const char *restart = take_text(service, "restart"),
                *signal = take_text(service, "stop_signal");
-    const char *policy = text_among(restart ?: "no", "no none") ? "temporary"
-                         : text_among(restart, "always unless-stopped any") ? "permanent"
-                         : text_among(restart, "on-failure on-failure:*")   ? "transient"
-                                                                            : NULL;
-    if (policy == NULL) refuse(service, "restart");
+    const char *policy = NULL;
+    if (restart == NULL || text_among(restart, "no none")) policy = "temporary";
+    else if (text_among(restart, "always unless-stopped any")) policy = "permanent";
+    else if (text_among(restart, "on-failure on-failure:*")) policy = "transient";
+    else refuse(service, "restart");
     draft_set_text(child, "restart", policy, restart ?: "compose's default");
     if (restart != NULL && text_among(restart, "on-failure:*")) {
         double retries = text_integer(strchr(restart, ':') + 1, 10);
@@ -264,7 +265,7 @@ static void convert_life(struct service *service)
                      grace != NULL ? "stop_grace_period" : "compose's default");
     JSON_EACH (item, take(service, "depends_on")) {
         list_append(child->after, item->string);
-        judge_keys(child, item, "depends_on", "condition required");
+        evaluate_keys(child, item, "depends_on", "condition required");
         if (text_among(json_string(item, "condition"), "service_healthy") &&
             !service->import->options->healthchecks)
             draft_lose(child, LOSS_LOST, "depends_on",

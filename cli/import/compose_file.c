@@ -30,13 +30,15 @@ static const char *resolve_number(struct import *import, const char *text)
         import, text,
         "(?i)^([-+]?)(?|0(x)([\\da-f]+)|0(b)([01]+)|0(o)([0-7]+)|()(0[0-7]*|[1-9]\\d*))$");
     if (parts != NULL) {
-        char base = g_ascii_tolower(*parts[2]);
+        unsigned base = 0; /* octal after a leading zero, and otherwise decimal */
+        switch (g_ascii_tolower(*parts[2])) {
+        case 'x': base = 16; break;
+        case 'o': base = 8; break;
+        case 'b': base = 2; break;
+        default: break;
+        }
         errno = 0;
-        guint64 number = g_ascii_strtoull(parts[3], NULL,
-                                          base == 'x'   ? 16
-                                          : base == 'b' ? 2
-                                          : base == 'o' ? 8
-                                                        : 0);
+        guint64 number = g_ascii_strtoull(parts[3], NULL, base);
         if (errno == 0)
             return text_format(import, "%s%" G_GUINT64_FORMAT,
                                *parts[1] == '-' && number ? "-" : "", number);
@@ -75,7 +77,9 @@ static cJSON *resolve_plain(const char *text, void *import)
         if (text_among(text, words[i][0])) return cJSON_CreateString(words[i][1]);
     if (strchr(DIGITS "+-.", *text) == NULL || ((struct import *)import)->error != NULL)
         return cJSON_CreateString(text);
-    return cJSON_CreateString(resolve_time(import, text) ?: resolve_number(import, text) ?: text);
+    const char *resolved = resolve_time(import, text);
+    if (resolved == NULL) resolved = resolve_number(import, text);
+    return cJSON_CreateString(resolved ?: text);
 }
 
 /* --------------------------------------------------------------- variables */
@@ -147,7 +151,9 @@ static const char *read_quoted(const char *at, GString *value)
     for (; *at != quote; at++) {
         if (at[0] == '\0' || at[1] == '\0') return NULL;
         const char *letter = NULL;
-        if (*at == '\\' && *++at != quote) {
+        bool is_escaped = *at == '\\';
+        if (is_escaped) at++;
+        if (is_escaped && *at != quote) {
             letter = quote == '"' ? strchr(letters, *at) : NULL;
             if (letter == NULL || *letter == '$') g_string_append_c(value, letter ? '$' : '\\');
         }
@@ -159,7 +165,9 @@ static const char *read_quoted(const char *at, GString *value)
 void compose_read_variables(struct compose *compose, const char *text, cJSON *env)
 {
     struct import *import = compose->import;
-    while (text != NULL && *(text += strspn(text, BLANKS)) != '\0' && import->error == NULL) {
+    while (text != NULL && import->error == NULL) {
+        text += strspn(text, BLANKS);
+        if (*text == '\0') break;
         const char **parts = text_match(
             import, text, "^(?:#.*|(?:export[ \t]+)?([][\\w.-]+)[ \t]*(?:([=:])[ \t]*|\n|$))");
         if (parts == NULL) {
@@ -179,13 +187,15 @@ void compose_read_variables(struct compose *compose, const char *text, cJSON *en
             if (text == NULL)
                 import_fail(import, "unterminated quote in the value of %s", parts[1]);
         } else {
-            text += g_string_append_len(value, text, (gssize)strcspn(text, "\n"))->len;
+            size_t length = strcspn(text, "\n");
+            g_string_append_len(value, text, (gssize)length);
+            text += length;
             char *comment = strstr(value->str, " #");
             if (comment != NULL) *comment = '\0';
             g_strchomp(value->str);
         }
-        map_set(env, parts[1],
-                first == '\'' ? value->str : interpolate(compose, value->str, env, 0));
+        if (first == '\'') map_set(env, parts[1], value->str);
+        else map_set(env, parts[1], interpolate(compose, value->str, env, 0));
     }
 }
 
@@ -232,7 +242,8 @@ static void set_project_name(struct compose *compose, const char *name)
 {
     static const char variable[] = "COMPOSE_PROJECT_NAME";
     if (*json_string_or_empty(compose->variables, variable) != '\0') return;
-    name = name != NULL ? interpolate(compose, name, NULL, 0) : path_name(compose->directory);
+    if (name != NULL) name = interpolate(compose, name, NULL, 0);
+    else name = path_name(compose->directory);
     g_autoptr(GString) kept = g_string_new(NULL);
     for (const char *at = name; *at != '\0'; at++)
         if (g_ascii_isalnum(*at) || (kept->len > 0 && strchr("-_", *at) != NULL))
@@ -290,8 +301,8 @@ static cJSON *extend(struct compose *compose, const char *path, const cJSON *ser
         path = path_from(import, path_directory(import, path), json_string(extends, "file"));
         services = parse_services(compose, path, file_text(import, path));
     }
-    cJSON *base = extend(compose, path, services,
-                         extends->valuestring ?: json_string(extends, "service") ?: "", depth + 1);
+    const char *base_name = extends->valuestring ?: json_string_or_empty(extends, "service");
+    cJSON *base = extend(compose, path, services, base_name, depth + 1);
     tree_charge(import, service);
     merge(base, service);
     return base;
@@ -301,9 +312,9 @@ static void add_file(struct compose *compose, const char *path, const char *text
 {
     const cJSON *services = parse_services(compose, path, text);
     for (const cJSON *item = services->child; item && !compose->import->error; item = item->next) {
-        merge(json_member(compose->services, item->string)
-                  ?: cJSON_AddObjectToObject(compose->services, item->string),
-              extend(compose, path, services, item->string, 0));
+        cJSON *service = json_member(compose->services, item->string);
+        if (service == NULL) service = cJSON_AddObjectToObject(compose->services, item->string);
+        merge(service, extend(compose, path, services, item->string, 0));
     }
 }
 

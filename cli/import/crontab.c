@@ -36,8 +36,10 @@ static const char *read_until_percent(struct import *import, const char **text, 
     GString *part = g_string_new(NULL);
     const char *at = *text;
     for (; *at != '\0' && *at != '%'; at++) {
-        if (at[0] == '\\' && at[1] != '\0' && strchr(escaped, *++at) == NULL)
-            g_string_append_c(part, '\\');
+        if (at[0] == '\\' && at[1] != '\0') {
+            at++;
+            if (strchr(escaped, *at) == NULL) g_string_append_c(part, '\\');
+        }
         g_string_append_c(part, *at);
     }
     *text = *at == '%' ? at + 1 : NULL;

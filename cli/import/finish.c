@@ -59,7 +59,7 @@ static void make_awaitable(struct draft *job)
 
 /* At the source, "no restart" applies only to a crash; in brood it also applies to reboots and
  * drains. */
-static void judge_restart(struct draft *child)
+static void evaluate_restart(struct draft *child)
 {
     if (!is_temporary_daemon(child)) return;
     if (child->import->options->permanent) {
@@ -81,7 +81,8 @@ static bool check_spec(struct draft *child, struct fault *fault)
     g_autofree char *text = cJSON_PrintUnformatted(tree);
     const cJSON *parsed = tree_keep(child->import, json_parse(text, strlen(text), fault));
     struct manifest manifest;
-    if (parsed == NULL || !manifest_from_json(parsed, &manifest, fault)) return false;
+    if (parsed == NULL) return false;
+    if (!manifest_from_json(parsed, &manifest, fault)) return false;
     g_autoptr(GPtrArray) warnings = g_ptr_array_new_with_free_func(g_free);
     if (manifest.count > 0) daemon_client_warn(manifest.children[0], warnings);
     EACH_POINTER (const char, warning, warnings)
@@ -140,10 +141,25 @@ struct order {
     bool has_temporary_daemon;
 };
 
-/* Appends the child after those that it waits for. */
-static void place(struct order *order, struct draft *child)
+/* Returns the reason why no child can wait for `dependency`, or NULL. */
+static const char *dependency_obstacle(const struct order *order, const struct draft *dependency)
 {
-    if (child->left_out || !g_hash_table_add(order->visited, child)) return;
+    if (!g_ptr_array_find(order->sorted, dependency, NULL))
+        return "the dependencies form a cycle; remove one of them";
+    if (json_member(dependency->spec, "schedule") != NULL)
+        return "it is a scheduled job; if it must not overlap with this child, schedule them at "
+               "different times";
+    if (order->has_temporary_daemon)
+        return "adding 'after' would make a rollout wait for daemons with 'restart: temporary' to "
+               "exit; use --permanent";
+    return NULL;
+}
+
+/* Appends the child after those that it waits for. */
+static void append_sorted(struct order *order, struct draft *child)
+{
+    if (child->left_out || g_hash_table_contains(order->visited, child)) return;
+    g_hash_table_add(order->visited, child);
     cJSON *after = map_new(child->import);
     for (const cJSON *item = child->after->child; item != NULL; item = item->next) {
         struct draft *first = g_hash_table_lookup(order->originals, item->valuestring);
@@ -152,21 +168,15 @@ static void place(struct order *order, struct draft *child)
                        "this dependency is not imported, so brood does not wait for it");
             continue;
         }
-        place(order, first);
-        const char *obstacle =
-            !g_ptr_array_find(order->sorted, first, NULL)
-                ? "the dependencies form a cycle; remove one of them"
-            : json_member(first->spec, "schedule") != NULL
-                ? "it is a scheduled job; if it must not overlap with this child, schedule them at "
-                  "different times"
-            : order->has_temporary_daemon ? "adding 'after' would make a rollout wait for daemons "
-                                            "with 'restart: temporary' to exit; use --permanent"
-                                          : NULL;
-        if (obstacle == NULL && first->is_job) make_awaitable(first);
-        if (obstacle == NULL) map_set(after, first->name, first->is_job ? "completed" : "ready");
-        else
+        append_sorted(order, first);
+        const char *obstacle = dependency_obstacle(order, first);
+        if (obstacle != NULL) {
             draft_lose(child, LOSS_LOST, item->valuestring,
                        "brood does not wait for this dependency: %s", obstacle);
+            continue;
+        }
+        if (first->is_job) make_awaitable(first);
+        map_set(after, first->name, first->is_job ? "completed" : "ready");
     }
     draft_set(child, "after", after, "the start order");
     g_ptr_array_add(order->sorted, child);
@@ -187,7 +197,7 @@ static void invert_before(const struct order *order, struct draft *child)
 
 /* No child starts another. Nothing is lost only if the manifest starts `wanted` anyway, and as
  * often as `child` did. `wanted` is NULL if the service `name` is not imported. */
-static void judge_wanted(struct draft *child, const struct draft *wanted, const char *name)
+static void evaluate_wanted(struct draft *child, const struct draft *wanted, const char *name)
 {
     if (wanted == NULL)
         draft_lose(child, LOSS_LOST, "Wants",
@@ -201,13 +211,14 @@ static void judge_wanted(struct draft *child, const struct draft *wanted, const 
             name);
 }
 
-static void judge_wants(GHashTable *originals, struct draft *child)
+static void evaluate_wants(GHashTable *originals, struct draft *child)
 {
     JSON_EACH (name, child->wants)
-        judge_wanted(child, g_hash_table_lookup(originals, name->valuestring), name->valuestring);
+        evaluate_wanted(child, g_hash_table_lookup(originals, name->valuestring),
+                        name->valuestring);
     JSON_EACH (name, child->wanted_by) {
         struct draft *other = g_hash_table_lookup(originals, name->valuestring);
-        if (other != NULL) judge_wanted(other, child, child->original);
+        if (other != NULL) evaluate_wanted(other, child, child->original);
     }
 }
 
@@ -228,10 +239,10 @@ static void sort(struct import *import, GHashTable *originals)
         if (child->left_out) continue;
         if (is_temporary_daemon(child)) order.has_temporary_daemon = true;
         invert_before(&order, child);
-        judge_wants(originals, child);
+        evaluate_wants(originals, child);
     }
     for (guint i = 0; i < all->len; i++)
-        place(&order, all->pdata[i]);
+        append_sorted(&order, all->pdata[i]);
     import->children = order.sorted;
 }
 
@@ -250,7 +261,7 @@ void import_finish(struct import *import)
         struct draft *child = import->children->pdata[i];
         convert_options(child, environment);
         bind_to_data(child);
-        judge_restart(child);
+        evaluate_restart(child);
         validate(child);
         if (!child->left_out) claim_names(child, names);
         if (!child->left_out) g_hash_table_insert(originals, (void *)child->original, child);

@@ -175,10 +175,10 @@ static void read_directory(struct import *import, const char *directory)
         if (found == NULL || (only != NULL && only->read != format_named(import, found)->read))
             continue;
         has_services = has_services || is_directory;
-        read_entry(import, path, found,
-                   is_directory                   ? services
-                   : text_among(found, "systemd") ? units
-                                                  : NULL);
+        const cJSON *enabled = NULL;
+        if (is_directory) enabled = services;
+        else if (text_among(found, "systemd")) enabled = units;
+        read_entry(import, path, found, enabled);
     }
     import->path = directory;
     JSON_EACH (entry, others)

@@ -81,7 +81,8 @@ static const char *interpreter_of(struct import *import, const char *script)
     for (size_t i = 0; i < G_N_ELEMENTS(interpreters); i++)
         if (g_str_has_suffix(script, interpreters[i][0])) return interpreters[i][1];
     /* pm2 gives any other text file to node, whatever its first line says. */
-    g_autoptr(GString) content = *script == '/' ? import->machine->read(script, NULL) : NULL;
+    if (*script != '/') return "none";
+    g_autoptr(GString) content = import->machine->read(script, NULL);
     return content != NULL && strlen(content->str) == content->len ? "node" : "none";
 }
 
@@ -186,12 +187,15 @@ static void convert_retries(struct draft *child, const cJSON *app, double delay_
     if (grows || isnan(count) || isnan(early_ms)) {
         draft_lose(child, is_set ? LOSS_LOST : LOSS_NOTE, "max_restarts",
                    "brood keeps restarting the child; to limit restarts, set retries");
-    } else if ((count - 1) * delay_ms < count * early_ms &&
-               (is_set || draft_keeps_default(child, "max_restarts",
-                                              "pm2 gives up after 16 early exits, while brood "
-                                              "keeps restarting with backoff"))) {
-        draft_set_retries(child, count - 1, early_ms, "max_restarts, minus the first start");
+        return;
     }
+    if ((count - 1) * delay_ms >= count * early_ms) return; /* the delays outlast pm2's window */
+    if (!is_set) {
+        const char *difference =
+            "pm2 gives up after 16 early exits, while brood keeps restarting with backoff";
+        if (!draft_keeps_default(child, "max_restarts", difference)) return;
+    }
+    draft_set_retries(child, count - 1, early_ms, "max_restarts, minus the first start");
 }
 
 /* The expression of cron_restart without a leading field for second 0; NULL if there is none. */
@@ -262,17 +266,17 @@ static void convert_life(struct draft *child, const cJSON *app)
     if (stop_ms > 0) draft_set_number(child, "shutdown_ms", stop_ms, "kill_timeout");
     else draft_set_number(child, "shutdown_ms", 1600, "pm2's default for kill_timeout");
     const cJSON *tree = json_member(app, "treekill");
-    if (tree != NULL
-            ? cJSON_IsTrue(tree)
-            : draft_keeps_default(
-                  child, "treekill",
-                  "pm2 signals all processes at once, while brood signals the main process first"))
-        draft_set_text(child, "stop_mode", "all", "treekill");
+    bool signals_all = cJSON_IsTrue(tree);
+    if (tree == NULL)
+        signals_all = draft_keeps_default(
+            child, "treekill",
+            "pm2 signals all processes at once, while brood signals the main process first");
+    if (signals_all) draft_set_text(child, "stop_mode", "all", "treekill");
     if (cJSON_IsFalse(json_member(app, "autostart"))) draft_leave_out(child, "autostart");
 }
 
 /* The workers of a Node.js cluster share a listening port. Separate processes cannot. */
-static void judge_cluster(struct draft *child, const cJSON *app)
+static void evaluate_cluster(struct draft *child, const cJSON *app)
 {
     const cJSON *command = json_member(child->spec, "command");
     const char *mode = json_string(app, "exec_mode");
@@ -299,7 +303,8 @@ static void read_app(struct import *import, cJSON *app)
         return;
     }
     const char **stem = text_match(import, path_name(script), "^(.+)\\.");
-    const char *name = get(import, app, "name") ?: stem != NULL ? stem[1] : path_name(script);
+    const char *name = get(import, app, "name");
+    if (name == NULL) name = stem != NULL ? stem[1] : path_name(script);
     /* Any word counts as 0, "max" among them. */
     double requested = (double)g_ascii_strtoll(get(import, app, "instances") ?: "1", NULL, 10);
     double count = requested > 0 ? requested : MAX(import->machine->processors + requested, 1);
@@ -309,7 +314,7 @@ static void read_app(struct import *import, cJSON *app)
         convert_command(child, app);
         convert_environment(child, app, i);
         convert_life(child, app);
-        if (count > 1) judge_cluster(child, app);
+        if (count > 1) evaluate_cluster(child, app);
         if (requested <= 0)
             draft_lose(child, LOSS_NOTE, "instances",
                        "the number of instances is based on the CPU count of this machine");
@@ -348,7 +353,9 @@ static cJSON *parse(struct import *import, const char *text)
 void pm2_read(struct import *import, const char *text)
 {
     cJSON *file = parse(import, text);
-    cJSON *apps = json_member(file, "apps") ?: json_member(file, "pm2") ?: file;
+    cJSON *apps = json_member(file, "apps");
+    if (apps == NULL) apps = json_member(file, "pm2");
+    if (apps == NULL) apps = file;
     /* `deploy` is for another command of pm2. */
     for (const cJSON *item = apps != file ? tree_first(file) : NULL; item; item = item->next)
         if (item != apps && !text_among(item->string, "deploy $schema") &&

@@ -120,7 +120,8 @@ static void read_type(struct import *import, const char *type, const char *comma
             map_set(env, is_foreman(import) ? "PS" : "HONCHO_PROCESS_NAME",
                     text_format(import, "%s.%d", type, i + 1));
         }
-        const char *script = is_foreman(import) ? replace_as_foreman(child, command, env) : command;
+        const char *script = command;
+        if (is_foreman(import)) script = replace_as_foreman(child, command, env);
         draft_set(child, "command", words_of_script(import, "/bin/sh", with_exec(child, script)),
                   "run by a shell");
         draft_set(child, "env", env,
@@ -148,10 +149,13 @@ static cJSON *read_variables(struct import *import, const char *directory)
     cJSON *env = map_new(import);
     const cJSON *lines = text_lines(import, file_optional(import, directory, ".env"));
     unsigned number = 1;
-    for (const cJSON *line = lines->child; line != NULL; line = line->next, number++)
-        if (is_foreman(import) ? !read_foreman_variable(import, env, line->valuestring)
-                               : !read_honcho_variable(import, env, line->valuestring))
-            lose_line(import, ".env", number, line->valuestring);
+    for (const cJSON *line = lines->child; line != NULL; line = line->next, number++) {
+        bool is_assignment;
+        if (is_foreman(import))
+            is_assignment = read_foreman_variable(import, env, line->valuestring);
+        else is_assignment = read_honcho_variable(import, env, line->valuestring);
+        if (!is_assignment) lose_line(import, ".env", number, line->valuestring);
+    }
     return env;
 }
 
@@ -184,9 +188,11 @@ void procfile_read(struct import *import, const char *text)
     const char **set_port = text_match(import, settings, "(?m)^port: *[\"']?(\\d+)");
     const char **set_formation =
         text_match(import, settings, "(?m)^formation: *[\"']?([\\w=, -]+)");
-    const char *formation = import->options->formation ?: set_formation ? set_formation[1] : NULL;
+    const char *formation = import->options->formation;
+    if (formation == NULL && set_formation != NULL) formation = set_formation[1];
     const char *inherited = json_string(import_environment(import), "PORT");
-    double port = text_integer(set_port ? set_port[1] : json_string(env, "PORT") ?: inherited, 10);
+    const char *port_text = set_port != NULL ? set_port[1] : json_string(env, "PORT");
+    double port = text_integer(port_text ?: inherited, 10);
     if (isnan(port)) port = FIRST_PORT;
     for (const cJSON *line = text_lines(import, text)->child; line != NULL && !import->error;
          line = line->next, number++) {

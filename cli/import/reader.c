@@ -183,8 +183,11 @@ void tree_charge(struct import *import, const cJSON *tree)
 {
     import_charge(import, strlen(tree->string ?: "") + strlen(tree->valuestring ?: ""));
     size_t count = 0;
-    for (const cJSON *item = tree->child; item && import_allows(import, ++count); item = item->next)
+    JSON_EACH (item, tree) {
+        count++;
+        if (!import_allows(import, count)) break;
         tree_charge(import, item);
+    }
 }
 
 cJSON *tree_keep(struct import *import, cJSON *tree)
@@ -293,8 +296,8 @@ static const char *decode(struct import *import, const char *bytes)
 {
     cJSON *lines = text_lines(import, g_str_has_prefix(bytes, "\xef\xbb\xbf") ? bytes + 3 : bytes);
     unsigned number = 1;
-    for (cJSON *line = lines->child; line && import_allows(import, number);
-         line = line->next, number++) {
+    for (cJSON *line = lines->child; line != NULL; line = line->next, number++) {
+        if (!import_allows(import, number)) break;
         char *text = line->valuestring, *first = text + strspn(text, BLANKS);
         if (g_str_has_suffix(text, "\r")) text[strlen(text) - 1] = '\0';
         if (g_utf8_validate(text, -1, NULL)) continue;

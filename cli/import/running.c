@@ -48,8 +48,10 @@ static void override(struct unit *unit, const char *key, const char *shown)
 {
     GString *value = g_string_new(NULL);
     for (const char *at = shown; *at != '\0'; at++) {
-        if (at[0] == '\\' && at[1] != '\0' && strchr("$`", *++at) == NULL)
-            g_string_append_c(value, '\\');
+        if (at[0] == '\\' && at[1] != '\0') {
+            at++;
+            if (strchr("$`", *at) == NULL) g_string_append_c(value, '\\');
+        }
         if (*at == '%') g_string_append_c(value, '%');
         g_string_append_c(value, *at);
     }

@@ -20,7 +20,8 @@ void draft_set_cron(struct draft *child, const char *expression, const char *zon
     struct import *import = child->import;
     if (zone != NULL && *zone == '\0') zone = NULL;
     const char *zone_why = zone == NULL ? "the local time zone" : why;
-    zone = zone ?: zone_of_tree(import, root) ?: zone_of_tree(import, "");
+    if (zone == NULL) zone = zone_of_tree(import, root);
+    if (zone == NULL) zone = zone_of_tree(import, "");
     if (zone == NULL && file_exists(import, "/", "/etc/localtime"))
         draft_lose(child, LOSS_LOST, "/etc/localtime",
                    "cannot determine the local time zone, so UTC is used; set schedule.time_zone");

@@ -118,7 +118,8 @@ static void convert_finish(struct draft *child, bool is_s6)
     json_put(hook, "command", cJSON_Duplicate(finish_command(child, is_s6), true));
     cJSON_AddTrueToObject(hook, "ignore_failure");
     const char *timeout = read_setting(child, "timeout-finish");
-    double timeout_ms = !is_s6 ? 0 : *timeout == '\0' ? 5000 : text_integer(timeout, 10);
+    double timeout_ms = 0;
+    if (is_s6) timeout_ms = *timeout == '\0' ? 5000 : text_integer(timeout, 10);
     if (timeout_ms > 0) cJSON_AddNumberToObject(hook, "timeout_ms", timeout_ms);
     else
         draft_lose(child, LOSS_NOTE, "finish",
@@ -161,7 +162,9 @@ static void convert_oneshot(struct draft *child, const char *up)
 {
     /* An empty `up` is only a milestone for other services to depend on. Plain words need no
      * execline. */
-    const char *words = *up == '\0' ? "true" : strpbrk(up, "\"{}\\#") ? "execlineb -P ./up" : up;
+    const char *words = up;
+    if (*up == '\0') words = "true";
+    else if (strpbrk(up, "\"{}\\#") != NULL) words = "execlineb -P ./up";
     double timeout_ms = text_integer(read_setting(child, "timeout-up"), 10);
     child->is_job = true;
     draft_set(child, "command", text_split(child->import, words, BLANKS), "up");
@@ -177,7 +180,7 @@ static void convert_oneshot(struct draft *child, const char *up)
 }
 
 /* Reports the entries of the directory, except unknown ones that the service's script mentions. */
-static void judge_entries(struct draft *child, const struct loss_rule *rules, const char *script)
+static void evaluate_entries(struct draft *child, const struct loss_rule *rules, const char *script)
 {
     JSON_EACH (path, file_find(child->import, child->path, "*")) {
         const char *name = path_name(path->valuestring);
@@ -211,5 +214,5 @@ void service_directory_read(struct import *import, const char *text G_GNUC_UNUSE
                "%s leaves subprocesses running after the service exits, while brood stops them",
                child->format);
     if (is_s6) list_extend(child->after, service_dependencies(import, child->path));
-    judge_entries(child, is_s6 ? s6_rules : runit_rules, script);
+    evaluate_entries(child, is_s6 ? s6_rules : runit_rules, script);
 }

@@ -17,12 +17,14 @@ static cJSON *read_names(struct import *import, const char *service, const char 
 }
 
 /* Appends to `names` every service that those in `names` list under `keys`, transitively. */
-static void follow(struct import *import, const char *tree, const char *keys, cJSON *names)
+static void add_reachable(struct import *import, const char *tree, const char *keys, cJSON *names)
 {
     const cJSON *key_list = text_split(import, keys, " ");
     size_t count = 0;
-    for (const cJSON *name = names->child; name && !import->error && import_allows(import, ++count);
-         name = name->next) {
+    for (const cJSON *name = names->child; name != NULL; name = name->next) {
+        if (import->error != NULL) return;
+        count++;
+        if (!import_allows(import, count)) return;
         const char *service = path_from(import, tree, name->valuestring);
         JSON_EACH (key, key_list)
             JSON_EACH (more, read_names(import, service, key->valuestring))
@@ -40,7 +42,7 @@ cJSON *service_dependencies(struct import *import, const char *path)
 {
     const char *tree = path_directory(import, path);
     cJSON *names = read_names(import, path, "dependencies"), *services = list_new(import);
-    follow(import, tree, "contents", names);
+    add_reachable(import, tree, "contents", names);
     JSON_EACH (name, names)
         if (!service_is_bundle(import, path_from(import, tree, name->valuestring)))
             list_append(services, name->valuestring);
@@ -59,7 +61,7 @@ static cJSON *find_bundled(struct import *import, const char *tree)
     const cJSON *pipelines = file_find(import, tree, "*/pipeline-name");
     const char *keys = "contents dependencies producer-for consumer-for";
     for (int before = 0; before < cJSON_GetArraySize(names) && import->error == NULL;) {
-        follow(import, tree, keys, names);
+        add_reachable(import, tree, keys, names);
         before = cJSON_GetArraySize(names);
         JSON_EACH (file, pipelines) {
             const char *last = path_name(path_directory(import, file->valuestring));
@@ -81,7 +83,7 @@ static cJSON *find_linked(struct import *import, const char *tree)
     for (size_t i = 0; i < G_N_ELEMENTS(scanned); i++) {
         const char *directory = path_from(import, tree, scanned[i]);
         if (import->machine->kind(directory) != FILE_DIRECTORY) continue;
-        names = names ?: list_new(import);
+        if (names == NULL) names = list_new(import);
         JSON_EACH (entry, file_find(import, directory, "*")) {
             const char *target = text_keep(import, import->machine->link(entry->valuestring));
             if (target != NULL) list_append(names, path_name(path_from(import, directory, target)));

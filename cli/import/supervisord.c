@@ -45,12 +45,16 @@ static const struct {
 static char *clean_line(struct import *import, const char *text, const char *here)
 {
     GString *line = g_string_new(NULL);
-    for (const char *at = text; *at != '\0'; at++) {
+    for (const char *at = text; *at != '\0';) {
         if ((*at == ';' || *at == '#') && (at == text || g_ascii_isspace(at[-1]))) break;
-        size_t size = strncmp(at, "%(here)s", 8) == 0 ? 8 : at[0] == '%' && at[1] == '%' ? 2 : 1;
-        if (size == 8) g_string_append(line, here);
-        else g_string_append_len(line, at, (gssize)size);
-        at += size - 1;
+        if (strncmp(at, "%(here)s", strlen("%(here)s")) == 0) {
+            g_string_append(line, here);
+            at += strlen("%(here)s");
+            continue;
+        }
+        gssize size = at[0] == '%' && at[1] == '%' ? 2 : 1;
+        g_string_append_len(line, at, size);
+        at += size;
     }
     return g_strstrip(text_keep(import, g_string_free(line, FALSE)));
 }
@@ -63,22 +67,29 @@ static void parse(struct import *import, cJSON *file, const char *path, const ch
     unsigned number = 1;
     for (const cJSON *item = text_lines(import, text)->child; item != NULL && !import->error;
          item = item->next, number++) {
-        const char *line = clean_line(import, item->valuestring, here), **parts;
+        const char *line = clean_line(import, item->valuestring, here);
         size_t indent = strspn(item->valuestring, BLANKS);
         if (*line == '\0') continue;
         if (key != NULL && indent > key_indent) {
             map_set(section, key, text_format(import, "%s\n%s", json_string(section, key), line));
-        } else if ((parts = text_match(import, line, "^\\[(.+)\\]")) != NULL) {
-            section = json_member(file, parts[1]) ?: cJSON_AddObjectToObject(file, parts[1]);
+            continue;
+        }
+        const char **heading = text_match(import, line, "^\\[(.+)\\]");
+        if (heading != NULL) {
+            section = json_member(file, heading[1]);
+            if (section == NULL) section = cJSON_AddObjectToObject(file, heading[1]);
             key = NULL;
-        } else if (section != NULL && (parts = text_match(import, line, "^([^=:]+)[=:]\\s*(.*)"))) {
-            key = g_strchomp(text_keep(import, g_ascii_strdown(parts[1], -1)));
-            key_indent = indent;
-            map_set(section, key, parts[2]);
-        } else {
+            continue;
+        }
+        const char **parts = text_match(import, line, "^([^=:]+)[=:]\\s*(.*)");
+        if (section == NULL || parts == NULL) {
             import_fail(import, "%s:%u: expected KEY=VALUE within a section", path_name(path),
                         number);
+            return;
         }
+        key = g_strchomp(text_keep(import, g_ascii_strdown(parts[1], -1)));
+        key_indent = indent;
+        map_set(section, key, parts[2]);
     }
 }
 
@@ -131,7 +142,7 @@ static const char *expand(const struct section *section, const char *key, const 
 
 /* ------------------------------------------------------------------ values */
 
-static const char *raw(const struct section *section, const char *key)
+static const char *get_raw(const struct section *section, const char *key)
 {
     return json_string(json_member(section->file, section->name), key)
                ?: json_string(json_member(section->file, "DEFAULT"), key);
@@ -139,12 +150,12 @@ static const char *raw(const struct section *section, const char *key)
 
 static const char *get(const struct section *section, const char *key)
 {
-    return expand(section, key, raw(section, key));
+    return expand(section, key, get_raw(section, key));
 }
 
-static const char *why(const struct section *section, const char *key)
+static const char *describe_origin(const struct section *section, const char *key)
 {
-    const char *value = raw(section, key);
+    const char *value = get_raw(section, key);
     if (value != NULL) return text_format(section->import, "%s=%s", key, value);
     return text_format(section->import, "supervisord's default for %s", key);
 }
@@ -163,7 +174,9 @@ static double as_octal(const char *text)
 
 static double as_boolean(const char *text)
 {
-    return text_among(text, "YES TRUE ON 1") ? 1 : text_among(text, "NO FALSE OFF 0") ? 0 : NAN;
+    if (text_among(text, "YES TRUE ON 1")) return 1;
+    if (text_among(text, "NO FALSE OFF 0")) return 0;
+    return NAN;
 }
 
 static const char *const policies[] = {"temporary", "permanent", "transient"};
@@ -207,7 +220,8 @@ static cJSON *read_environment(const struct section *section, const char *text)
     for (; (parts = text_match(import, text, token)) != NULL; text += strlen(parts[0]), count++) {
         if (text_among(parts[1], "\" '") || (count % 4 == 1 && *parts[1] != '=')) good = false;
         if (count % 4 == 0) name = parts[1];
-        if (count % 4 != 2 || !import_allows(import, count)) continue;
+        if (count % 4 != 2) continue;
+        if (!import_allows(import, count)) continue;
         char *value = text_keep(import, g_strdup(parts[1] + strspn(parts[1], "'\"")));
         for (size_t size = strlen(value); size > 0 && strchr("'\"", value[size - 1]); size--)
             value[size - 1] = '\0';
@@ -224,10 +238,10 @@ static void find_inherited(const struct section *program, cJSON *names)
 {
     struct import *import = program->import;
     const char *set =
-        text_format(import, "%s,%s", raw(program, "environment") ?: "",
+        text_format(import, "%s,%s", get_raw(program, "environment") ?: "",
                     json_string(json_member(program->file, "supervisord"), "environment") ?: "");
     JSON_EACH (key, text_split(import, imported_keys, " ")) {
-        const char *text = raw(program, key->valuestring), **parts;
+        const char *text = get_raw(program, key->valuestring), **parts;
         for (; (parts = text_match(import, text, "^[^%]*+%(?:%|\\(ENV_(\\w{1,200})\\))?")) != NULL;
              text += strlen(parts[0]))
             if (*parts[1] != '\0' && !list_has(names, parts[1]) &&
@@ -274,7 +288,8 @@ static void convert_process(struct draft *child, const struct section *program,
     struct import *import = child->import;
     /* supervisord applies its own directory and umask only when it daemonises. */
     bool detaches = get_number(global, "nodaemon", as_boolean, 0) == 0;
-    const char *directory = get(program, "directory") ?: detaches ? get(global, "directory") : NULL;
+    const char *directory = get(program, "directory");
+    if (directory == NULL && detaches) directory = get(global, "directory");
     if (directory != NULL) {
         draft_set_text(child, "cwd", path_from(import, import->machine->directory, directory),
                        "directory=");
@@ -286,17 +301,19 @@ static void convert_process(struct draft *child, const struct section *program,
     }
     draft_set_text(child, "user", get(program, "user") ?: get(global, "user"), "user=");
     draft_default_to_root(child, "without user=, the user of a system-wide supervisord");
-    if (raw(program, "user") != NULL) {
+    if (get_raw(program, "user") != NULL) {
         draft_lose(child, LOSS_NOTE, "user",
                    "brood sets HOME and USER to match this user, while supervisord leaves them "
                    "unchanged; to use other values, set them in env");
     }
-    double mask = get_number(program, "umask", as_octal,
-                             detaches ? get_number(global, "umask", as_octal, NAN) : NAN);
+    double inherited_mask = NAN;
+    if (detaches) inherited_mask = get_number(global, "umask", as_octal, NAN);
+    double mask = get_number(program, "umask", as_octal, inherited_mask);
     if (!isnan(mask))
         draft_set_text(child, "umask", text_format(import, "%04o", (unsigned)mask), "umask=");
     double files = get_number(global, "minfds", as_integer, 0);
-    if (files > 1024) draft_set_rlimit(child, "nofile", files, files, why(global, "minfds"));
+    if (files > 1024)
+        draft_set_rlimit(child, "nofile", files, files, describe_origin(global, "minfds"));
 }
 
 /* Only an exit within `start_ms` counts as a failed start. */
@@ -306,17 +323,17 @@ static void convert_retries(struct draft *child, const struct section *program, 
     double retries = get_number(program, key, as_integer, 3);
     if (child->is_job) {
         if (retries > 0)
-            draft_lose(child, raw(program, key) != NULL ? LOSS_LOST : LOSS_NOTE, key,
+            draft_lose(child, get_raw(program, key) != NULL ? LOSS_LOST : LOSS_NOTE, key,
                        "brood runs the job only once, while supervisord retries a job that exits "
                        "within startsecs");
         return;
     }
-    if (raw(program, key) == NULL &&
-        !draft_keeps_default(
-            child, key,
-            "supervisord gives up after 3 retries, while brood keeps restarting with backoff"))
-        return;
-    draft_set_retries(child, retries, start_ms, why(program, key));
+    if (get_raw(program, key) == NULL) {
+        const char *difference =
+            "supervisord gives up after 3 retries, while brood keeps restarting with backoff";
+        if (!draft_keeps_default(child, key, difference)) return;
+    }
+    draft_set_retries(child, retries, start_ms, describe_origin(program, key));
     draft_set_number(child, "backoff.min_ms", 1000, "supervisord retries after 1 s");
     draft_set_number(child, "backoff.initial_ms", 2000, "supervisord's second retry is after 2 s");
 }
@@ -327,18 +344,20 @@ static void convert_life(struct draft *child, const struct section *program)
     double start_ms = 1000 * get_number(program, "startsecs", as_integer, 1);
     double stop_ms = 1000 * get_number(program, "stopwaitsecs", as_integer, 10);
     child->is_job = strcmp(policy, "temporary") == 0;
-    draft_set_text(child, "restart", policy, why(program, "autorestart"));
+    draft_set_text(child, "restart", policy, describe_origin(program, "autorestart"));
     draft_set_exit_codes(child, text_split(child->import, get(program, "exitcodes"), "," BLANKS),
                          "exitcodes");
     if (start_ms > 0)
-        draft_set_number(child, "ready.stable_ms", start_ms, why(program, "startsecs"));
+        draft_set_number(child, "ready.stable_ms", start_ms, describe_origin(program, "startsecs"));
     if (start_ms > 0) convert_retries(child, program, start_ms);
     if (child->is_job) draft_note_taken_for_job(child, "autorestart");
     draft_set_stop_signal(child, get_number(program, "stopsignal", text_signal, NAN),
-                          why(program, "stopsignal"));
-    draft_set_number(child, "shutdown_ms", MAX(stop_ms, 0), why(program, "stopwaitsecs"));
+                          describe_origin(program, "stopsignal"));
+    draft_set_number(child, "shutdown_ms", MAX(stop_ms, 0),
+                     describe_origin(program, "stopwaitsecs"));
     double as_group = get_number(program, "stopasgroup", as_boolean, 0);
-    if (as_group != 0) draft_set_text(child, "stop_mode", "all", why(program, "stopasgroup"));
+    if (as_group != 0)
+        draft_set_text(child, "stop_mode", "all", describe_origin(program, "stopasgroup"));
     if (get_number(program, "killasgroup", as_boolean, as_group) == 0) {
         if (as_group != 0)
             refuse(program, "killasgroup", "must not be false if stopasgroup is true");
@@ -354,17 +373,18 @@ static void convert_logs(struct draft *child, const struct section *program)
     bool defaults = child->import->options->defaults;
     double size = get_number(program, size_key, as_size, defaults ? as_size("50MB") : NAN);
     double keep = get_number(program, keep_key, as_integer, defaults ? 10 : NAN);
-    if (size != 0) draft_set_number(child, "logs.max_bytes", size, why(program, size_key));
-    else if (!text_matches(raw(program, "stdout_logfile"), "^(/dev/|/proc/|(?i:none|syslog)$)"))
+    if (size != 0)
+        draft_set_number(child, "logs.max_bytes", size, describe_origin(program, size_key));
+    else if (!text_matches(get_raw(program, "stdout_logfile"), "^(/dev/|/proc/|(?i:none|syslog)$)"))
         draft_lose(child, LOSS_LOST, size_key, "brood always rotates logs; set logs.max_bytes");
-    draft_set_number(child, "logs.keep", keep, why(program, keep_key));
+    draft_set_number(child, "logs.keep", keep, describe_origin(program, keep_key));
 }
 
 /* In supervisord, a name needs to be unique only within its group, as in mail:00. */
 static const char *full_name(const struct section *program, const char *name)
 {
     const char *group = json_string(program->names, "group_name");
-    bool is_numbered = text_matches(raw(program, "process_name"), "%\\(process_num\\)");
+    bool is_numbered = text_matches(get_raw(program, "process_name"), "%\\(process_num\\)");
     if (!is_numbered || strstr(name, group) != NULL ||
         strstr(name, json_string(program->names, "program_name")) != NULL)
         return name;
@@ -429,8 +449,9 @@ static void read_program(const struct section *global, const char *title, const 
     double count = get_number(&program, "numprocs", as_integer, 1);
     double first = get_number(&program, "numprocs_start", as_integer, 0);
     double own = get_number(&program, "priority", as_integer, 999);
-    double outer = group.name == NULL ? own : get_number(&group, "priority", as_integer, 999);
-    if (count > 1 && strstr(raw(&program, "process_name") ?: "", "%(process_num)") == NULL)
+    double outer = own;
+    if (group.name != NULL) outer = get_number(&group, "priority", as_integer, 999);
+    if (count > 1 && strstr(get_raw(&program, "process_name") ?: "", "%(process_num)") == NULL)
         refuse(&program, "process_name",
                "must contain %(process_num) if numprocs is greater than 1");
     map_set(program.names, "numprocs", text_format(import, "%.0f", count));
@@ -443,7 +464,7 @@ static void read_program(const struct section *global, const char *title, const 
     }
 }
 
-static void judge_section(struct import *import, const cJSON *section)
+static void evaluate_section(struct import *import, const cJSON *section)
 {
     for (size_t i = 0; i < G_N_ELEMENTS(sections); i++) {
         if (!text_among(section->string, sections[i].names)) continue;
@@ -477,7 +498,7 @@ void supervisord_read(struct import *import, const char *text)
     for (const cJSON *item = file->child; item != NULL && !import->error; item = item->next) {
         const char **other = text_match(import, item->string, "^(eventlistener|fcgi-program):(.*)");
         if (g_str_has_prefix(item->string, "program:")) read_program(&global, item->string, env);
-        judge_section(import, item);
+        evaluate_section(import, item);
         if (other == NULL) continue;
         draft_lose(draft_new(import, other[2]), LOSS_REFUSED, other[1], "%s",
                    *other[1] == 'e' ? "brood does not send supervisord's events; change the "

@@ -325,9 +325,10 @@ static struct unit_value read_timeout(struct unit *unit, const char *keys, doubl
 static void convert_notify_access(struct unit *unit)
 {
     struct unit_value access = unit_choice(unit, "NotifyAccess", "none main exec all");
-    if (text_among(access.text, "exec all") ||
-        draft_keeps_default(unit->child, "NotifyAccess", "brood ignores MAINPID="))
-        draft_set_true(unit->child, "process.accept_main_pid", access.why);
+    bool accepts = text_among(access.text, "exec all");
+    if (!accepts)
+        accepts = draft_keeps_default(unit->child, "NotifyAccess", "brood ignores MAINPID=");
+    if (accepts) draft_set_true(unit->child, "process.accept_main_pid", access.why);
 }
 
 /* Only a job has a time limit, so call this after the restart policy and the triggers are known. */
@@ -375,7 +376,8 @@ static void convert_start(struct unit *unit, struct unit_value type, struct unit
                            path_from(unit->import, "/run", pid_file.text), pid_file.why);
         }
     }
-    if (type.text == NULL ? unit_list(unit, "BusName") != NULL : text_among(type.text, "dbus"))
+    bool implies_dbus = type.text == NULL && unit_list(unit, "BusName") != NULL;
+    if (implies_dbus || text_among(type.text, "dbus"))
         draft_lose(child, LOSS_LOST, "Type", "brood does not wait for a D-Bus name; set 'ready'");
     if (child->is_job && unit_list(unit, "WantedBy RequiredBy") != NULL)
         draft_note_once(child, "Type");
@@ -413,12 +415,12 @@ static void convert_successes(struct unit *unit, bool restarts, bool always)
     cJSON *statuses = list_new(import), *forced = read_statuses(unit, "RestartForceExitStatus");
     bool transient = restarts && !always;
     bool excuses_all = json_member(child->spec, "success_exit_codes") != NULL;
-    if (transient && !child->is_job &&
-        draft_keeps_default(
-            child, "Restart",
-            "unlike systemd, brood restarts a child that was killed by SIGHUP, SIGINT, SIGTERM or "
-            "SIGPIPE"))
-        statuses = text_split(import, "SIGHUP SIGINT SIGTERM SIGPIPE", " ");
+    if (transient && !child->is_job) {
+        const char *difference = "unlike systemd, brood restarts a child that was killed by "
+                                 "SIGHUP, SIGINT, SIGTERM or SIGPIPE";
+        if (draft_keeps_default(child, "Restart", difference))
+            statuses = text_split(import, "SIGHUP SIGINT SIGTERM SIGPIPE", " ");
+    }
     list_extend(statuses, read_statuses(unit, "SuccessExitStatus"));
     JSON_EACH (item, statuses) {
         cJSON *list = g_ascii_isdigit(*item->valuestring) ? codes : signals;
@@ -445,11 +447,11 @@ static void convert_start_limit(struct unit *unit, bool restarts, double delay_m
     if (!restarts || burst.number <= 0) return;
     double early_ms = MIN(window.number / burst.number - delay_ms, UNIT_LONGEST_MS);
     if (early_ms <= 0) return; /* the delay alone keeps it within the limit */
-    if (window.text == NULL && burst.text == NULL &&
-        !draft_keeps_default(
-            unit->child, "StartLimitBurst",
-            "systemd gives up after 5 starts in 10s, while brood keeps restarting with backoff"))
-        return;
+    if (window.text == NULL && burst.text == NULL) {
+        const char *difference =
+            "systemd gives up after 5 starts in 10s, while brood keeps restarting with backoff";
+        if (!draft_keeps_default(unit->child, "StartLimitBurst", difference)) return;
+    }
     draft_set_retries(unit->child, burst.number - 1, early_ms,
                       text_format(unit->import,
                                   "%s, minus 1 because the first start is not a restart",
@@ -463,11 +465,10 @@ static void convert_restart(struct unit *unit)
         unit, "Restart", "no always on-success on-failure on-abnormal on-abort on-watchdog");
     bool restarts = text_among(restart.text, "always on-*");
     bool always = text_among(restart.text, "always on-success");
-    draft_set_text(child, "restart",
-                   always     ? "permanent"
-                   : restarts ? "transient"
-                              : "temporary",
-                   restart.why);
+    const char *policy = "temporary";
+    if (always) policy = "permanent";
+    else if (restarts) policy = "transient";
+    draft_set_text(child, "restart", policy, restart.why);
     if (always && child->is_job)
         draft_lose(child, LOSS_REFUSED, "Restart", "systemd does not allow %s with Type=oneshot",
                    restart.text);
@@ -502,18 +503,19 @@ static void convert_stop(struct unit *unit, struct unit_value timeout)
         draft_lose(child, LOSS_LOST, "KillMode",
                    "brood stops all processes of a child, including the sessions and jobs that it "
                    "started");
-    } else if (mode.text != NULL
-                   ? text_among(mode.text, "control-group")
-                   : draft_keeps_default(child, "KillMode",
-                                         "systemd signals all processes at once, while brood "
-                                         "signals the main process first")) {
-        draft_set_text(child, "stop_mode", "all", mode.why);
+        return;
     }
+    bool signals_all = text_among(mode.text, "control-group");
+    if (mode.text == NULL)
+        signals_all = draft_keeps_default(
+            child, "KillMode",
+            "systemd signals all processes at once, while brood signals the main process first");
+    if (signals_all) draft_set_text(child, "stop_mode", "all", mode.why);
 }
 
 /* ---------------------------------------------------------------- the rest */
 
-static void judge_streams(struct unit *unit)
+static void evaluate_streams(struct unit *unit)
 {
     static const char *const keys[] = {"StandardInput", "StandardOutput", "StandardError"};
     for (size_t i = 0; i < G_N_ELEMENTS(keys); i++) {
@@ -584,7 +586,7 @@ static void convert_relations(struct unit *unit)
     list_extend(child->wanted_by, unit_words(unit, "WantedBy RequiredBy"));
 }
 
-static void judge_unused(struct unit *unit)
+static void evaluate_unused(struct unit *unit)
 {
     g_autoptr(GHashTable) last = g_hash_table_new(g_str_hash, g_str_equal);
     for (struct unit_line *line = unit->first; line != NULL; line = line->next)
@@ -625,10 +627,10 @@ void unit_convert(struct unit *unit)
     unit_convert_triggers(unit);
     convert_time_limits(unit, type, start);
     convert_stop(unit, stop);
-    judge_streams(unit);
+    evaluate_streams(unit);
     convert_order(unit);
     convert_relations(unit);
-    judge_unused(unit);
+    evaluate_unused(unit);
 }
 
 /* If the file is not named like a unit, the name of its directory is used. */

@@ -33,7 +33,8 @@ static const char *parse_command(struct unit *unit, const struct unit_line *line
         if (word == NULL) return "unknown specifier; a literal % must be doubled";
         list_append(words, word);
         if (skip_word(text, ";")) break;
-        word = skip_word(text, "\\;") ? ";" : words_next(unit->import, text, QUOTING_UNIT_COMMAND);
+        if (skip_word(text, "\\;")) word = ";";
+        else word = words_next(unit->import, text, QUOTING_UNIT_COMMAND);
     }
     if (*text == NULL) return "unterminated quote";
     if (text_matches(list_text(words, 0), "^(/.*[^/]|[^/]+)$")) return NULL;

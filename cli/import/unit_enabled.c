@@ -14,9 +14,8 @@ struct search {
 
 static void add(struct search *search, const char *name)
 {
-    if (*name == '\0' || strchr(name, '/') != NULL || list_has(search->started, name) ||
-        !import_allows(search->import, (size_t)cJSON_GetArraySize(search->started)))
-        return;
+    if (*name == '\0' || strchr(name, '/') != NULL || list_has(search->started, name)) return;
+    if (!import_allows(search->import, (size_t)cJSON_GetArraySize(search->started))) return;
     list_append(search->started, name);
 }
 

@@ -243,7 +243,8 @@ static const char *specifier_of_machine(struct unit *unit, char letter)
         const char **parts =
             text_match(import, file_optional(import, "/", facts[i].file),
                        text_format(import, "(?m)^%s\"?([^\"\n]*)", facts[i].before));
-        value = parts != NULL ? parts[1] : value ?: "";
+        if (parts != NULL) value = parts[1];
+        else if (value == NULL) value = "";
     }
     if (value != NULL) {
         draft_lose(unit->child, LOSS_NOTE, key,

@@ -115,7 +115,8 @@ static void add_calendar(struct timing *timing, struct unit *timer, const struct
     if (obstacle == NULL && timing->calendar == NULL) {
         timing->calendar = line;
         timing->event = event;
-    } else if (obstacle == NULL && !calendar_event_merge(&timing->event, &event)) {
+    } else if (obstacle == NULL) {
+        if (calendar_event_merge(&timing->event, &event)) return;
         obstacle = "one cron expression cannot cover both this time and the times listed before it";
     }
     if (obstacle != NULL)

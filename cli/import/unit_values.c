@@ -70,7 +70,8 @@ struct unit_value unit_choice(struct unit *unit, const char *key, const char *ch
     struct unit_value value = default_of(unit, key, NAN);
     for (const struct unit_line *line = NULL; (line = unit_next(unit, line, key)) != NULL;) {
         double truth = text_among("yes", choices) ? unit_boolean(line->value) : NAN;
-        const char *text = isnan(truth) ? line->value : truth != 0 ? "yes" : "no";
+        const char *text = line->value;
+        if (!isnan(truth)) text = truth != 0 ? "yes" : "no";
         if (text_among(text, choices)) value = value_of(unit, line, text, NAN);
         else unit_ignore(unit, line);
     }
@@ -100,7 +101,9 @@ cJSON *unit_words(struct unit *unit, const char *keys)
         const char *text = line->value;
         for (const char *word; (word = words_next(unit->import, &text, QUOTING_UNIT)) != NULL;) {
             word = unit_expand(unit, line, word);
-            if (word != NULL && import_allows(unit->import, ++count)) list_append(words, word);
+            if (word == NULL) continue;
+            count++;
+            if (import_allows(unit->import, count)) list_append(words, word);
         }
         if (text == NULL) unit_ignore(unit, line);
     }
@@ -164,25 +167,28 @@ static double percentage(const char *text)
     return text_matches(text, "^\\d+(\\.\\d\\d?)?%$") ? g_ascii_strtod(text, NULL) : NAN;
 }
 
-static double maximum(const char *text, double number)
+static double parse_limit(const char *text, double number)
 {
     if (*text == '\0' || strcmp(text, "infinity") == 0) return UNIT_RESET;
-    return percentage(text) <= 100 ? UNIT_SHARE : number > 0 ? number : NAN;
+    if (percentage(text) <= 100) return UNIT_SHARE;
+    return number > 0 ? number : NAN;
 }
 
 double unit_memory(const char *text)
 {
-    return maximum(text, unit_bytes(text));
+    return parse_limit(text, unit_bytes(text));
 }
 
 double unit_tasks(const char *text)
 {
-    return maximum(text, unit_integer(text));
+    return parse_limit(text, unit_integer(text));
 }
 
 double unit_cpu_millis(const char *text)
 {
-    return *text == '\0' ? UNIT_RESET : percentage(text) > 0 ? round(percentage(text) * 10) : NAN;
+    if (*text == '\0') return UNIT_RESET;
+    double percent = percentage(text);
+    return percent > 0 ? round(percent * 10) : NAN;
 }
 
 double unit_exit_code(const char *text)

@@ -50,7 +50,7 @@ static const char *append_escape(GString *word, const char *at, char quote, enum
     case QUOTING_COMPOSE: literal = quote == '\''; break;
     case QUOTING_UNIT:
     case QUOTING_UNIT_COMMAND:
-        size = *at == '\0' ? 0 : append_c_escape(word, at);
+        if (*at != '\0') size = append_c_escape(word, at);
         if (size > 0) return at + size;
         if (quoting == QUOTING_UNIT) return NULL;
         g_string_append_c(word, '\\');
@@ -74,9 +74,9 @@ static const char *append_substitution(GString *word, const char *at, char openi
 
 const char *words_next(struct import *import, const char **text, enum quoting quoting)
 {
-    const char *ends = quoting == QUOTING_COMPOSE  ? BLANKS "&;|<>"
-                       : quoting == QUOTING_HONCHO ? BLANKS "#"
-                                                   : BLANKS;
+    const char *ends = BLANKS;
+    if (quoting == QUOTING_COMPOSE) ends = BLANKS "&;|<>";
+    else if (quoting == QUOTING_HONCHO) ends = BLANKS "#";
     const char *start = *text + strspn(*text, BLANKS), *at = start;
     g_autoptr(GString) word = g_string_new(NULL);
     char quote = '\0';

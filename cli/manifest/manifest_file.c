@@ -45,7 +45,7 @@ static int count_objects(const cJSON *manifests)
 }
 
 /* Reserves as many line numbers as a file of `size` bytes can have, and returns the first. */
-static int note_file(GPtrArray *files, const char *name, size_t size)
+static int track_file(GPtrArray *files, const char *name, size_t size)
 {
     const struct manifest_file *last = files->len > 0 ? files->pdata[files->len - 1] : NULL;
     struct manifest_file *file = g_malloc(sizeof *file + strlen(name) + 1);
@@ -72,7 +72,7 @@ bool manifests_read(cJSON *manifests, GPtrArray *files, const char *path, GError
     int count = count_objects(manifests);
     if (size > LIMIT_MANIFEST_BYTES) {
         error_set(error, ERROR_INVALID, "the size exceeds the limit of 8 MiB");
-    } else if (add_text(manifests, path, text, size, note_file(files, file, size), error)) {
+    } else if (add_text(manifests, path, text, size, track_file(files, file, size), error)) {
         if (count_objects(manifests) > count) return true;
         /* With --prune, an empty file would remove everything that it defined before. */
         error_set(error, ERROR_INVALID,

@@ -31,9 +31,11 @@ static bool include_file(cJSON *artifact, const GPtrArray *files, GError **error
     const cJSON *source = json_member(artifact, "from_file");
     const char *written = json_source_text(source);
     if (written == NULL) return error_set(error, ERROR_INVALID, "'from_file' must be a path");
-    if (has_value(artifact, "text") || has_value(artifact, "url") || has_value(artifact, "blob"))
-        return error_set(error, ERROR_INVALID,
-                         "'from_file' cannot be used with 'text', 'url' or 'blob'");
+    static const char *const rivals[] = {"text", "url", "blob"};
+    for (size_t i = 0; i < G_N_ELEMENTS(rivals); i++)
+        if (has_value(artifact, rivals[i]))
+            return error_set(error, ERROR_INVALID, "'from_file' cannot be used with '%s'",
+                             rivals[i]);
     int line = json_line(source);
     g_autofree char *path = manifest_file_resolve(manifest_file_at(files, &(int){line}), written);
     g_autofree char *text = NULL;
@@ -48,7 +50,7 @@ static bool include_file(cJSON *artifact, const GPtrArray *files, GError **error
 }
 
 static void include_in_child(cJSON *manifest, cJSON *child, size_t child_position,
-                             const GPtrArray *files, GArray *mistakes)
+                             const GPtrArray *files, GArray *diagnostics)
 {
     size_t position = 0;
     JSON_EACH (artifact, json_member(child, "artifacts")) {
@@ -60,7 +62,7 @@ static void include_in_child(cJSON *manifest, cJSON *child, size_t child_positio
                 g_strdup_printf("/children/%zu/artifacts/%zu/from_file", child_position, position);
             struct fault fault;
             fault_set(&fault, FAULT_INVALID, field, "%s", error->message);
-            mistakes_add(mistakes, manifest, &fault);
+            diagnostics_add(diagnostics, manifest, &fault);
         }
         cJSON_Delete(cJSON_DetachItemViaPointer(artifact, json_member(artifact, "from_file")));
         if (!good) json_set_type(artifact, cJSON_Invalid);
@@ -68,9 +70,9 @@ static void include_in_child(cJSON *manifest, cJSON *child, size_t child_positio
     }
 }
 
-void manifest_include_files(cJSON *manifest, const GPtrArray *files, GArray *mistakes)
+void manifest_include_files(cJSON *manifest, const GPtrArray *files, GArray *diagnostics)
 {
     size_t position = 0;
     JSON_EACH (child, json_member(manifest, "children"))
-        include_in_child(manifest, child, position++, files, mistakes);
+        include_in_child(manifest, child, position++, files, diagnostics);
 }

@@ -2,10 +2,10 @@
 #ifndef BROOD_CLI_MANIFEST_MANIFEST_INCLUDE_H
 #define BROOD_CLI_MANIFEST_MANIFEST_INCLUDE_H
 
-#include "lib/model/manifest/mistakes.h"
+#include "lib/model/manifest/diagnostics.h"
 
 /* Replaces each artifact's "from_file" by "text" with the file's exact content. "to" defaults to
- * the file's name. `files` is from manifests_read. Errors are added to `mistakes`. */
-void manifest_include_files(cJSON *manifest, const GPtrArray *files, GArray *mistakes);
+ * the file's name. `files` is from manifests_read. Errors are added to `diagnostics`. */
+void manifest_include_files(cJSON *manifest, const GPtrArray *files, GArray *diagnostics);
 
 #endif

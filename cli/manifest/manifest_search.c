@@ -110,7 +110,7 @@ static void parse_candidate(struct search *search, struct candidate *candidate)
     candidate->manifests = g_steal_pointer(&manifests);
 }
 
-static void note_included(struct search *search, const char *path)
+static void record_included(struct search *search, const char *path)
 {
     char *real = realpath(path, NULL);
     if (real != NULL) g_hash_table_add(search->included, real);
@@ -120,17 +120,17 @@ static void note_included(struct search *search, const char *path)
 static char *source_path(const cJSON *source, const cJSON *vars, const char *file)
 {
     g_autoptr(cJSON) copy = cJSON_Duplicate(source, true);
-    g_autoptr(GArray) mistakes = mistakes_new();
-    manifest_vars_fill(vars, copy, mistakes);
+    g_autoptr(GArray) diagnostics = diagnostics_new();
+    manifest_vars_fill(vars, copy, diagnostics);
     return manifest_file_resolve(file, json_string_or_empty(copy, "from_file"));
 }
 
-static void note_sources(struct search *search, const cJSON *sources, const char *file)
+static void record_sources(struct search *search, const cJSON *sources, const char *file)
 {
     JSON_EACH (source, sources) {
         if (json_string(source, "from_file") == NULL) continue;
         g_autofree char *path = source_path(source, search->vars, file);
-        note_included(search, path);
+        record_included(search, path);
         g_autoptr(cJSON) wildcards = cJSON_CreateObject();
         JSON_EACH (variable, search->vars)
             cJSON_AddStringToObject(wildcards, variable->string, "*");
@@ -146,7 +146,7 @@ static void find_included(struct search *search, const struct manifest_sources *
         parse_candidate(search, candidate);
     for (char **file = sources->var_files; file != NULL && *file != NULL; file++) {
         if (!g_file_test(*file, G_FILE_TEST_IS_REGULAR)) continue;
-        note_included(search, *file);
+        record_included(search, *file);
         g_autofree char *text = NULL;
         size_t size = 0;
         if (g_file_get_contents(*file, &text, &size, NULL))
@@ -157,8 +157,8 @@ static void find_included(struct search *search, const struct manifest_sources *
     EACH_POINTER (const struct candidate, candidate, search->candidates) {
         JSON_EACH (manifest, candidate->manifests) {
             JSON_EACH (child, json_member(manifest, "children")) {
-                note_sources(search, json_member(child, "artifacts"), candidate->path);
-                note_sources(search, json_member(child, "secrets"), candidate->path);
+                record_sources(search, json_member(child, "artifacts"), candidate->path);
+                record_sources(search, json_member(child, "secrets"), candidate->path);
             }
         }
     }

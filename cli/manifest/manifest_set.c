@@ -8,6 +8,7 @@
 #include "cli/output/show.h"
 #include "cli/secret_input.h"
 #include "lib/base/each.h"
+#include "lib/client/call.h"
 #include "lib/model/manifest/documents.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/manifest/manifest_vars.h"
@@ -49,7 +50,7 @@ const struct cli_option manifest_set_options[] = {
     {"git-sha", 0, OPTION_FIELD(&options.of_manifest, field_text, "git_sha", "SHA"),
      "Git commit that is being deployed"},
     {"by", 0, OPTION_FIELD(&options.of_manifest, field_text, "by", "NAME"),
-     "Author of the deployment (default: your login name)"},
+     "Author of the rollout (default: your login name)"},
     {"rolling", 0, OPTION_FIELD(&options.of_release, field_number, "update.max_parallel", "N"),
      "Replace N children at a time (update.max_parallel)"},
     {"force", 0, OPTION_FLAG(&options.force),
@@ -101,28 +102,30 @@ static void shorten_field(char *field)
 }
 
 /* Prints a line for each mistake, and adds them to `problem` for -o json. Returns `exit_code`. */
-static int report_mistakes(const struct manifest_set *set, GArray *mistakes, cJSON *problem,
-                           int exit_code)
+static int report_diagnostics(const struct manifest_set *set, GArray *diagnostics, cJSON *problem,
+                              int exit_code)
 {
     cJSON *errors = json_put(problem, "errors", cJSON_CreateArray());
     g_autoptr(GString) text = g_string_new(NULL);
-    for (guint i = 0; i < mistakes->len; i++) {
-        struct mistake *mistake = &g_array_index(mistakes, struct mistake, i);
-        const char *file = manifest_file_at(set->files, &mistake->line);
-        char *field = mistake->fault.field;
+    for (guint i = 0; i < diagnostics->len; i++) {
+        struct diagnostic *diagnostic = &g_array_index(diagnostics, struct diagnostic, i);
+        const char *file = manifest_file_at(set->files, &diagnostic->line);
+        char *field = diagnostic->fault.field;
         shorten_field(field);
-        cJSON *item = mistake_to_json(mistake);
+        cJSON *item = diagnostic_to_json(diagnostic);
         cJSON_AddItemToArray(errors, item);
         cJSON_AddStringToObject(item, "file", file ?: "");
         if (i > 0) g_string_append(text, "\nbrood: ");
-        if (file != NULL) g_string_append_printf(text, "%s:%d: ", file, mistake->line);
-        if (*mistake->child != '\0') g_string_append_printf(text, "child '%s': ", mistake->child);
-        g_string_append_printf(text, "%s (%s%s%s)", mistake->fault.detail,
-                               json_string_or_empty(problem, "code"), *field ? ", field " : "",
-                               field);
+        if (file != NULL) g_string_append_printf(text, "%s:%d: ", file, diagnostic->line);
+        if (*diagnostic->child != '\0')
+            g_string_append_printf(text, "child '%s': ", diagnostic->child);
+        g_string_append_printf(text, "%s (%s%s%s)", diagnostic->fault.detail,
+                               text_or(call_problem_read(problem).code, ""),
+                               *field ? ", field " : "", field);
     }
-    if (mistakes->len == MISTAKES_MAX) g_string_append(text, "\nbrood: there may be more errors");
-    command_note_problem(problem);
+    if (diagnostics->len == DIAGNOSTICS_MAX)
+        g_string_append(text, "\nbrood: there may be more errors");
+    command_record_problem(problem);
     return command_fail(exit_code, "%s", text->str);
 }
 
@@ -132,64 +135,66 @@ static int refuse(const struct manifest_set *set, const cJSON *body,
 {
     bool blamed = response->status == 400 || response->status == 404 || response->status == 409 ||
                   response->status == 413;
-    if (!blamed || json_string(response->json, "detail") == NULL) return api_fail(response);
-    g_autoptr(GArray) mistakes = mistakes_new();
+    if (!blamed || call_problem_read(response->json).detail == NULL) return api_fail(response);
+    g_autoptr(GArray) diagnostics = diagnostics_new();
     const cJSON *first = cJSON_GetArrayItem(json_member(response->json, "errors"), 0);
     for (const cJSON *item = first ?: response->json; item != NULL; item = item->next) {
+        struct call_problem problem = call_problem_read(item);
         struct fault fault;
-        fault_set(&fault, FAULT_INVALID, json_string_or_empty(item, "field"), "%s",
-                  json_string_or_empty(item, "detail"));
-        mistakes_add(mistakes, body, &fault);
+        fault_set(&fault, FAULT_INVALID, text_or(problem.field, ""), "%s",
+                  text_or(problem.detail, ""));
+        diagnostics_add(diagnostics, body, &fault);
     }
-    return report_mistakes(set, mistakes, response->json, response->exit_code);
+    return report_diagnostics(set, diagnostics, response->json, response->exit_code);
 }
 
 /* Reports locally detected errors in the same form as a server's. */
-static int refuse_here(const struct manifest_set *set, GArray *mistakes)
+static int refuse_here(const struct manifest_set *set, GArray *diagnostics)
 {
-    const struct fault *fault = &g_array_index(mistakes, struct mistake, 0).fault;
+    const struct fault *fault = &g_array_index(diagnostics, struct diagnostic, 0).fault;
     const char *code = fault_code_name(fault->code);
     g_autoptr(cJSON) problem = cJSON_CreateObject();
     cJSON_AddStringToObject(problem, "detail", fault->detail);
     cJSON_AddStringToObject(problem, "code", code);
     cJSON_AddStringToObject(problem, "field", fault->field);
-    return report_mistakes(set, mistakes, problem, exit_code_of_problem(code, 400));
+    return report_diagnostics(set, diagnostics, problem, exit_code_of_problem(code, 400));
 }
 
 /* ---------------------------------------------------------------- reading */
 
 /* A variable that one file declares applies to all files. */
-static int fill_in(const struct manifest_set *set, GArray *mistakes)
+static int fill_in(const struct manifest_set *set, GArray *diagnostics)
 {
     g_autoptr(cJSON) vars = cJSON_CreateObject();
     struct fault fault;
     JSON_EACH (manifest, set->manifests) {
         if (manifest_vars_declare(vars, manifest, &fault)) continue;
-        mistakes_add(mistakes, manifest, &fault);
-        return refuse_here(set, mistakes);
+        diagnostics_add(diagnostics, manifest, &fault);
+        return refuse_here(set, diagnostics);
     }
     for (char **file = options.var_files; file != NULL && *file != NULL; file++) {
         g_autoptr(GError) error = NULL;
         g_autofree char *text = NULL;
         size_t size = 0;
-        if (!g_file_get_contents(*file, &text, &size, &error) ||
-            !manifest_vars_load(vars, text, size, &error))
+        if (!g_file_get_contents(*file, &text, &size, &error))
+            return command_fail(EXIT_USAGE, "--var-file %s: %s", *file, error->message);
+        if (!manifest_vars_load(vars, text, size, &error))
             return command_fail(EXIT_USAGE, "--var-file %s: %s", *file, error->message);
     }
     if (!manifest_vars_set(vars, options.vars, &fault))
         return command_fail(EXIT_USAGE, "%s", fault.detail);
     JSON_EACH (manifest, set->manifests)
-        manifest_vars_fill(vars, manifest, mistakes);
+        manifest_vars_fill(vars, manifest, diagnostics);
     return EXIT_DONE;
 }
 
 /* Runs after variable substitution, so that secret values are used literally. */
-static bool read_secrets(const struct manifest_set *set, bool offline, GError **error)
+static bool read_secrets(const struct manifest_set *set, enum secret_values values, GError **error)
 {
     JSON_EACH (manifest, set->manifests) {
         JSON_EACH (child, json_member(manifest, "children")) {
             const char *file = manifest_file_at(set->files, &(int){json_line(child)});
-            if (spec_read_secrets(child, offline ? NULL : file, error)) continue;
+            if (spec_read_secrets(child, file, values, error)) continue;
             g_prefix_error(error, "%s: ", file);
             return false;
         }
@@ -250,7 +255,7 @@ static bool read_files(struct manifest_set *set, GError **error)
     return true;
 }
 
-int manifest_set_read(struct manifest_set *set, bool offline)
+int manifest_set_read(struct manifest_set *set, enum secret_values values)
 {
     *set = (struct manifest_set){.manifests = cJSON_CreateArray(),
                                  .files = g_ptr_array_new_with_free_func(g_free),
@@ -262,22 +267,23 @@ int manifest_set_read(struct manifest_set *set, bool offline)
     for (char **file = options.files; *file != NULL; file++)
         if (g_file_test(*file, G_FILE_TEST_IS_DIR)) set->may_be_partial = false;
     if (!read_files(set, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
-    g_autoptr(GArray) mistakes = mistakes_new();
-    int exit_code = fill_in(set, mistakes);
+    g_autoptr(GArray) diagnostics = diagnostics_new();
+    int exit_code = fill_in(set, diagnostics);
     if (exit_code != EXIT_DONE) return exit_code;
     JSON_EACH (manifest, set->manifests) {
-        manifest_include_files(manifest, set->files, mistakes);
-        reader_convert(manifest, &reader_manifest, mistakes);
+        manifest_include_files(manifest, set->files, diagnostics);
+        reader_convert(manifest, &reader_manifest, diagnostics);
     }
-    if (!read_secrets(set, offline || mistakes->len > 0, &error) ||
-        (!manifests_join(set->manifests, &error) && mistakes->len == 0))
+    if (!read_secrets(set, diagnostics->len > 0 ? SECRET_VALUES_NONE : values, &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
+    bool is_joined = manifests_join(set->manifests, &error);
+    if (!is_joined && diagnostics->len == 0) return command_fail(EXIT_USAGE, "%s", error->message);
     if (set->manifests->child == NULL) return command_fail(EXIT_USAGE, "the manifest is empty");
     exit_code = add_options(set);
     if (exit_code != EXIT_DONE) return exit_code;
     g_autoptr(cJSON) body = manifest_set_body(set);
-    return mistakes_find_thoroughly(mistakes, body, check_body, NULL) ? EXIT_DONE
-                                                                      : refuse_here(set, mistakes);
+    if (diagnostics_find_thoroughly(diagnostics, body, check_body, NULL)) return EXIT_DONE;
+    return refuse_here(set, diagnostics);
 }
 
 /* ---------------------------------------------------------------- posting */
@@ -312,18 +318,19 @@ static const cJSON *find_blind_prune(const struct manifest_set *set)
     return NULL;
 }
 
-static int check_pruning(const struct manifest_set *set, const cJSON *manifest, const cJSON *result)
+static int check_pruning(const struct manifest_set *set, const cJSON *manifest,
+                         const Brood__ApplyResponse *result)
 {
-    g_autoptr(cJSON) names = cJSON_CreateArray();
-    JSON_EACH (step, json_member(result, "plan")) {
-        if (json_is(step, "action", "delete"))
-            cJSON_AddItemToArray(names, cJSON_CreateString(json_string_or_empty(step, "name")));
+    g_autoptr(GPtrArray) names = g_ptr_array_new();
+    EACH_REPEATED (const Brood__PlanStep, step, result, plan) {
+        if (g_strcmp0(step->action, "delete") == 0)
+            g_ptr_array_add(names, (char *)text_or(step->name, ""));
     }
-    if (names->child == NULL) return EXIT_DONE;
-    const char *cluster = json_string_or_empty(result, "cluster_name");
+    if (names->len == 0) return EXIT_DONE;
+    const char *cluster = text_or(result->cluster_name, "");
     const char *place =
         manifest_file_at(set->files, &(int){json_line(json_member(manifest, "prune"))});
-    g_autofree char *list = words_text(names);
+    g_autofree char *list = words_text((char **)names->pdata, names->len);
     return command_fail(
         EXIT_CONFLICT,
         "%s: 'prune' would remove %s%s%s, which another manifest with the owner '%s' may still "
@@ -333,8 +340,14 @@ static int check_pruning(const struct manifest_set *set, const cJSON *manifest, 
         json_string(manifest, "owner"));
 }
 
+void apply_report_clear(apply_report *report)
+{
+    g_clear_pointer(&report->message, message_free);
+    g_clear_pointer(&report->json, cJSON_Delete);
+}
+
 static int post(const struct manifest_set *set, struct api *api, const char *path,
-                bool retries_conflict, cJSON **report)
+                bool retries_conflict, apply_report *report)
 {
     g_autoptr(cJSON) json = manifest_set_body(set);
     g_autofree char *body = cJSON_PrintUnformatted(json);
@@ -342,7 +355,9 @@ static int post(const struct manifest_set *set, struct api *api, const char *pat
         .method = "POST", .path = path, .body = body, .retries_conflict = retries_conflict};
     g_auto(api_response) response = {0};
     if (!api_send(api, &request, &response)) return refuse(set, json, &response);
-    *report = g_steal_pointer(&response.json);
+    report->message = api_decode(&response, &brood__apply_response__descriptor);
+    if (report->message == NULL) return api_fail(&response);
+    report->json = g_steal_pointer(&response.json);
     return EXIT_DONE;
 }
 
@@ -360,18 +375,19 @@ static void warn_of_ignored(GPtrArray *ignored)
 }
 
 int manifest_set_post(const struct manifest_set *set, struct api *api, bool dry_run,
-                      const char *plan_id, cJSON **report)
+                      const char *plan_id, apply_report *report)
 {
     const cJSON *pruning = find_blind_prune(set);
     if (pruning != NULL) {
         g_autofree char *path = apply_path(true, plan_id);
-        g_autoptr(cJSON) trial = NULL;
-        int exit_code = post(set, api, path, !dry_run, &trial);
-        if (exit_code == EXIT_DONE) exit_code = check_pruning(set, pruning, trial);
+        g_auto(apply_report) preview = {0};
+        int exit_code = post(set, api, path, !dry_run, &preview);
+        if (exit_code == EXIT_DONE) exit_code = check_pruning(set, pruning, preview.message);
         if (exit_code != EXIT_DONE) return exit_code;
     }
     g_autofree char *path = apply_path(dry_run, plan_id);
     int exit_code = post(set, api, path, !dry_run, report);
-    if (exit_code == EXIT_DONE && plan_count(*report, "delete") > 0) warn_of_ignored(set->ignored);
+    if (exit_code == EXIT_DONE && plan_count(report->message, "delete") > 0)
+        warn_of_ignored(set->ignored);
     return exit_code;
 }

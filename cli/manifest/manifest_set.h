@@ -5,6 +5,7 @@
 
 #include "cli/api.h"
 #include "cli/options/options.h"
+#include "cli/secret_input.h"
 
 extern const struct cli_option manifest_set_options[];
 /* The options that select the files, their variables and their owner. The table above omits them.
@@ -26,17 +27,24 @@ void manifest_set_clear(struct manifest_set *set);
 #define manifest_set_autoclear __attribute__((cleanup(manifest_set_clear)))
 
 /* Reads the files, fills in variables, adds what the options say, and validates the result as a
- * server would. Needs no cluster. Returns the exit code; the caller clears `set` in any case.
- * `offline`: it will not be posted, so the sources of secrets are not read. */
-int manifest_set_read(struct manifest_set *set, bool offline);
+ * server would. Needs no cluster. Returns the exit code; the caller clears `set` in any case. */
+int manifest_set_read(struct manifest_set *set, enum secret_values values);
 
 /* The body for POST /v1/apply, for cJSON_Delete. */
 cJSON *manifest_set_body(const struct manifest_set *set);
 
+/* The response to POST /v1/apply. */
+typedef struct {
+    Brood__ApplyResponse *message;
+    cJSON *json; /* for -o json, with the fields that this version does not know */
+} apply_report;
+void apply_report_clear(apply_report *report);
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(apply_report, apply_report_clear)
+
 /* Posts the manifests as one release, and returns the exit code. On success, `*report` is the
- * response, for cJSON_Delete. `plan_id` is NULL, or that of an earlier report, which must still
+ * response; the caller clears it. `plan_id` is NULL, or that of an earlier report, which must still
  * hold. */
 int manifest_set_post(const struct manifest_set *set, struct api *api, bool dry_run,
-                      const char *plan_id, cJSON **report);
+                      const char *plan_id, apply_report *report);
 
 #endif

@@ -3,37 +3,38 @@
 #include "lib/model/json/json_tree.h"
 #include <string.h>
 
-unsigned plan_count(const cJSON *report, const char *action)
+unsigned plan_count(const Brood__ApplyResponse *report, const char *action)
 {
     unsigned count = 0;
-    JSON_EACH (step, json_member(report, "plan"))
-        count += json_is(step, "action", action);
+    EACH_REPEATED (const Brood__PlanStep, step, report, plan)
+        count += g_strcmp0(step->action, action) == 0;
     return count;
 }
 
-char *plan_replicas_text(const cJSON *step)
+char *plan_replicas_text(const Brood__PlanStep *step)
 {
-    double before = json_number(step, "previous_count"), after = json_number(step, "count");
-    if (!json_true(step, "service"))
-        return before > 0 ? g_strdup_printf("%.0f -> 1", before) : g_strdup("");
-    if (before == after || json_is(step, "action", "create")) return g_strdup_printf("%.0f", after);
-    return g_strdup_printf("%.0f -> %.0f", before, after);
+    uint32_t before = step->previous_count, after = step->count;
+    if (!step->service && before == 0) return g_strdup("");
+    if (!step->service) return g_strdup_printf("%u -> 1", before);
+    if (before == after || g_strcmp0(step->action, "create") == 0)
+        return g_strdup_printf("%u", after);
+    return g_strdup_printf("%u -> %u", before, after);
 }
 
-char *plan_root_text(const cJSON *step)
+char *plan_root_text(const Brood__PlanStep *step)
 {
-    const char *field = json_string_or_empty(step, "privileged_field");
+    const char *field = text_or(step->privileged_field, "");
     if (*field != '/') return NULL;
     if (strcmp(field, "/user") == 0) return g_strdup("runs as root");
     return g_strdup_printf("acts as root for '%s'", field + 1);
 }
 
-char *plan_left_over(const cJSON *report)
+char *plan_left_over(const Brood__ApplyResponse *report)
 {
-    int count = cJSON_GetArraySize(json_member(report, "left_over"));
+    size_t count = report->n_left_over;
     if (count == 0) return g_strdup("");
-    g_autofree char *names = words_text(json_member(report, "left_over"));
-    return g_strdup_printf("%d %s kept: %s (use --prune to remove all, or "
+    g_autofree char *names = words_text(report->left_over, report->n_left_over);
+    return g_strdup_printf("%zu %s kept: %s (use --prune to remove all, or "
                            "'brood rm' to remove one)\n",
                            count,
                            count == 1 ? "child or service is not in the manifest, but is"
@@ -41,22 +42,22 @@ char *plan_left_over(const cJSON *report)
                            names);
 }
 
-char *plan_step_warnings(const cJSON *step)
+char *plan_step_warnings(const char *name, char *const *warnings, size_t count)
 {
     GString *text = g_string_new(NULL);
-    JSON_EACH (warning, json_member(step, "warnings")) {
-        if (!cJSON_IsString(warning)) continue;
-        g_autofree char *safe = text_for_terminal(warning->valuestring);
-        g_string_append_printf(text, "warning: %s: %s\n", json_string_or_empty(step, "name"), safe);
+    for (size_t i = 0; i < count; i++) {
+        g_autofree char *safe = text_for_terminal(warnings[i]);
+        g_string_append_printf(text, "warning: %s: %s\n", name, safe);
     }
     return g_string_free(text, FALSE);
 }
 
-char *plan_warnings(const cJSON *report)
+char *plan_warnings(Brood__PlanStep *const *steps, size_t count)
 {
     GString *text = g_string_new(NULL);
-    JSON_EACH (step, json_member(report, "plan")) {
-        g_autofree char *lines = plan_step_warnings(step);
+    for (size_t i = 0; i < count; i++) {
+        g_autofree char *lines =
+            plan_step_warnings(name_of(steps[i]), steps[i]->warnings, steps[i]->n_warnings);
         g_string_append(text, lines);
     }
     return g_string_free(text, FALSE);
@@ -66,7 +67,9 @@ char *plan_warnings(const cJSON *report)
 static void add_line(GString *text, enum plan_style style, char mark, const char *line)
 {
     g_autofree char *safe = text_for_terminal(line);
-    unsigned colour = mark == '+' ? 32 : mark == '-' ? 31 : 33;
+    unsigned colour = 33;
+    if (mark == '+') colour = 32;
+    if (mark == '-') colour = 31;
     if (style == PLAN_COLOURED && mark != ' ')
         g_string_append_printf(text, "\033[%um%c %s\033[0m\n", colour, mark, safe);
     else g_string_append_printf(text, "%c %s\n", mark, safe);
@@ -97,6 +100,7 @@ static void add_changed_lines(GString *text, enum plan_style style, const cJSON 
     }
 }
 
+/* A diff holds values of any type, so it has no message in the schema; see spec_diff. */
 static void add_diff(GString *text, enum plan_style style, const cJSON *diff)
 {
     JSON_EACH (change, diff) {
@@ -110,84 +114,114 @@ static void add_diff(GString *text, enum plan_style style, const cJSON *diff)
 }
 
 /* The changes of a service that are not changes of its template, and so have no diff. */
-static void add_service_changes(GString *text, enum plan_style style, const cJSON *step)
+static void add_service_changes(GString *text, enum plan_style style, const Brood__PlanStep *step)
 {
     static const struct {
         const char *change, *line;
     } lines[] = {{"update", "    the update policy changes"},
                  {"start_first", "    start_first changes"},
+                 {"keep_count", "    keep_count changes"},
                  {"replicas", "    some replicas are missing or outdated"}};
-    JSON_EACH (change, json_member(step, "changes")) {
+    EACH_REPEATED (const char, change, step, changes) {
         for (size_t i = 0; i < G_N_ELEMENTS(lines); i++)
-            if (g_strcmp0(cJSON_GetStringValue(change), lines[i].change) == 0)
-                add_line(text, style, '!', lines[i].line);
+            if (strcmp(change, lines[i].change) == 0) add_line(text, style, '!', lines[i].line);
     }
 }
 
-static bool is_alike(const cJSON *step, const cJSON *other)
+/* A shallow copy without the name, and without the fields that add_step does not show. */
+static Brood__PlanStep shown_part(const Brood__PlanStep *step)
 {
-    static const char *const fields[] = {"action",         "restarts",        "reloads", "moves",
-                                         "diff",           "changes",         "service", "count",
-                                         "previous_count", "privileged_field"};
-    for (size_t i = 0; i < G_N_ELEMENTS(fields); i++) {
-        const cJSON *a = json_member(step, fields[i]), *b = json_member(other, fields[i]);
-        if (a != b && !cJSON_Compare(a, b, true)) return false;
-    }
-    return other != NULL;
+    Brood__PlanStep part = *step;
+    part.name = NULL;
+    part.reason = NULL;
+    part.n_warnings = 0;
+    part.has_revision = false;
+    part.has_returns_to = false;
+    return part;
 }
 
-/* Adds `step` and the steps like it that follow; returns the one after them. */
-static const cJSON *add_steps(GString *text, enum plan_style style, const cJSON *step)
+static bool is_alike(const Brood__PlanStep *step, const Brood__PlanStep *other)
 {
-    g_autoptr(GString) head = g_string_new(json_string(step, "name"));
-    const cJSON *next = step->next;
-    for (; is_alike(step, next); next = next->next)
-        g_string_append_printf(head, ", %s", json_string_or_empty(next, "name"));
-    if (json_is(step, "action", "none")) return next;
-    g_string_append_printf(head, ": %s%s%s%s", json_string_or_empty(step, "action"),
-                           json_true(step, "restarts") ? ", restart" : "",
-                           json_true(step, "reloads") ? ", reload" : "",
-                           json_true(step, "moves") ? ", move" : "");
+    Brood__PlanStep first = shown_part(step);
+    Brood__PlanStep second = shown_part(other);
+    return message_equal(&first.base, &second.base);
+}
+
+static char mark_of(const char *action)
+{
+    if (g_strcmp0(action, "create") == 0) return '+';
+    if (g_strcmp0(action, "delete") == 0) return '-';
+    return '!';
+}
+
+static void add_step(GString *text, enum plan_style style, const char *names,
+                     const Brood__PlanStep *step)
+{
+    if (g_strcmp0(step->action, "none") == 0) return;
+    g_autoptr(GString) head = g_string_new(names);
+    g_string_append_printf(head, ": %s%s%s%s", text_or(step->action, ""),
+                           step->restarts ? ", restart" : "", step->reloads ? ", reload" : "",
+                           step->moves ? ", move" : "");
     g_autofree char *replicas = plan_replicas_text(step);
     if (*replicas != '\0') g_string_append_printf(head, " (replicas: %s)", replicas);
     g_autofree char *root = plan_root_text(step);
     if (root != NULL) g_string_append_printf(head, "; %s", root);
-    bool creates = json_is(step, "action", "create"), deletes = json_is(step, "action", "delete");
-    add_line(text, style, creates ? '+' : deletes ? '-' : '!', head->str);
-    add_diff(text, style, json_member(step, "diff"));
+    add_line(text, style, mark_of(step->action), head->str);
+    if (step->diff != NULL) {
+        g_autoptr(cJSON) diff =
+            cJSON_ParseWithLength((const char *)step->diff->text.data, step->diff->text.len);
+        add_diff(text, style, diff);
+    }
     add_service_changes(text, style, step);
-    return next;
 }
 
-static void add_supervisors(GString *text, enum plan_style style, const cJSON *supervisors)
+static void add_steps(GString *text, enum plan_style style, Brood__PlanStep *const *steps,
+                      size_t count)
 {
-    JSON_EACH (supervisor, supervisors) {
-        const char *action = json_string_or_empty(supervisor, "action");
-        if (strcmp(action, "none") == 0) continue;
-        g_autofree char *line =
-            g_strdup_printf("supervisor %s: %s", json_string_or_empty(supervisor, "name"), action);
-        add_line(text, style, strcmp(action, "create") == 0 ? '+' : '!', line);
-        add_diff(text, style, json_member(supervisor, "diff"));
+    g_autoptr(GString) names = g_string_new(NULL);
+    for (size_t i = 0; i < count; i++) {
+        if (names->len > 0) g_string_append(names, ", ");
+        g_string_append(names, name_of(steps[i]));
+        if (i + 1 < count && is_alike(steps[i], steps[i + 1])) continue;
+        add_step(text, style, names->str, steps[i]);
+        g_string_truncate(names, 0);
     }
 }
 
-char *plan_text(const cJSON *report, enum plan_style style)
+char *plan_steps_text(Brood__PlanStep *const *steps, size_t count)
+{
+    GString *text = g_string_new(NULL);
+    add_steps(text, PLAN_PLAIN, steps, count);
+    return g_string_free(text, FALSE);
+}
+
+static void add_supervisors(GString *text, enum plan_style style,
+                            const Brood__ApplyResponse *report, const cJSON *diffs)
+{
+    EACH_REPEATED (const Brood__SupervisorStep, supervisor, report, supervisors) {
+        const char *action = supervisor->action;
+        if (strcmp(action, "none") == 0) continue;
+        g_autofree char *line = g_strdup_printf("supervisor %s: %s", supervisor->name, action);
+        add_line(text, style, mark_of(action), line);
+        add_diff(text, style, json_member(diffs, supervisor->name));
+    }
+}
+
+char *plan_text(const Brood__ApplyResponse *report, const cJSON *supervisor_diffs,
+                enum plan_style style)
 {
     GString *text = g_string_new(NULL);
     const char *bold = style == PLAN_MARKDOWN ? "**" : "";
-    add_supervisors(text, style, json_member(report, "supervisors"));
-    for (const cJSON *step = cJSON_GetArrayItem(json_member(report, "plan"), 0); step != NULL;)
-        step = add_steps(text, style, step);
+    add_supervisors(text, style, report, supervisor_diffs);
+    add_steps(text, style, report->plan, report->n_plan);
     if (style == PLAN_MARKDOWN && text->len > 0)
         g_string_append(g_string_prepend(text, "```diff\n"), "```\n\n");
-    if (json_member(report, "supervisors") != NULL) {
-        g_autofree char *left_over = plan_left_over(report);
-        const char *cluster = json_string_or_empty(report, "cluster_name");
-        g_string_append_printf(text,
-                               "%s%u to create, %u to update, %u to delete, %u unchanged%s%s%s\n%s",
-                               bold, plan_count(report, "create"), plan_count(report, "update"),
-                               plan_count(report, "delete"), plan_count(report, "none"),
-                               *cluster != '\0' ? " in cluster " : "", cluster, bold, left_over);
-    }
+    g_autofree char *left_over = plan_left_over(report);
+    const char *cluster = text_or(report->cluster_name, "");
+    g_string_append_printf(text,
+                           "%s%u to create, %u to update, %u to delete, %u unchanged%s%s%s\n%s",
+                           bold, plan_count(report, "create"), plan_count(report, "update"),
+                           plan_count(report, "delete"), plan_count(report, "none"),
+                           *cluster != '\0' ? " in cluster " : "", cluster, bold, left_over);
     return g_string_free(text, FALSE);
 }

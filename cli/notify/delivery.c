@@ -12,15 +12,24 @@ struct delivery {
     char *url, *host;
 };
 
+/* Sets `*host`, for g_free. No error quotes the URL, which may contain a secret. */
+static bool parse_url(const char *url, char **host, GError **error)
+{
+    g_autofree char *scheme = NULL;
+    if (strpbrk(url, " \t\r\n") != NULL)
+        return error_set(error, ERROR_INVALID, "expected one URL, without white space");
+    g_uri_split_network(url, G_URI_FLAGS_ENCODED, &scheme, host, NULL, NULL);
+    if (g_strcmp0(scheme, "http") != 0 && g_strcmp0(scheme, "https") != 0)
+        return error_set(error, ERROR_INVALID,
+                         "expected one URL that begins with http:// or https://");
+    if (**host == '\0') return error_set(error, ERROR_INVALID, "the URL has no host");
+    return true;
+}
+
 struct delivery *delivery_open_webhook(uv_loop_t *loop, const char *url, GError **error)
 {
-    g_autofree char *scheme = NULL, *host = NULL;
-    if (!g_uri_split_network(url, G_URI_FLAGS_ENCODED, &scheme, &host, NULL, NULL) ||
-        (strcmp(scheme, "http") != 0 && strcmp(scheme, "https") != 0) || *host == '\0' ||
-        strpbrk(url, " \t\r\n") != NULL) {
-        error_set(error, ERROR_INVALID, "expected one URL that begins with http:// or https://");
-        return NULL;
-    }
+    g_autofree char *host = NULL;
+    if (!parse_url(url, &host, error)) return NULL;
     struct client *client = client_open(loop, error);
     if (client == NULL) return NULL;
     struct delivery *delivery = g_new(struct delivery, 1);
@@ -124,6 +133,7 @@ static bool run_program(char **command, const cJSON *message, int64_t timeout_ms
 bool delivery_send(struct delivery *delivery, const cJSON *message, int64_t timeout_ms,
                    GError **error)
 {
-    return delivery->command != NULL ? run_program(delivery->command, message, timeout_ms, error)
-                                     : call_webhook(delivery, message, timeout_ms, error);
+    if (delivery->command != NULL)
+        return run_program(delivery->command, message, timeout_ms, error);
+    return call_webhook(delivery, message, timeout_ms, error);
 }

@@ -11,15 +11,9 @@ static const char *status_of(const struct notification_change *change)
     return change->resolved ? "resolved" : "problem";
 }
 
-static void copy_member(cJSON *to, const cJSON *from, const char *key)
-{
-    const cJSON *value = json_member(from, key);
-    if (value != NULL) json_put(to, key, cJSON_Duplicate(value, true));
-}
-
 static cJSON *change_to_json(const struct notification_change *change)
 {
-    const char *problem = json_string(change->problem, "id");
+    const char *problem = change->problem->id;
     char since[UTC_SIZE];
     utc_format(change->since_ms, since);
     g_autofree char *id = g_strdup_printf("%s@%s/%s", problem, since, status_of(change));
@@ -28,9 +22,9 @@ static cJSON *change_to_json(const struct notification_change *change)
     cJSON_AddStringToObject(json, "status", status_of(change));
     cJSON_AddStringToObject(json, "problem", problem);
     cJSON_AddStringToObject(json, "since", since);
-    copy_member(json, change->problem, "code");
-    copy_member(json, change->problem, "subject_type");
-    copy_member(json, change->problem, "subject");
+    cJSON_AddStringToObject(json, "code", change->problem->code);
+    cJSON_AddStringToObject(json, "subject_type", change->problem->subject_type);
+    cJSON_AddStringToObject(json, "subject", change->problem->subject);
     return json;
 }
 
@@ -40,39 +34,43 @@ static void append_detail(GString *out, const char *before, const char *detail, 
     g_autofree char *valid = g_utf8_make_valid(detail, -1);
     const char *at = valid;
     if (*at != '\0') g_string_append(out, before);
-    for (; *at != '\0' && characters_max-- > 0; at = g_utf8_next_char(at))
+    for (; *at != '\0' && characters_max > 0; characters_max--) {
         g_string_append_unichar(out, g_ascii_iscntrl(*at) ? ' ' : g_utf8_get_char(at));
+        at = g_utf8_next_char(at);
+    }
     if (*at != '\0') g_string_append(out, "...");
 }
 
 static void append_headline(GString *out, const struct notification_change *change)
 {
-    const char *subject = json_string_or_empty(change->problem, "subject");
+    const char *subject = change->problem->subject;
     g_string_append_printf(out, "%s: %s%s%s (%s)", change->resolved ? "Resolved" : "Problem",
-                           json_string_or_empty(change->problem, "subject_type"),
-                           *subject != '\0' ? " " : "", subject,
-                           json_string_or_empty(change->problem, "code"));
+                           change->problem->subject_type, *subject != '\0' ? " " : "", subject,
+                           change->problem->code);
 }
 
 static cJSON *describe_one(const struct notification_change *change, GString *title, GString *body)
 {
-    const cJSON *problem = change->problem;
+    const Brood__ClusterProblem *problem = change->problem;
     cJSON *message = change_to_json(change);
     append_headline(title, change);
-    if (!change->resolved) {
-        copy_member(message, problem, "detail");
-        copy_member(message, problem, "advice");
-        copy_member(message, problem, "children");
-        copy_member(message, problem, "child_count");
-        append_detail(body, "\n", json_string_or_empty(problem, "detail"), DETAIL_CHARACTERS_MAX);
-        int listed = 0, count = (int)json_number(problem, "child_count");
-        JSON_EACH (child, json_member(problem, "children")) {
-            if (listed == LISTED_MAX || !cJSON_IsString(child)) break;
-            g_string_append(body, listed++ == 0 ? "\nAffected children: " : ", ");
-            g_string_append(body, child->valuestring);
+    /* A problem that was restored from the saved state has no description. */
+    if (!change->resolved && *problem->detail != '\0') {
+        cJSON_AddStringToObject(message, "detail", problem->detail);
+        cJSON_AddStringToObject(message, "advice", problem->advice);
+        cJSON *children = cJSON_AddArrayToObject(message, "children");
+        for (size_t i = 0; i < problem->n_children; i++)
+            cJSON_AddItemToArray(children, cJSON_CreateString(problem->children[i]));
+        cJSON_AddNumberToObject(message, "child_count", problem->child_count);
+        append_detail(body, "\n", problem->detail, DETAIL_CHARACTERS_MAX);
+        size_t listed = MIN(problem->n_children, LISTED_MAX);
+        for (size_t i = 0; i < listed; i++) {
+            g_string_append(body, i == 0 ? "\nAffected children: " : ", ");
+            g_string_append(body, problem->children[i]);
         }
-        if (listed < count) g_string_append_printf(body, " and %d more", count - listed);
-        append_detail(body, "\n", json_string_or_empty(problem, "advice"), DETAIL_CHARACTERS_MAX);
+        if (listed < problem->child_count)
+            g_string_append_printf(body, " and %zu more", problem->child_count - listed);
+        append_detail(body, "\n", problem->advice, DETAIL_CHARACTERS_MAX);
     }
     g_string_append_printf(body, "\nFirst seen at %s", json_string(message, "since"));
     return message;
@@ -93,8 +91,7 @@ static cJSON *describe_many(const struct notification_change *changes, size_t co
         g_string_append_c(body, '\n');
         append_headline(body, &changes[i]);
         if (changes[i].resolved) continue;
-        append_detail(body, ": ", json_string_or_empty(changes[i].problem, "detail"),
-                      SUMMARY_DETAIL_CHARACTERS_MAX);
+        append_detail(body, ": ", changes[i].problem->detail, SUMMARY_DETAIL_CHARACTERS_MAX);
     }
     if (count > LISTED_MAX)
         g_string_append_printf(body, "\nand %zu more; see brood status", count - LISTED_MAX);

@@ -3,12 +3,13 @@
 #define BROOD_CLI_NOTIFY_NOTIFICATION_H
 
 #include "lib/model/json/json_tree.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <stdint.h>
 
 /* The beginning or the end of a problem. */
 struct notification_change {
-    const cJSON *problem; /* an item of GET /v1/problems; the descriptive members may be missing */
-    uint64_t since_ms;    /* when it was first seen, from 1970; identifies this occurrence */
+    const Brood__ClusterProblem *problem; /* its description may be empty */
+    uint64_t since_ms; /* when it was first seen, from 1970; identifies this occurrence */
     bool resolved;
 };
 

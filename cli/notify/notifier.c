@@ -2,6 +2,7 @@
 #include "cli/notify/notification.h"
 #include "lib/base/compare.h"
 #include "lib/base/each.h"
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include <inttypes.h>
 #include <string.h>
@@ -28,7 +29,7 @@ enum phase {
 };
 
 struct entry {
-    cJSON *problem;
+    Brood__ClusterProblem *problem;
     enum phase phase;
     uint64_t since_ms;                    /* wall clock */
     uint64_t first_seen_ms, absent_at_ms; /* monotonic */
@@ -47,7 +48,7 @@ struct notifier {
 static void entry_free(void *data)
 {
     struct entry *entry = data;
-    cJSON_Delete(entry->problem);
+    message_free(entry->problem);
     g_free(entry);
 }
 
@@ -71,21 +72,23 @@ void notifier_free(struct notifier *notifier)
 static void remove_entry(struct notifier *notifier, struct entry *entry)
 {
     notifier->saved_size -= entry->saved_size;
-    g_tree_remove(notifier->entries, json_string(entry->problem, "id"));
+    g_tree_remove(notifier->entries, entry->problem->id);
 }
 
 /* ---------------------------------------------------------------- the saved state */
 
-/* The fields of a line, after the phase and the time. */
-static const char *const saved_keys[] = {"id", "code", "subject_type", "subject"};
+/* A line has the phase, the time, and the id, code, subject type and subject of a problem. */
+#define LINE_FIELDS 6
 
 /* NULL if the problem cannot be saved. */
-static char *format_line(const cJSON *problem, enum phase phase, uint64_t since_ms)
+static char *format_line(const Brood__ClusterProblem *problem, enum phase phase, uint64_t since_ms)
 {
     g_autoptr(GString) line = g_string_new(NULL);
     g_string_append_printf(line, "%c\t%" PRIu64, phase, since_ms);
-    for (size_t i = 0; i < G_N_ELEMENTS(saved_keys); i++) {
-        const char *value = json_string_or_empty(problem, saved_keys[i]);
+    const char *const values[] = {problem->id, problem->code, problem->subject_type,
+                                  problem->subject};
+    for (size_t i = 0; i < G_N_ELEMENTS(values); i++) {
+        const char *value = values[i];
         if (strpbrk(value, "\t\r\n") != NULL) return NULL;
         g_string_append_printf(line, "\t%s", value);
     }
@@ -94,11 +97,10 @@ static char *format_line(const cJSON *problem, enum phase phase, uint64_t since_
 }
 
 /* Adds an entry, or updates the description of one. NULL: the saved state has no room for it. */
-static struct entry *put_entry(struct notifier *notifier, const cJSON *problem, uint64_t now_ms,
-                               uint64_t since_ms)
+static struct entry *put_entry(struct notifier *notifier, const Brood__ClusterProblem *problem,
+                               uint64_t now_ms, uint64_t since_ms)
 {
-    const char *id = json_string(problem, "id");
-    if (id == NULL) return NULL;
+    const char *id = problem->id;
     struct entry *entry = g_tree_lookup(notifier->entries, id);
     g_autofree char *line =
         format_line(problem, PHASE_WATCHED, entry != NULL ? entry->since_ms : since_ms);
@@ -114,8 +116,8 @@ static struct entry *put_entry(struct notifier *notifier, const cJSON *problem, 
                                 .absent_at_ms = NOT_ABSENT};
         g_tree_insert(notifier->entries, g_strdup(id), entry);
     }
-    cJSON_Delete(entry->problem);
-    entry->problem = cJSON_Duplicate(problem, true);
+    message_free(entry->problem);
+    entry->problem = message_copy(&problem->base);
     entry->saved_size = size;
     notifier->saved_size = total;
     return entry;
@@ -147,7 +149,7 @@ static bool restore_line(struct notifier *notifier, const char *line)
 {
     g_auto(GStrv) fields = g_strsplit(line, "\t", 0);
     guint64 since_ms;
-    if (g_strv_length(fields) < 2 + G_N_ELEMENTS(saved_keys) || strlen(fields[0]) != 1 ||
+    if (g_strv_length(fields) < LINE_FIELDS || strlen(fields[0]) != 1 ||
         !g_ascii_string_to_unsigned(fields[1], 10, 0, SINCE_MAX_MS, &since_ms, NULL))
         return false;
     enum phase phase = (enum phase)fields[0][0];
@@ -155,48 +157,51 @@ static bool restore_line(struct notifier *notifier, const char *line)
     struct entry *entry = g_tree_lookup(notifier->entries, fields[2]);
     if (entry != NULL && entry->phase != PHASE_WATCHED) return true; /* that is more recent */
     if (entry != NULL) remove_entry(notifier, entry);
-    g_autoptr(cJSON) problem = cJSON_CreateObject();
-    for (size_t i = 0; i < G_N_ELEMENTS(saved_keys); i++)
-        cJSON_AddStringToObject(problem, saved_keys[i], fields[2 + i]);
-    entry = put_entry(notifier, problem, 0, since_ms);
+    Brood__ClusterProblem problem = BROOD__CLUSTER_PROBLEM__INIT;
+    problem.id = fields[2];
+    problem.code = fields[3];
+    problem.subject_type = fields[4];
+    problem.subject = fields[5];
+    entry = put_entry(notifier, &problem, 0, since_ms);
     if (entry != NULL) entry->phase = phase;
     return entry != NULL;
 }
 
-bool notifier_restore(struct notifier *notifier, const cJSON *saved)
+bool notifier_restore(struct notifier *notifier, Brood__StringEntry *const *saved, size_t count)
 {
     bool understood = true;
-    JSON_EACH (value, saved) {
-        if (!cJSON_IsString(value)) return false;
-        g_auto(GStrv) lines = g_strsplit(value->valuestring, "\n", 0);
-        for (char **line = lines; *line != NULL; line++)
-            if (**line != '\0' && !restore_line(notifier, *line)) understood = false;
+    for (size_t i = 0; i < count; i++) {
+        g_auto(GStrv) lines = g_strsplit(saved[i]->value, "\n", 0);
+        for (char **line = lines; *line != NULL; line++) {
+            if (**line == '\0') continue;
+            if (!restore_line(notifier, *line)) understood = false;
+        }
     }
     return understood;
 }
 
 /* ---------------------------------------------------------------- observations */
 
-void notifier_add_own_problem(cJSON *problems, const char *id, const char *code, const char *detail,
-                              const char *advice)
+void notifier_add_own_problem(Brood__ClusterProblems *problems, const char *id, const char *code,
+                              const char *detail, const char *advice)
 {
     g_assert(g_str_has_prefix(id, OWN_PREFIX));
-    cJSON *problem = cJSON_CreateObject();
-    cJSON_AddStringToObject(problem, "id", id);
-    cJSON_AddStringToObject(problem, "code", code);
-    cJSON_AddStringToObject(problem, "subject_type", "cluster");
-    cJSON_AddStringToObject(problem, "subject", "");
-    cJSON_AddStringToObject(problem, "detail", detail);
-    cJSON_AddStringToObject(problem, "advice", advice);
-    cJSON_AddItemToArray(problems, problem);
+    Brood__ClusterProblem *problem = message_new(&brood__cluster_problem__descriptor);
+    problem->id = g_strdup(id);
+    problem->code = g_strdup(code);
+    problem->subject_type = g_strdup("cluster");
+    problem->subject = g_strdup("");
+    problem->detail = g_strdup(detail);
+    problem->advice = g_strdup(advice);
+    MESSAGE_APPEND(problems, items, problem);
 }
 
 /* Adds the problems' entries to the set `present`. Returns how many have none. */
-static unsigned note_present(struct notifier *notifier, const cJSON *problems, GHashTable *present,
-                             uint64_t now_ms, uint64_t wall_ms)
+static unsigned record_present(struct notifier *notifier, const Brood__ClusterProblems *problems,
+                               GHashTable *present, uint64_t now_ms, uint64_t wall_ms)
 {
     unsigned left_out = 0;
-    JSON_EACH (problem, problems) {
+    EACH_REPEATED (const Brood__ClusterProblem, problem, problems, items) {
         struct entry *entry = put_entry(notifier, problem, now_ms, wall_ms);
         if (entry == NULL) {
             left_out++;
@@ -210,7 +215,7 @@ static unsigned note_present(struct notifier *notifier, const cJSON *problems, G
     return left_out;
 }
 
-static void note_absent(struct notifier *notifier, struct entry *entry, uint64_t now_ms)
+static void record_absent(struct notifier *notifier, struct entry *entry, uint64_t now_ms)
 {
     if (entry->absent_at_ms == NOT_ABSENT) entry->absent_at_ms = now_ms;
     if (now_ms - entry->absent_at_ms < notifier->resolve_after_ms) return;
@@ -218,42 +223,46 @@ static void note_absent(struct notifier *notifier, struct entry *entry, uint64_t
     else if (entry->phase == PHASE_WATCHED) remove_entry(notifier, entry);
 }
 
-/* By code, how many problems exist but are not listed. The caller owns the result. */
-static cJSON *count_unlisted(const cJSON *problems, const cJSON *counts)
+/* Returns, for each code that has problems that are not listed, how many those are. The caller owns
+ * the table, which borrows the codes. */
+static GHashTable *count_unlisted(const Brood__ClusterProblems *problems)
 {
-    cJSON *unlisted = cJSON_Duplicate(counts, true);
-    JSON_EACH (problem, problems) {
-        cJSON *count = json_member(unlisted, json_string_or_empty(problem, "code"));
-        if (count != NULL) cJSON_SetNumberHelper(count, count->valuedouble - 1);
+    GHashTable *unlisted = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_REPEATED (const Brood__CountEntry, total, problems, counts) {
+        unsigned listed = 0;
+        EACH_REPEATED (const Brood__ClusterProblem, problem, problems, items)
+            if (strcmp(problem->code, total->key) == 0) listed++;
+        if (total->value > listed)
+            g_hash_table_insert(unlisted, total->key, GUINT_TO_POINTER(total->value - listed));
     }
     return unlisted;
 }
 
-void notifier_observe(struct notifier *notifier, const cJSON *problems, const cJSON *counts,
-                      uint64_t now_ms, uint64_t wall_ms)
+void notifier_observe(struct notifier *notifier, const Brood__ClusterProblems *problems,
+                      bool is_complete, uint64_t now_ms, uint64_t wall_ms)
 {
     g_assert(notifier->sending->len == 0);
     g_autoptr(GHashTable) present = g_hash_table_new(NULL, NULL);
-    unsigned left_out = note_present(notifier, problems, present, now_ms, wall_ms);
-    g_autoptr(cJSON) unlisted = count_unlisted(problems, counts);
-    JSON_EACH (count, unlisted)
-        left_out += (unsigned)MAX(count->valueint, 0);
+    unsigned left_out = record_present(notifier, problems, present, now_ms, wall_ms);
+    g_autoptr(GHashTable) unlisted = count_unlisted(problems);
+    EACH_HASH_VALUE (void, count, unlisted)
+        left_out += GPOINTER_TO_UINT(count);
     if (left_out > 0) {
-        g_autoptr(cJSON) own = cJSON_CreateArray();
+        message_autofree Brood__ClusterProblems *own =
+            message_new(&brood__cluster_problems__descriptor);
         g_autofree char *detail = g_strdup_printf(
             "there are too many problems to report individually (%u not reported)", left_out);
         notifier_add_own_problem(own, OVERFLOW_ID, "too_many_problems", detail, "brood status");
-        note_present(notifier, own, present, now_ms, wall_ms);
+        record_present(notifier, own, present, now_ms, wall_ms);
     }
     g_autoptr(GPtrArray) absent = g_ptr_array_new();
     EACH_TREE_VALUE (struct entry, entry, notifier->entries) {
-        bool is_unknown = counts == NULL ||
-                          json_number(unlisted, json_string_or_empty(entry->problem, "code")) > 0;
+        bool is_unknown = !is_complete || g_hash_table_contains(unlisted, entry->problem->code);
         if (is_unknown || g_hash_table_contains(present, entry)) entry->absent_at_ms = NOT_ABSENT;
         else g_ptr_array_add(absent, entry);
     }
     EACH_POINTER (struct entry, entry, absent)
-        note_absent(notifier, entry, now_ms); /* may remove it from the tree */
+        record_absent(notifier, entry, now_ms); /* may remove it from the tree */
 }
 
 /* ---------------------------------------------------------------- messages */

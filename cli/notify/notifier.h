@@ -7,6 +7,7 @@
 #define BROOD_CLI_NOTIFY_NOTIFIER_H
 
 #include "lib/model/json/json_tree.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <stdint.h>
 
 /* The rate limit: this many messages at once, and one more for each interval. */
@@ -25,17 +26,17 @@ struct notifier;
 struct notifier *notifier_new(uint64_t report_after_ms, uint64_t resolve_after_ms);
 void notifier_free(struct notifier *notifier);
 
-/* `problems` and `counts` are like `items` and `counts` of GET /v1/problems, and are copied.
- * `counts` is NULL if no leader has responded: then nothing is known about the problems that are
- * not listed, and none of them ends. The same holds for a code that has more problems than are
- * listed. Those, and problems that do not fit into the saved state, are reported together as one
- * with the code "too_many_problems". */
-void notifier_observe(struct notifier *notifier, const cJSON *problems, const cJSON *counts,
-                      uint64_t now_ms, uint64_t wall_ms);
-/* Appends a problem of the notifier itself to such an array. `id` begins with "notifier/". The
+/* `problems` is the response to GET /v1/problems, and is copied. `is_complete` is false if no
+ * leader has responded: then nothing is known about the problems that are not listed, and none of
+ * them ends. The same holds for a code that has more problems than are listed. Those, and problems
+ * that do not fit into the saved state, are reported together as one with the code
+ * "too_many_problems". */
+void notifier_observe(struct notifier *notifier, const Brood__ClusterProblems *problems,
+                      bool is_complete, uint64_t now_ms, uint64_t wall_ms);
+/* Appends a problem of the notifier itself to such a message. `id` begins with "notifier/". The
  * saved state has room for three different ones. */
-void notifier_add_own_problem(cJSON *problems, const char *id, const char *code, const char *detail,
-                              const char *advice);
+void notifier_add_own_problem(Brood__ClusterProblems *problems, const char *id, const char *code,
+                              const char *detail, const char *advice);
 
 /* The message to deliver now, or NULL; docs/guides/monitoring.md describes it. The caller owns it,
  * and calls notifier_delivered before any other function. */
@@ -48,6 +49,6 @@ void notifier_delivered(struct notifier *notifier, bool succeeded, uint64_t now_
 cJSON *notifier_save(const struct notifier *notifier);
 /* Adds what notifier_save returned to the problems that are known already. Returns false if it has
  * skipped something that it does not understand. */
-bool notifier_restore(struct notifier *notifier, const cJSON *saved);
+bool notifier_restore(struct notifier *notifier, Brood__StringEntry *const *saved, size_t count);
 
 #endif

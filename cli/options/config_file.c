@@ -82,18 +82,33 @@ char *config_file_get(const char *file_text, const char *name)
     return at >= 0 ? g_strstrip(g_strdup(strchr(lines[at], '=') + 1)) : NULL;
 }
 
+static char *append_line(const char *file_text, const char *name, const char *value)
+{
+    bool ends_line = *file_text == '\0' || g_str_has_suffix(file_text, "\n");
+    return g_strdup_printf("%s%s%s = %s\n", file_text, ends_line ? "" : "\n", name, value);
+}
+
 char *config_file_set(const char *file_text, const char *name, const char *value)
 {
     g_autofree char *former = config_file_get(file_text, name);
     if (g_strcmp0(former, value) == 0) return g_strdup(file_text);
     g_auto(GStrv) lines = g_strsplit(file_text, "\n", -1);
     int at = find_line(lines, former != NULL ? "" : "#", name);
-    if (at < 0) {
-        bool ends_line = *file_text == '\0' || g_str_has_suffix(file_text, "\n");
-        return g_strdup_printf("%s%s%s = %s\n", file_text, ends_line ? "" : "\n", name, value);
-    }
+    if (at < 0) return append_line(file_text, name, value);
     g_free(lines[at]);
     lines[at] = value != NULL ? g_strdup_printf("%s = %s", name, value)
                               : g_strdup_printf("#%s = %s", name, former);
+    return g_strjoinv("\n", lines);
+}
+
+char *config_file_set_pair(const char *file_text, const char *name, const char *pair)
+{
+    g_auto(GStrv) lines = g_strsplit(file_text, "\n", -1);
+    g_autofree char *prefix = g_strdup_printf("\\Q%s\\E\\s*=\\s*", name);
+    g_autofree char *key = g_strndup(pair, strcspn(pair, "="));
+    int at = find_line(lines, prefix, key);
+    if (at < 0) return append_line(file_text, name, pair);
+    g_free(lines[at]);
+    lines[at] = g_strdup_printf("%s = %s", name, pair);
     return g_strjoinv("\n", lines);
 }

@@ -23,5 +23,8 @@ char *config_file_get(const char *file_text, const char *name);
  * counts, or else an example "#name = …", or else is appended. A NULL value turns the line that
  * counts into a comment. All other lines are kept. */
 char *config_file_set(const char *file_text, const char *name, const char *value);
+/* The same for a repeatable option whose values have the form KEY=VALUE, like `pair`. It replaces
+ * the last line with the same key, or else is appended. */
+char *config_file_set_pair(const char *file_text, const char *name, const char *pair);
 
 #endif

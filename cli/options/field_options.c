@@ -13,7 +13,8 @@ static cJSON *find_or_create(const struct cli_option *option, cJSON *(*create)(v
 {
     cJSON *document = document_of(option);
     cJSON *found = json_member_at(document, option->value.field);
-    return found != NULL ? found : json_put_at(document, option->value.field, create());
+    if (found != NULL) return found;
+    return json_put_at(document, option->value.field, create());
 }
 
 bool field_set(const struct cli_option *option, cJSON *value)
@@ -75,14 +76,14 @@ bool field_duration(const struct cli_option *option, const char *text, GError **
 {
     int64_t ms = 0;
     const struct cli_option duration = {.name = option->name, .value = OPTION_DURATION(&ms)};
-    return option_parse_duration(&duration, text, error) &&
-           field_set(option, cJSON_CreateNumber((double)ms));
+    if (!option_parse_duration(&duration, text, error)) return false;
+    return field_set(option, cJSON_CreateNumber((double)ms));
 }
 
 bool field_size(const struct cli_option *option, const char *text, GError **error)
 {
     uint64_t bytes = 0;
     const struct cli_option size = {.name = option->name, .value = OPTION_SIZE(&bytes)};
-    return option_parse_size(&size, text, error) &&
-           field_set(option, cJSON_CreateNumber((double)bytes));
+    if (!option_parse_size(&size, text, error)) return false;
+    return field_set(option, cJSON_CreateNumber((double)bytes));
 }

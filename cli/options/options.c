@@ -17,8 +17,8 @@ bool option_parse_flag(const struct cli_option *option, const char *text, GError
 {
     bool *flag = option->value.target;
     *flag = text == NULL || strcmp(text, "true") == 0;
-    return *flag || strcmp(text, "false") == 0 ||
-           error_set(error, ERROR_INVALID, "--%s must be true or false, not '%s'", option->name,
+    if (*flag || strcmp(text, "false") == 0) return true;
+    return error_set(error, ERROR_INVALID, "--%s must be true or false, not '%s'", option->name,
                      text);
 }
 
@@ -53,26 +53,30 @@ bool option_parse_int(const struct cli_option *option, const char *text, GError 
 
 bool option_parse_int64(const struct cli_option *option, const char *text, GError **error)
 {
-    return g_ascii_string_to_signed(text, 10, G_MININT64, G_MAXINT64, option->value.target, NULL) ||
-           option_invalid(option, text, "a number", error);
+    if (!g_ascii_string_to_signed(text, 10, G_MININT64, G_MAXINT64, option->value.target, NULL))
+        return option_invalid(option, text, "a number", error);
+    return true;
 }
 
 bool option_parse_uint64(const struct cli_option *option, const char *text, GError **error)
 {
-    return g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, option->value.target, NULL) ||
-           option_invalid(option, text, "a number", error);
+    if (!g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, option->value.target, NULL))
+        return option_invalid(option, text, "a number", error);
+    return true;
 }
 
 bool option_parse_duration(const struct cli_option *option, const char *text, GError **error)
 {
-    return human_parse_duration(text, option->value.target) ||
-           option_invalid(option, text, "a duration such as 500ms, 30s, 5m or 1h30m", error);
+    if (!human_parse_duration(text, option->value.target))
+        return option_invalid(option, text, "a duration such as 500ms, 30s, 5m or 1h30m", error);
+    return true;
 }
 
 bool option_parse_size(const struct cli_option *option, const char *text, GError **error)
 {
-    return human_parse_size(text, option->value.target) ||
-           option_invalid(option, text, "a size such as 4096, 64KiB or 10MiB", error);
+    if (!human_parse_size(text, option->value.target))
+        return option_invalid(option, text, "a size such as 4096, 64KiB or 10MiB", error);
+    return true;
 }
 
 /* ---------------------------------------------------------------- tables */
@@ -193,8 +197,8 @@ enum options_result options_parse(const struct cli_option *table, int *argc, cha
     if (scan.help) return OPTIONS_HELP;
     for (const struct cli_option *option = table; option->name != NULL; option++) {
         EACH_ELEMENT (const struct use, use, uses) {
-            if (use->option == option && !option->value.parse(option, use->text, error))
-                return OPTIONS_INVALID;
+            if (use->option != option) continue;
+            if (!option->value.parse(option, use->text, error)) return OPTIONS_INVALID;
         }
     }
     return OPTIONS_PARSED;

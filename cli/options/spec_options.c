@@ -21,11 +21,15 @@ static bool field_secrets(const struct cli_option *option, const char *text, GEr
                          "the variable and pass only its name, or use %s=@FILE",
                          name, name);
     }
-    g_autofree char *value =
-        *rest == '\0' ? secret_read_variable(name, error) : secret_read_file(rest + 2, error);
-    if (value == NULL) g_prefix_error(error, "--secret %s: ", name);
-    else cJSON_AddStringToObject(field_object(option), name, value);
-    return value != NULL;
+    g_autofree char *value = NULL;
+    if (*rest == '\0') value = secret_read_variable(name, error);
+    else value = secret_read_file(rest + 2, error);
+    if (value == NULL) {
+        g_prefix_error(error, "--secret %s: ", name);
+        return false;
+    }
+    cJSON_AddStringToObject(field_object(option), name, value);
+    return true;
 }
 
 /* "http=8080", or "http" for a free port. */
@@ -58,7 +62,8 @@ static bool field_restart_limit(const struct cli_option *option, const char *tex
     struct cli_option count = *option, period = *option;
     count.value.field = "restart_limit.max";
     period.value.field = "restart_limit.within_ms";
-    return field_number(&count, parts[0], error) && field_duration(&period, parts[1], error);
+    if (!field_number(&count, parts[0], error)) return false;
+    return field_duration(&period, parts[1], error);
 }
 
 static bool field_shutdown(const struct cli_option *option, const char *text, GError **error)
@@ -73,7 +78,8 @@ static bool field_adjustment(const struct cli_option *option, const char *text, 
     gint64 number = 0;
     if (!g_ascii_string_to_signed(text, 10, G_MININT, G_MAXINT, &number, NULL))
         return option_invalid(option, text, "a number", error);
-    return number == 0 || field_set(option, cJSON_CreateNumber((double)number));
+    if (number == 0) return true;
+    return field_set(option, cJSON_CreateNumber((double)number));
 }
 
 /* "runtime=redis". */
@@ -241,7 +247,8 @@ const struct cli_option spec_options[] = {
 
 cJSON *spec_from_options(const char *name, char **command)
 {
-    cJSON *spec = given != NULL ? g_steal_pointer(&given) : cJSON_CreateObject();
+    cJSON *spec = g_steal_pointer(&given);
+    if (spec == NULL) spec = cJSON_CreateObject();
     json_put(spec, "name", cJSON_CreateString(name));
     json_put(spec, "command", words_new(command));
     return spec;

@@ -1,42 +1,42 @@
-/* columns.h — a table of JSON objects, described as a list of columns. Prints nothing.
- *
- *     static const struct column columns[] = {
- *         {"NAME", "name", cell_text},
- *         {"ACTIVE", "counts.active", cell_number},
- *         {0},
- *     };
- */
+/* columns.h — a table with one row for each decoded message. Prints nothing. */
 #ifndef BROOD_CLI_OUTPUT_COLUMNS_H
 #define BROOD_CLI_OUTPUT_COLUMNS_H
 
+#include "cli/output/field_text.h"
 #include "cli/output/table.h"
-#include "lib/model/json/json_tree.h"
 
-/* Adds exactly one cell to the table. `value` is NULL if the field is missing. */
-typedef void cell_function(struct table *table, const cJSON *value);
+#define COLUMNS_MAX 12
 
-struct column {
-    const char *heading; /* NULL ends the list */
-    const char *field;   /* for json_member_at; NULL: the value is the whole item */
-    cell_function *cell;
+struct columns {
+    const ProtobufCMessageDescriptor *type; /* of the items */
+    const char *headings[COLUMNS_MAX + 1];  /* ends with NULL */
+    /* Adds one cell for each heading. */
+    void (*add_row)(struct table *table, const void *item);
 };
 
-/* One row for each item of an array or object, which may be NULL. For table_free. */
-struct table *columns_table(const struct column *columns, const cJSON *items);
-/* Adds a row to a table that has these columns. */
-void columns_add_row(struct table *table, const struct column *columns, const cJSON *item);
+/* Returns a table, for table_free, with a row for each of the `count` messages to which the array
+ * `items` points. They must be of the columns' type. */
+struct table *columns_table(const struct columns *columns, const void *items, size_t count);
 
-cell_function cell_text;
-cell_function cell_number;   /* a missing one shows as 0 */
-cell_function cell_positive; /* a number; 0 and a missing one show as "-" */
-cell_function cell_yes_no;
-cell_function cell_state; /* of a child or a node, in its colour */
-cell_function cell_pairs; /* see pairs_text */
-cell_function cell_words; /* see words_text */
-cell_function cell_age;   /* the time since a timestamp; reads the clock */
+/* Each of these adds one cell. Any string may be NULL. */
+void cell_number(struct table *table, uint64_t number);
+void cell_yes_no(struct table *table, bool value);
+void cell_first_line(struct table *table, const char *text);
+void cell_pairs(struct table *table, Brood__StringEntry *const *pairs, size_t count);
+void cell_ports(struct table *table, Brood__PortEntry *const *ports, size_t count);
+void cell_words(struct table *table, char *const *words, size_t count);
+/* Shows 0 as "-". */
+void cell_positive(struct table *table, uint64_t number);
+/* The state of a child, service or node, in its colour. */
+void cell_state(struct table *table, const char *state);
+/* The time since `at_ms`; reads the clock. */
+void cell_age(struct table *table, uint64_t at_ms);
+/* Who made a rollout or a release. */
+void cell_author(struct table *table, const char *by, const char *caller);
+/* See commit_length. */
+void cell_commit(struct table *table, const char *commit);
 
-cell_function cell_author;     /* of a whole deployment: who made it */
-cell_function cell_commit;     /* the first characters of a hash */
-cell_function cell_first_line; /* of a text */
+/* Returns how many bytes of a commit are shown. A hash is abbreviated, but a tag is not. */
+int commit_length(const char *commit);
 
 #endif

@@ -1,10 +1,15 @@
 #include "cli/output/show.h"
 #include "cli/api.h"
 #include "cli/command.h"
+#include "cli/output/release_text.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
+#include "lib/base/each.h"
+#include "lib/base/exit_text.h"
+#include "lib/model/advice.h"
 #include "lib/model/human.h"
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -53,44 +58,16 @@ unsigned state_colour(const char *state)
     return 0;
 }
 
-const char *name_of(const cJSON *object)
-{
-    const cJSON *spec = json_member(object, "spec");
-    const char *name = json_string(spec != NULL ? spec : object, "name");
-    if (name == NULL) name = json_string(object, "sha256");
-    return name != NULL ? name : json_string(object, "id");
-}
-
-static int compare_items(const void *a, const void *b, void *data)
-{
-    (void)data;
-    const cJSON *left = *(const cJSON *const *)a, *right = *(const cJSON *const *)b;
-    unsigned left_rank = state_rank(json_string(left, "state"));
-    unsigned right_rank = state_rank(json_string(right, "state"));
-    if (left_rank != right_rank) return left_rank < right_rank ? -1 : 1;
-    return g_strcmp0(name_of(left), name_of(right));
-}
-
-void sort_items(cJSON *items, GCompareDataFunc compare, const void *data)
-{
-    g_autoptr(GPtrArray) sorted = g_ptr_array_new();
-    for (cJSON *item; (item = cJSON_DetachItemFromArray(items, 0)) != NULL;)
-        g_ptr_array_add(sorted, item);
-    g_ptr_array_sort_with_data(sorted, compare, (void *)data);
-    for (guint i = 0; i < sorted->len; i++)
-        cJSON_AddItemToArray(items, g_ptr_array_index(sorted, i));
-}
-
-void sort_problems_first(cJSON *items)
-{
-    sort_items(items, compare_items, NULL);
-}
-
 void show_table(struct table *table)
 {
     g_autofree char *text = table_format(table, terminal_has_colours(), terminal_width());
     fputs(text, stdout);
     table_free(table);
+}
+
+void show_rows(const struct columns *columns, const void *items, size_t count)
+{
+    show_table(columns_table(columns, items, count));
 }
 
 void show_json(const cJSON *json)
@@ -108,11 +85,37 @@ void show_json_text(const char *json)
 static int show_item(struct api *api, const struct listing *listing, const char *name)
 {
     g_auto(api_response) response = {0};
-    if (!api_read(api, listing->path, name, &response)) return api_fail(&response);
-    if (!output_is_for_people()) return show_outcome(name_of(response.json), response.body, "");
-    g_autoptr(cJSON) items = cJSON_CreateArrayReference(response.json);
-    show_table(columns_table(listing->columns, items));
+    message_autofree void *item =
+        api_fetch(api, listing->path, name, listing->columns->type, &response);
+    if (item == NULL) return api_fail(&response);
+    if (!output_is_for_people()) return show_outcome(name_of(item), response.body, "");
+    show_rows(listing->columns, &item, 1);
     return EXIT_DONE;
+}
+
+/* The output of a list. Nothing is printed until the list is complete. */
+struct list_output {
+    const struct listing *listing;
+    cJSON *items;   /* for -o json */
+    GString *names; /* for -o name */
+    struct table *table;
+};
+
+static void add_item(void *message, cJSON *json, void *data)
+{
+    message_autofree void *item = message;
+    struct list_output *output = data;
+    const struct listing *listing = output->listing;
+    if (listing->filter != NULL && !listing->filter(item)) return;
+    if (global_options.output == OUTPUT_JSON) {
+        cJSON_AddItemToArray(output->items, cJSON_Duplicate(json, true));
+    } else if (global_options.output == OUTPUT_NAME) {
+        g_string_append_printf(output->names, "%s\n", name_of(item));
+    } else {
+        listing->columns->add_row(output->table, item);
+        if (listing->state_of != NULL)
+            table_rank_row(output->table, state_rank(listing->state_of(item)));
+    }
 }
 
 int show_list(struct api *api, const struct listing *listing)
@@ -122,17 +125,26 @@ int show_list(struct api *api, const struct listing *listing)
     g_autoptr(GString) path = g_string_new(listing->path);
     if (listing->has_specs && global_options.output == OUTPUT_JSON)
         g_string_append(path, strchr(path->str, '?') == NULL ? "?specs" : "&specs");
-    if (!pages_get_under(api, path->str, key, listing->filter, &response))
+    g_autoptr(cJSON) items = cJSON_CreateArray();
+    g_autoptr(GString) names = g_string_new(NULL);
+    struct list_output output = {listing, items, names, table_new(listing->columns->headings)};
+    const struct pages_query query = {
+        .path = path->str, .type = listing->columns->type, .key = key};
+    if (pages_each(api, &query, add_item, &output, &response) == 0) {
+        table_free(output.table);
         return api_fail(&response);
-    cJSON *items = json_member(response.json, key);
+    }
+    if (output_is_for_people()) {
+        if (listing->state_of != NULL) table_sort(output.table);
+        show_table(output.table);
+        return EXIT_DONE;
+    }
+    table_free(output.table);
     if (global_options.output == OUTPUT_JSON) {
-        show_json_text(response.body);
-    } else if (global_options.output == OUTPUT_NAME) {
-        JSON_EACH (item, items)
-            printf("%s\n", name_of(item));
+        cJSON_ReplaceItemInObjectCaseSensitive(response.json, key, g_steal_pointer(&items));
+        show_json(response.json);
     } else {
-        if (listing->problems_first) sort_problems_first(items);
-        show_table(columns_table(listing->columns, items));
+        fputs(names->str, stdout);
     }
     return EXIT_DONE;
 }
@@ -157,73 +169,33 @@ int show_action(const char *name, const char *action, const char *outcome)
     return show_outcome(name, json, outcome);
 }
 
-char *pairs_text(const cJSON *object)
-{
-    GString *text = g_string_new(NULL);
-    JSON_EACH (item, object) {
-        const char *gap = text->len > 0 ? " " : "";
-        if (cJSON_IsNumber(item))
-            g_string_append_printf(text, "%s%s=%.0f", gap, item->string, item->valuedouble);
-        else if (cJSON_IsString(item))
-            g_string_append_printf(text, "%s%s=%s", gap, item->string, item->valuestring);
-    }
-    return g_string_free(text, FALSE);
-}
-
-char *words_text(const cJSON *array)
-{
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-                                "-_./:=@%+,";
-    GString *text = g_string_new(NULL);
-    JSON_EACH (item, array) {
-        const char *word = cJSON_GetStringValue(item);
-        if (word == NULL) continue;
-        if (text->len > 0) g_string_append_c(text, ' ');
-        if (*word != '\0' && strspn(word, plain) == strlen(word)) {
-            g_string_append(text, word);
-        } else {
-            g_autofree char *quoted = g_shell_quote(word);
-            g_string_append(text, quoted);
-        }
-    }
-    return g_string_free(text, FALSE);
-}
-
-char *age_text(const char *time, int64_t now_ms)
-{
-    int64_t at_ms = 0;
-    if (time == NULL || !human_parse_time(time, &at_ms)) return g_strdup("");
-    return human_format_duration(now_ms - at_ms);
-}
-
-char *running_text(const cJSON *child, int64_t now_ms)
+char *running_text(const Brood__Child *child, int64_t now_ms)
 {
     /* A child keeps the time of its last start, whatever has become of it since. */
-    bool runs = json_is(child, "state", "running");
-    return age_text(runs ? json_string(child, "started_at") : NULL, now_ms);
+    bool runs = child->state == BROOD__CHILD_STATE__RUNNING;
+    return age_text(runs ? child->started_at : 0, now_ms);
 }
 
 /* ---------------------------------------------------------------- a child */
 
-static char *state_summary(const cJSON *child)
+static char *state_summary(const Brood__Child *child)
 {
-    GString *text = g_string_new(json_string_or(child, "state", "unknown"));
-    const char *node = json_string(child, "node"), *reason = json_string_or(child, "reason", NULL);
+    GString *text = g_string_new(ENUM_TEXT(child, state));
+    const char *node = child->node, *reason = text_or(child->reason, NULL);
     if (node != NULL) g_string_append_printf(text, " on %s", node);
-    if (json_number(child, "pid") > 0)
-        g_string_append_printf(text, ", pid %.0f", json_number(child, "pid"));
+    if (child->pid > 0) g_string_append_printf(text, ", pid %d", child->pid);
     if (reason != NULL) g_string_append_printf(text, ": %s", reason);
     g_autofree char *raw = g_string_free(text, FALSE);
     return text_for_terminal(raw);
 }
 
-void show_state_line(const char *name, const cJSON *child)
+void show_state_line(const char *name, const Brood__Child *child)
 {
     g_autofree char *message = state_summary(child);
     printf("%s: %s\n", name, message);
 }
 
-G_GNUC_PRINTF(2, 3) static void field(const char *label, const char *format, ...)
+void show_field(const char *label, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -234,280 +206,322 @@ G_GNUC_PRINTF(2, 3) static void field(const char *label, const char *format, ...
     printf("%-14s%s\n", label, text);
 }
 
-static void pairs_field(const char *label, const cJSON *object)
+static void text_field(const char *label, const char *text)
 {
-    g_autofree char *text = pairs_text(object);
-    field(label, "%s", text);
+    if (text != NULL) show_field(label, "%s", text);
 }
 
-static void words_field(const char *label, const cJSON *array)
+static void pairs_field(const char *label, Brood__StringEntry *const *pairs, size_t count)
 {
-    g_autofree char *text = words_text(array);
-    field(label, "%s", text);
+    g_autofree char *text = pairs_text(pairs, count);
+    text_field(label, text);
 }
 
-static void run_field(const char *label, const cJSON *run)
+static void ports_field(const char *label, Brood__PortEntry *const *ports, size_t count)
 {
-    if (!cJSON_IsObject(run)) return;
-    const char *reason = json_string_or_empty(run, "reason");
-    field(label, "%.0f, %s%s%s", json_number(run, "number"), json_string_or_empty(run, "state"),
-          *reason != '\0' ? ": " : "", reason);
+    g_autofree char *text = ports_text(ports, count);
+    text_field(label, text);
 }
 
-static void show_last_exit(const cJSON *last)
+static void words_field(const char *label, char *const *words, size_t count)
 {
-    if (!cJSON_IsObject(last)) return;
-    g_autofree char *age = age_text(json_string(last, "at"), api_server_time_ms());
-    const char *signal = json_string(last, "signal");
-    g_autofree char *how =
-        signal != NULL ? g_strdup_printf("killed by signal %s", signal)
-                       : g_strdup_printf("exited with code %.0f", json_number(last, "code"));
-    const char *oom = cJSON_IsTrue(json_member(last, "oom")) ? ", out of memory" : "";
-    field("last exit", "%s%s%s%s%s", how, oom, *age == '\0' ? "" : ", ", age,
-          *age == '\0' ? "" : " ago");
+    g_autofree char *text = words_text(words, count);
+    text_field(label, text);
 }
 
-/* "http, port http, path /healthz": how it is checked. */
-static void check_field(const char *label, const cJSON *check)
+static void settings_field(const char *label, const void *message)
 {
-    if (!cJSON_IsObject(check)) return;
-    const char *type = json_string_or(check, "type", "");
-    const char *port = json_string_or(check, "port", NULL);
-    bool http = strcmp(type, "http") == 0;
-    g_autofree char *command = words_text(json_member(check, "command"));
-    field(label, "%s%s%s%s%s%s%s", type, port != NULL ? ", port " : "", port != NULL ? port : "",
-          http ? ", path " : "", http ? json_string_or(check, "path", "/") : "",
-          *command != '\0' ? ", " : "", command);
+    g_autofree char *text = settings_text(message);
+    text_field(label, text);
 }
 
-static void hooks_field(const char *label, const cJSON *hooks)
+static void release_field(const Brood__ReleaseLabel *release)
 {
-    JSON_EACH (hook, hooks)
-        words_field(label, json_member(hook, "command"));
+    g_autofree char *text = release_text(release);
+    text_field("release", text);
 }
 
-static void show_hooks(const cJSON *hooks, const cJSON *reload)
+static void run_field(const char *label, const Brood__Run *run)
 {
-    hooks_field("before start", json_member(hooks, "before_start"));
-    hooks_field("after start", json_member(hooks, "after_start"));
-    hooks_field("reload with", json_member(reload, "commands"));
-    field("reload with", "%s", json_string_or(reload, "signal", ""));
-    hooks_field("stop with", json_member(hooks, "stop"));
-    hooks_field("after stop", json_member(hooks, "after_stop"));
+    if (run == NULL) return;
+    const char *reason = run->reason;
+    show_field(label, "%" PRIu64 ", %s%s%s", run->number, ENUM_TEXT(run, state),
+               *reason != '\0' ? ": " : "", reason);
 }
 
-static void show_spec(const cJSON *object)
+static void show_last_exit(const Brood__LastExit *last)
 {
-    const cJSON *spec = json_member(object, "spec");
-    words_field("command", json_member(spec, "command"));
-    show_hooks(json_member(spec, "hooks"), json_member(spec, "reload"));
-    words_field("env files", json_member(spec, "env_files"));
-    pairs_field("env", json_member(spec, "env"));
-    JSON_EACH (secret, json_member(spec, "secrets"))
-        field("secret", "%s, set at %s", secret->string, json_string_or(secret, "set_at", "?"));
-    field("cwd", "%s", json_string_or(spec, "cwd", ""));
-    field("user", "%s", json_string_or(object, "user", json_string_or(spec, "user", "")));
-    field("description", "%s", json_string_or(spec, "description", ""));
-    field("supervisor", "%s", json_string_or(spec, "supervisor", ""));
-    field("owner", "%s", json_string_or(spec, "owner", ""));
-    words_field("groups", json_member(spec, "groups"));
-    pairs_field("meta", json_member(spec, "meta"));
-    pairs_field("limited to", json_member(spec, "limits"));
-    words_field("require", json_member(json_member(spec, "placement"), "require"));
-    field("same node as", "%s", json_string_or(json_member(spec, "placement"), "same_node_as", ""));
-    field("restart", "%s", json_string_or(spec, "restart", ""));
-    words_field("local ports", json_member(spec, "local_ports"));
-    const cJSON *ready = json_member(spec, "ready");
-    if (json_is(ready, "type", "none") && cJSON_IsObject(json_member(spec, "health")))
-        field("readiness", "the health check");
-    else check_field("readiness", ready);
-    check_field("health", json_member(spec, "health"));
-    field("partition", "%s", json_string_or(spec, "partition", ""));
-    if (json_true(spec, "channel")) field("channel", "yes");
+    if (last == NULL) return;
+    g_autofree char *age = age_text(last->at, api_server_time_ms());
+    struct exit_text how = exit_text(last->code, 0, last->signal);
+    const char *oom = last->oom ? ", out of memory" : "";
+    show_field("last exit", "%s%s%s%s%s", how.text, oom, *age == '\0' ? "" : ", ", age,
+               *age == '\0' ? "" : " ago");
 }
 
-static void show_schedule(const cJSON *schedule, const cJSON *status)
+/* Prints "http, port http, path /healthz". */
+static void check_field(const char *label, const char *type, const char *port, const char *path,
+                        const char *command)
 {
-    if (!cJSON_IsObject(schedule)) return;
-    g_autofree char *every = human_format_duration((int64_t)json_number(schedule, "every_ms"));
-    const char *paused = json_true(status, "paused") ? ", paused" : "";
-    if (json_string(schedule, "cron") == NULL) field("schedule", "every %s%s", every, paused);
-    else
-        field("schedule", "%s in %s%s", json_string(schedule, "cron"),
-              json_string_or(schedule, "time_zone", ""), paused);
-    field("policies", "overlap: %s, missed: %s", json_string_or(schedule, "overlap", ""),
-          json_string_or(schedule, "missed", ""));
-    field("next due", "%s", json_string_or(status, "next_due_at", ""));
-    field("error", "%s", json_string_or(status, "error", ""));
-    field("last due", "%s", json_string_or(status, "last_due_at", ""));
-    field("due times", "%.0f started, %.0f skipped, %.0f missed", json_number(status, "started"),
-          json_number(status, "skipped"), json_number(status, "missed"));
+    g_autoptr(GString) text = g_string_new(type);
+    if (port != NULL) g_string_append_printf(text, ", port %s", port);
+    if (strcmp(type, "http") == 0) g_string_append_printf(text, ", path %s", path);
+    if (*command != '\0') g_string_append_printf(text, ", %s", command);
+    text_field(label, text->str);
 }
 
-static void show_usage(const cJSON *usage)
+static void show_checks(const Brood__Ready *ready, const Brood__Health *health)
+{
+    if (ready != NULL && ready->type == BROOD__READY__TYPE__NONE && health != NULL) {
+        text_field("readiness", "the health check");
+    } else if (ready != NULL) {
+        g_autofree char *command = words_text(ready->command, ready->n_command);
+        check_field("readiness", ENUM_TEXT(ready, type), ready->port, ready->path, command);
+    }
+    if (health != NULL) {
+        g_autofree char *command = words_text(health->command, health->n_command);
+        check_field("health", ENUM_TEXT(health, type), health->port, health->path, command);
+    }
+}
+
+static void hooks_field(const char *label, Brood__Hook *const *hooks, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        words_field(label, hooks[i]->command, hooks[i]->n_command);
+}
+
+static void show_hooks(const Brood__Hooks *hooks, const Brood__Reload *reload)
+{
+    if (hooks != NULL) {
+        hooks_field("before start", hooks->before_start, hooks->n_before_start);
+        hooks_field("after start", hooks->after_start, hooks->n_after_start);
+    }
+    if (reload != NULL) {
+        hooks_field("reload with", reload->commands, reload->n_commands);
+        text_field("reload with", reload->signal);
+    }
+    if (hooks != NULL) {
+        hooks_field("stop with", hooks->stop, hooks->n_stop);
+        hooks_field("after stop", hooks->after_stop, hooks->n_after_stop);
+    }
+}
+
+/* `user` is the user that the process runs as, or NULL if that is not known. */
+static void show_spec(const Brood__ChildSpec *spec, const char *user)
+{
+    words_field("command", spec->command, spec->n_command);
+    show_hooks(spec->hooks, spec->reload);
+    words_field("env files", spec->env_files, spec->n_env_files);
+    pairs_field("env", spec->env, spec->n_env);
+    EACH_REPEATED (const Brood__SecretEntry, secret, spec, secrets) {
+        const char *name = secret->value->name;
+        if (name == NULL) text_field("secret", secret->key);
+        else show_field("secret", "%s, from %s", secret->key, name);
+    }
+    text_field("cwd", spec->cwd);
+    text_field("user", text_or(user, spec->user));
+    text_field("description", spec->description);
+    text_field("supervisor", spec->supervisor);
+    text_field("owner", spec->owner);
+    words_field("groups", spec->groups, spec->n_groups);
+    pairs_field("meta", spec->meta, spec->n_meta);
+    settings_field("limited to", spec->limits);
+    if (spec->placement != NULL) {
+        words_field("require", spec->placement->require, spec->placement->n_require);
+        text_field("same node as", spec->placement->same_node_as);
+    }
+    text_field("restart", ENUM_TEXT(spec, restart));
+    words_field("local ports", spec->local_ports, spec->n_local_ports);
+    show_checks(spec->ready, spec->health);
+    text_field("partition", ENUM_TEXT(spec, partition));
+    if (spec->channel) show_field("channel", "yes");
+}
+
+static void show_schedule(const Brood__Schedule *schedule, const Brood__ScheduleStatus *status)
+{
+    if (schedule == NULL || status == NULL) return;
+    g_autofree char *every = human_format_duration(schedule->every_ms);
+    const char *paused = status->paused ? ", paused" : "";
+    if (schedule->cron == NULL) show_field("schedule", "every %s%s", every, paused);
+    else show_field("schedule", "%s in %s%s", schedule->cron, schedule->time_zone, paused);
+    show_field("policies", "overlap: %s, missed: %s", ENUM_TEXT(schedule, overlap),
+               ENUM_TEXT(schedule, missed));
+    text_field("next due", time_text(status->next_due_at).text);
+    text_field("error", status->error);
+    text_field("last due", time_text(status->last_due_at).text);
+    show_field("due times", "%" PRIu64 " started, %" PRIu64 " skipped, %" PRIu64 " missed",
+               status->started, status->skipped, status->missed);
+}
+
+static void show_usage(const Brood__ChildUsage *usage)
 {
     if (usage == NULL) return;
-    g_autofree char *cpu = usage_cpu_text(json_member(usage, "cpu_millis"));
-    g_autofree char *cpu_time = usage_time_text(json_member(usage, "cpu_ms"));
-    g_autofree char *throttled = usage_time_text(json_member(usage, "throttled_ms"));
-    g_autofree char *memory = usage_bytes_text(json_member(usage, "memory_bytes"));
-    g_autofree char *input = usage_bytes_text(json_member(usage, "read_bytes"));
-    g_autofree char *output = usage_bytes_text(json_member(usage, "written_bytes"));
-    field("cpu", "%s, %s in total", cpu, cpu_time);
-    if (json_number(usage, "throttled_ms") > 0) field("throttled", "%s", throttled);
-    field("memory", "%s", memory);
-    if (json_number(usage, "processes") > 0)
-        field("processes", "%.0f", json_number(usage, "processes"));
-    field("storage i/o", "%s read, %s written", input, output);
+    g_autofree char *cpu = usage_cpu_text(usage->has_cpu_millis, usage->cpu_millis);
+    g_autofree char *cpu_time = usage_time_text(usage->has_cpu_ms, usage->cpu_ms);
+    g_autofree char *throttled = usage_time_text(usage->has_throttled_ms, usage->throttled_ms);
+    g_autofree char *memory = usage_bytes_text(usage->has_memory_bytes, usage->memory_bytes);
+    g_autofree char *input = usage_bytes_text(usage->has_read_bytes, usage->read_bytes);
+    g_autofree char *output = usage_bytes_text(usage->has_written_bytes, usage->written_bytes);
+    show_field("cpu", "%s, %s in total", cpu, cpu_time);
+    if (usage->throttled_ms > 0) text_field("throttled", throttled);
+    text_field("memory", memory);
+    if (usage->processes > 0) show_field("processes", "%u", usage->processes);
+    show_field("storage i/o", "%s read, %s written", input, output);
 }
 
-void show_child(const cJSON *child)
+void show_child(const Brood__Child *child, const Brood__ChildUsage *usage)
 {
-    const cJSON *spec = json_member(child, "spec");
+    const Brood__ChildSpec *spec = child->spec;
     g_autofree char *message = state_summary(child);
-    g_autofree char *age = age_text(json_string(child, "started_at"), api_server_time_ms());
-    field("name", "%s", json_string_or(spec, "name", ""));
-    field("state", "%s", message);
-    if (replica_service(child) != NULL) field("replica of", "%s", replica_service(child));
-    field("status text", "%s", json_string_or(child, "status_text", ""));
-    const cJSON *reload = json_member(child, "reload");
-    field("last reload", "%s",
-          json_string_or(reload, json_is(reload, "state", "failed") ? "reason" : "state", ""));
-    const cJSON *binding = json_member(child, "binding");
-    if (cJSON_IsObject(binding))
-        field("bound to", "its data on %s%s", json_string_or(binding, "node", ""),
-              json_true(binding, "rebind") ? "; will be rebound at the next start" : "");
-    show_schedule(json_member(spec, "schedule"), json_member(child, "schedule"));
-    field("desired", "%s", json_string_or(child, "desired", ""));
-    if (*age != '\0') field("started", "%s ago", age);
-    field("address", "%s", json_string_or(child, "address", ""));
-    pairs_field("ports", json_member(child, "ports"));
-    field("revision", "%.0f", json_number(child, "revision"));
-    if (json_number(child, "epoch") > 0) {
-        field("epoch", "%.0f, incarnation %.0f, fence %.0f", json_number(child, "epoch"),
-              json_number(child, "incarnation"), json_number(child, "fence"));
+    g_autofree char *age = age_text(child->started_at, api_server_time_ms());
+    text_field("name", spec->name);
+    text_field("state", message);
+    text_field("replica of", spec->service);
+    text_field("status text", child->status_text);
+    const Brood__ReloadStatus *reload = child->reload;
+    if (reload != NULL) {
+        bool has_failed = g_strcmp0(reload->state, "failed") == 0;
+        text_field("last reload", has_failed ? reload->reason : reload->state);
     }
-    field("restarts", "%.0f", json_number(child, "restarts"));
-    run_field("run", json_member(child, "run"));
-    run_field("failed run", json_member(child, "failed_run"));
-    show_last_exit(json_member(child, "last_exit"));
-    field("failure", "%s", json_string_or(child, "failure", ""));
-    words_field("tried nodes", json_member(child, "tried_nodes"));
-    field("restart at", "%s", json_string_or(child, "restart_at", ""));
-    field("containment", "%s", json_string_or(child, "containment", ""));
-    words_field("limits", json_member(child, "limits_in_force"));
-    show_usage(json_member(child, "usage"));
-    show_spec(child);
+    const Brood__Binding *binding = child->binding;
+    if (binding != NULL)
+        show_field("bound to", "its data on %s%s", text_or(binding->node, ""),
+                   binding->rebind ? "; will be rebound at the next start" : "");
+    show_schedule(spec->schedule, child->schedule);
+    text_field("desired", child->desired);
+    if (*age != '\0') show_field("started", "%s ago", age);
+    text_field("address", child->address);
+    ports_field("ports", child->ports, child->n_ports);
+    release_field(child->release);
+    if (child->epoch > 0) {
+        show_field("epoch", "%" PRIu64 ", incarnation %u, fence %" PRIu64, child->epoch,
+                   child->incarnation, child->fence);
+    }
+    show_field("restarts", "%u", child->restarts);
+    run_field("run", child->run);
+    run_field("failed run", child->failed_run);
+    show_last_exit(child->last_exit);
+    text_field("failure", ENUM_TEXT(child, failure));
+    words_field("tried nodes", child->tried_nodes, child->n_tried_nodes);
+    text_field("restart at", time_text(child->restart_at).text);
+    text_field("containment", ENUM_TEXT(child, containment));
+    words_field("limits", child->limits_in_force, child->n_limits_in_force);
+    show_usage(usage);
+    show_spec(spec, child->user);
 }
 
-const struct column place_columns[] = {
-    {"NAME", "name", cell_text},       {"STATE", "state", cell_state}, {"NODE", "node", cell_text},
-    {"ADDRESS", "address", cell_text}, {"PORTS", "ports", cell_pairs}, {0},
+static void add_place_row(struct table *table, const void *item)
+{
+    const Brood__Name *place = item;
+    table_add(table, place->name);
+    cell_state(table, ENUM_TEXT(place, state));
+    table_add(table, place->node);
+    table_add(table, place->address);
+    cell_ports(table, place->ports, place->n_ports);
+}
+
+const struct columns place_columns = {
+    .type = &brood__name__descriptor,
+    .headings = {"NAME", "STATE", "NODE", "ADDRESS", "PORTS"},
+    .add_row = add_place_row,
 };
 
-void show_place(const cJSON *place)
+void show_place(const Brood__Name *place)
 {
-    field("name", "%s", json_string_or(place, "name", ""));
-    bool external = json_true(place, "external");
-    if (!external) field("node", "%s", json_string_or(place, "node", "-"));
-    field("address", "%s", json_string_or(place, "address", "-"));
-    pairs_field("ports", json_member(place, "ports"));
-    pairs_field("local ports", json_member(place, "local_ports"));
+    text_field("name", place->name);
+    bool external = place->external;
+    if (!external) text_field("node", text_or(place->node, "-"));
+    text_field("address", text_or(place->address, "-"));
+    ports_field("ports", place->ports, place->n_ports);
+    ports_field("local ports", place->local_ports, place->n_local_ports);
     if (external) {
-        pairs_field("meta", json_member(place, "meta"));
-        field("registered", "expires if not refreshed within %.0f ms",
-              json_number(place, "ttl_ms"));
+        pairs_field("meta", place->meta, place->n_meta);
+        show_field("registered", "expires if not refreshed within %" PRId64 " ms", place->ttl_ms);
         return;
     }
-    field("state", "%s", json_string_or(place, "state", ""));
-    if (json_number(place, "pid") > 0) field("pid", "%.0f", json_number(place, "pid"));
-    if (json_number(place, "epoch") > 0) {
-        field("epoch", "%.0f", json_number(place, "epoch"));
-        field("fence", "%.0f", json_number(place, "fence"));
+    text_field("state", ENUM_TEXT(place, state));
+    if (place->pid > 0) show_field("pid", "%d", place->pid);
+    if (place->epoch > 0) {
+        show_field("epoch", "%" PRIu64, place->epoch);
+        show_field("fence", "%" PRIu64, place->fence);
     }
 }
 
 /* ---------------------------------------------------------------- a service */
 
-void show_service_line(const cJSON *service)
+void show_service_line(const Brood__Service *service)
 {
-    const char *name = json_string_or_empty(service, "name");
-    printf("%s: revision %.0f, %.0f of %.0f replicas are ready", name,
-           json_number(service, "revision"), json_number(service, "ready"),
-           json_number(service, "count"));
-    if (json_is(service, "desired", "stopped"))
+    const char *name = service->name;
+    g_autofree char *release = release_text(service->release);
+    printf("%s: ", name);
+    if (*release != '\0') printf("release %s, ", release);
+    printf("%u of %u replicas are ready", service->ready, service->count);
+    if (g_strcmp0(service->desired, "stopped") == 0)
         printf("; the service is stopped, run 'brood start %s' to start it", name);
     putchar('\n');
 }
 
-void show_worker(const cJSON *worker)
+void show_worker(const Brood__Worker *worker)
 {
-    bool is_asleep = json_true(worker, "asleep");
-    field("key", "%s", json_string_or_empty(worker, "key"));
-    field("service", "%s", json_string_or_empty(worker, "service"));
-    field("name", "%s", json_string_or_empty(worker, "name"));
-    field("state", "%s", is_asleep ? "asleep" : json_string_or_empty(worker, "state"));
-    field("since", "%s", json_string_or_empty(worker, "slept_at"));
-    field("reason", "%s", json_string_or_empty(worker, "reason"));
-    field(is_asleep ? "last node" : "node", "%s", json_string_or_empty(worker, "node"));
-    field("address", "%s", json_string_or_empty(worker, "address"));
-    pairs_field("ports", json_member(worker, "ports"));
-    pairs_field("parameters", json_member(worker, "parameters"));
-    field("stored", "%.0f bytes", json_number(worker, "state_bytes"));
-    field("alarm", "%s", json_string_or_empty(worker, "alarm_at"));
+    bool is_asleep = worker->asleep;
+    text_field("key", worker->key);
+    text_field("service", worker->service);
+    text_field("name", worker->name);
+    text_field("state", is_asleep ? "asleep" : ENUM_TEXT(worker, state));
+    text_field("since", time_text(worker->slept_at).text);
+    text_field("reason", worker->reason);
+    text_field(is_asleep ? "last node" : "node", worker->node);
+    text_field("address", worker->address);
+    ports_field("ports", worker->ports, worker->n_ports);
+    pairs_field("parameters", worker->parameters, worker->n_parameters);
+    show_field("stored", "%" PRIu64 " bytes", worker->state_bytes);
+    text_field("alarm", time_text(worker->alarm_at).text);
 }
 
-void show_service(const cJSON *service)
+void show_service(const Brood__Service *service)
 {
-    field("name", "%s", json_string_or(service, "name", ""));
-    field("state", "%s", json_string_or_empty(service, "state"));
-    if (json_true(service, "mixed")) {
-        g_autofree char *detail = service_mixed_detail(service);
-        g_autofree char *advice = service_mixed_advice(service);
-        field("problem", "%s; %s", detail, advice);
+    text_field("name", service->name);
+    text_field("state", ENUM_TEXT(service, state));
+    if (service->mixed) {
+        g_autofree char *detail = advice_describe_mixed_service(service);
+        g_autofree char *advice = advice_for_mixed_service(service);
+        show_field("problem", "%s; %s", detail, advice);
     }
-    if (json_true(service, "on_demand"))
-        field("workers", "%.0f awake, %.0f asleep, %.0f bytes of state",
-              json_number(service, "replicas"), json_number(service, "sleeping"),
-              json_number(service, "state_bytes"));
+    if (service->on_demand)
+        show_field("workers", "%u awake, %u asleep, %" PRIu64 " bytes of state", service->replicas,
+                   service->sleeping, service->state_bytes);
     else
-        field("replicas", "%.0f of %.0f are ready%s", json_number(service, "ready"),
-              json_number(service, "count"),
-              json_true(service, "per_node") ? ", one per node" : "");
-    field("revision", "%.0f%s", json_number(service, "revision"),
-          json_true(service, "ran_well") ? " (known good)" : "");
-    field("deployment", "%s", json_string_or(service, "deployment", ""));
-    field("desired", "%s", json_string_or(service, "desired", ""));
-    pairs_field("update", json_member(service, "update"));
-    if (json_true(service, "start_first")) field("start first", "yes");
-    show_spec(service);
+        show_field("replicas", "%u of %u are ready%s", service->ready, service->count,
+                   service->per_node ? ", one per node" : "");
+    release_field(service->release);
+    text_field("rollout", service->rollout);
+    text_field("desired", service->desired);
+    settings_field("update", service->update);
+    if (service->start_first) show_field("start first", "yes");
+    show_spec(service->spec, NULL);
 }
 
 /* ---------------------------------------------------------------- events */
 
-char *event_line(const cJSON *event)
+char *event_line(const Brood__Event *event)
 {
     GString *text = g_string_new(NULL);
-    g_string_append_printf(text, "%s %8.0f  %-10s %-20s %s", json_string_or(event, "at", "-"),
-                           json_number(event, "index"), json_string_or(event, "topic", "-"),
-                           json_string_or(event, "name", "-"), json_string_or(event, "type", "-"));
-    const char *state = json_string_or(event, "state", NULL),
-               *before = json_string_or(event, "previous_state", NULL);
+    g_string_append_printf(text, "%s %8" PRIu64 "  %-10s %-20s %s", time_text(event->at).text,
+                           event->index, ENUM_TEXT(event, topic), text_or(event->name, "-"),
+                           text_or(event->type, "-"));
+    const char *state = text_or(event->state, NULL), *before = text_or(event->previous_state, NULL);
     if (state != NULL && before != NULL && strcmp(state, before) != 0)
         g_string_append_printf(text, "  %s -> %s", before, state);
     else if (state != NULL) g_string_append_printf(text, "  %s", state);
-    const char *node = json_string_or(event, "node", NULL),
-               *reason = json_string_or(event, "reason", NULL);
+    const char *node = text_or(event->node, NULL), *reason = text_or(event->reason, NULL);
     if (node != NULL) g_string_append_printf(text, " on %s", node);
-    if (json_number(event, "pid") > 0)
-        g_string_append_printf(text, ", pid %.0f", json_number(event, "pid"));
+    if (event->pid > 0) g_string_append_printf(text, ", pid %d", event->pid);
     if (reason != NULL) g_string_append_printf(text, ": %s", reason);
     /* What a node reports of itself or its children names the node already. */
-    const char *by = json_string_or(event, "by", NULL);
+    const char *by = text_or(event->by, NULL);
     if (by != NULL && !g_str_has_prefix(by, "node:"))
-        g_string_append_printf(text, "  [%s from %s, request %s]", by,
-                               json_string_or(event, "from", "-"),
-                               json_string_or(event, "request_id", "-"));
+        g_string_append_printf(text, "  [%s from %s, request %s]", by, text_or(event->from, "-"),
+                               text_or(event->request_id, "-"));
     g_autofree char *raw = g_string_free(text, FALSE);
     return text_for_terminal(raw);
 }
@@ -517,4 +531,15 @@ char *problem_text(const Brood__ClusterProblem *problem)
     g_autofree char *text =
         g_strdup_printf("%s %s: %s", problem->subject_type, problem->subject, problem->detail);
     return text_for_terminal(problem->subject[0] != '\0' ? text : problem->detail);
+}
+
+void show_server_settings(const Brood__Cluster *cluster)
+{
+    g_autofree char *interval = human_format_duration(cluster->snapshot_every_ms);
+    if (cluster->snapshot_dir == NULL) puts("automatic backups are off");
+    else
+        printf("the leader saves a backup in %s every %s, and keeps %" G_GINT64_FORMAT "\n",
+               cluster->snapshot_dir, interval, cluster->snapshot_keep);
+    EACH_REPEATED (const char, name, cluster, api_names)
+        printf("API name: %s\n", name);
 }

@@ -149,7 +149,8 @@ char *table_format(const struct table *table, bool coloured, unsigned width)
         widths[column] = column_width(table, column);
         if (column + 1 < table->columns) before_last += widths[column] + GAP;
     }
-    unsigned last = width == 0 ? G_MAXUINT : width > before_last + 10 ? width - before_last : 10;
+    unsigned last = G_MAXUINT;
+    if (width > 0) last = width > before_last + 10 ? width - before_last : 10;
     unsigned rows = table->cells->len / table->columns;
     for (unsigned i = 0; i < (rows + 1) * table->columns; i++) {
         unsigned column = i % table->columns;

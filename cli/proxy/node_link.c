@@ -37,7 +37,7 @@ struct process {
     char *destination;
     uint64_t fence;
     unsigned requests, streams;
-    bool owes_release;
+    bool owes_withdrawn;
     uint64_t avoided_until_ms;
     GQueue waits;         /* struct route_wait, by ping */
     GQueue awaiting_turn; /* struct route_wait */
@@ -80,18 +80,18 @@ static void set_busy(struct process *process, bool is_busy)
                             process->route.name);
 }
 
-static void send_release(struct process *process)
+static void send_withdrawn(struct process *process)
 {
-    if (!process->owes_release) return;
-    process->owes_release = false;
-    route_message_send_name(process->link->link, ROUTE_MESSAGE(RELEASED), process->route.name);
+    if (!process->owes_withdrawn) return;
+    process->owes_withdrawn = false;
+    route_message_send_name(process->link->link, ROUTE_MESSAGE(WITHDRAWN), process->route.name);
 }
 
 /* For a withdrawn process: settles it with the agent, and removes it from its link. */
 static void detach(struct process *process)
 {
     set_busy(process, false);
-    send_release(process);
+    send_withdrawn(process);
     g_hash_table_remove(process->link->processes, process->route.name);
     process->link = NULL;
 }
@@ -101,7 +101,7 @@ static void follow_use(struct process *process)
 {
     if (!process->route.is_withdrawn || process->requests > 0) return;
     if (process->streams > 0) {
-        send_release(process);
+        send_withdrawn(process);
         return;
     }
     if (process->link != NULL) detach(process);
@@ -157,10 +157,10 @@ void route_acquire(struct route *route)
 void route_begin_stream(struct route *route)
 {
     ((struct process *)route)->streams += 1;
-    route_release(route, false);
+    route_return(route, false);
 }
 
-void route_release(struct route *route, bool is_stream)
+void route_return(struct route *route, bool is_stream)
 {
     struct process *process = (struct process *)route;
     unsigned *count = is_stream ? &process->streams : &process->requests;
@@ -169,7 +169,7 @@ void route_release(struct route *route, bool is_stream)
     follow_use(process);
 }
 
-void route_note_failure(struct route *route)
+void route_record_failure(struct route *route)
 {
     struct process *process = (struct process *)route;
     process->avoided_until_ms = uv_now(process->links->loop) + FAILURE_PAUSE_MS;
@@ -297,7 +297,7 @@ static void take_offer(struct node_link *link, const Brood__RouteMessage *offer)
     if (process == NULL) process = process_add(link, offer);
     set_address(&process->route, &link->address, (uint16_t)offer->port);
     process->route.is_withdrawn = false;
-    send_release(process);
+    send_withdrawn(process);
     set_busy(process, is_used(process));
     link->links->offered(&process->route, process->destination, link->links->data);
 }
@@ -306,10 +306,10 @@ static void take_withdrawal(struct node_link *link, const char *name)
 {
     struct process *process = g_hash_table_lookup(link->processes, name);
     if (process == NULL || process->route.is_withdrawn) { /* its offer was ignored */
-        route_message_send_name(link->link, ROUTE_MESSAGE(RELEASED), name);
+        route_message_send_name(link->link, ROUTE_MESSAGE(WITHDRAWN), name);
         return;
     }
-    process->owes_release = true;
+    process->owes_withdrawn = true;
     withdraw(process);
 }
 
@@ -329,12 +329,12 @@ void node_link_subscribe(struct node_link *link, const Brood__RouteWorkload *wor
 static void disconnect(struct node_link *link)
 {
     link->is_open = false;
-    g_clear_pointer(&link->link, link_close);
+    g_clear_pointer(&link->link, call_link_close);
     g_clear_pointer(&link->session, gnutls_deinit);
     g_hash_table_remove_all(link->busy);
     g_autoptr(GList) processes = g_hash_table_get_values(link->processes);
     EACH_LINKED (struct process, process, processes) {
-        process->owes_release = false;
+        process->owes_withdrawn = false;
         withdraw(process);
     }
 }
@@ -356,7 +356,7 @@ static void on_received(const struct link_frame *frame, void *data)
     struct node_link *link = data;
     message_autofree Brood__RouteMessage *message = route_message_decode(frame);
     if (message == NULL) on_broken("it sent an invalid message", link);
-    else if (link_is_congested(link->link)) on_broken("it does not read", link);
+    else if (call_link_is_congested(link->link)) on_broken("it does not read", link);
     else if (message->kind == ROUTE_MESSAGE(PONG)) take_pong(link, message->number);
     else if (message->kind == ROUTE_MESSAGE(OFFER)) take_offer(link, message);
     else if (message->kind == ROUTE_MESSAGE(WITHDRAW)) take_withdrawal(link, message->name);
@@ -396,7 +396,7 @@ static const char *try_connect(struct node_link *link)
             tls_pinned_session_new(fd, link->node->http_key, link->links->credentials, NULL);
     struct link_hooks hooks = {link, on_upgraded, on_received, on_broken};
     struct link_target target = {link->node->http, ROUTE_LINK_PATH};
-    link->link = link_open(link->links->loop, fd, link->session, &target, &hooks);
+    link->link = call_link_open(link->links->loop, fd, link->session, &target, &hooks);
     if (link->link == NULL) return "cannot watch a socket";
     link->due_ms = now_ms_of(link) + CONNECT_MS;
     int result = connect(fd, (const struct sockaddr *)&agent, sizeof agent);

@@ -136,8 +136,7 @@ static enum route_outcome outcome_of_wake(const struct call_response *response)
     if (response->status == 400 || response->status == 404) return ROUTE_NOT_FOUND;
     if (response->status == 429) return ROUTE_THROTTLED;
     if (response->status == 401 || response->status == 403) return ROUTE_UNAVAILABLE;
-    g_autoptr(cJSON) problem = json_parse(response->body, response->size, NULL);
-    bool has_failed = g_strcmp0(json_string(problem, "outcome"), "failed") == 0;
+    bool has_failed = g_strcmp0(response->problem.outcome, "failed") == 0;
     return has_failed ? ROUTE_UNAVAILABLE : ROUTE_TRY_AGAIN;
 }
 

@@ -1,5 +1,5 @@
 /* route_table.h — the processes to which the proxy may send requests
- * (docs/decisions/0083-routes.md).
+ * (docs/design/workers.md#routes).
  *
  * The servers name the exposed workloads and the nodes. Each node's agent offers its ready
  * processes, and withdraws one before it stops it, so running processes stay reachable without the
@@ -50,9 +50,9 @@ struct route *routes_acquire(struct routes *routes, const char *workload, const 
 /* The request has become a WebSocket or an event stream. It still keeps the process awake, but a
  * planned stop no longer waits for it. */
 void route_begin_stream(struct route *route);
-void route_release(struct route *route, bool is_stream);
+void route_return(struct route *route, bool is_stream);
 /* A connection to the acquired route has failed, so it is not chosen for a moment. */
-void route_note_failure(struct route *route);
+void route_record_failure(struct route *route);
 
 enum route_outcome {
     ROUTE_MAY_CONNECT,
@@ -81,7 +81,7 @@ void routes_await(struct routes *routes, const char *workload, const char *key,
 /* Before connecting to an acquired route: waits until few of its connections are new, so that a
  * burst does not overflow the listen backlog. Ends with ROUTE_MAY_CONNECT or ROUTE_TRY_AGAIN. */
 void route_await_turn(struct route *route, struct route_wait *wait);
-/* Lets the next request connect, if `wait` has a turn. Must be called before route_release. */
+/* Lets the next request connect, if `wait` has a turn. Must be called before route_return. */
 void route_end_turn(struct route *route, struct route_wait *wait);
 /* After a new connection to an acquired route is established, and before anything is sent on it:
  * asks the agent whether the port still belongs to that process. Ends with ROUTE_CONFIRMED, or with

@@ -129,14 +129,14 @@ static void set_status(struct visitor *visitor, unsigned status)
     traffic_count_response(&visitor->all->traffic, status, delay_ms);
 }
 
-static void release_route(struct visitor *visitor)
+static void return_route(struct visitor *visitor)
 {
     struct exchange *exchange = &visitor->exchange;
     route_wait_cancel(&visitor->wait);
     g_clear_pointer(&exchange->upstream, tcp_socket_close);
     if (exchange->route != NULL) {
         route_end_turn(exchange->route, &visitor->wait);
-        route_release(exchange->route, exchange->is_stream);
+        route_return(exchange->route, exchange->is_stream);
     }
     if (exchange->is_stream) visitor->all->traffic.streams--;
     exchange->route = NULL;
@@ -147,7 +147,7 @@ static void end_exchange(struct visitor *visitor)
 {
     if (visitor->exchange.status == 0) set_status(visitor, STATUS_CLIENT_LEFT);
     if (visitor->all->has_access_log && !visitor->is_for_metrics) log_access(visitor);
-    release_route(visitor);
+    return_route(visitor);
     visitor->exchange.is_open = false;
 }
 
@@ -312,7 +312,7 @@ static void step_routing(struct visitor *visitor)
 {
     struct visitors *all = visitor->all;
     struct exchange *exchange = &visitor->exchange;
-    release_route(visitor);
+    return_route(visitor);
     enum exposure exposure = routes_exposure(all->routes, exchange->workload);
     if (exposure == EXPOSURE_UNKNOWN) {
         routes_await_list(all->routes, &visitor->wait);
@@ -341,7 +341,7 @@ static void step_connecting(struct visitor *visitor)
     const struct tcp_socket *upstream = exchange->upstream;
     if (upstream->has_failed || upstream->has_ended || upstream->has_timed_out) {
         visitor->all->traffic.connect_failures++;
-        route_note_failure(exchange->route);
+        route_record_failure(exchange->route);
         enter(visitor, PHASE_ROUTING);
     } else if (upstream->is_connected && visitor->phase == PHASE_CONNECTING) {
         route_confirm(exchange->route, &visitor->wait);

@@ -1,4 +1,4 @@
-/* visitors.h — serves the connections from the proxy's clients (docs/decisions/0084-proxy.md).
+/* visitors.h — serves the connections from the proxy's clients (docs/design/workers.md#the-proxy).
  * Loop thread only. */
 #ifndef BROOD_PROXY_VISITORS_H
 #define BROOD_PROXY_VISITORS_H

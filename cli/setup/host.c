@@ -1,6 +1,7 @@
 #include "cli/setup/host.h"
 #include "cli/command.h"
 #include "cli/options/config_file.h"
+#include "cli/options/node_labels.h"
 #include "cli/secret_input.h"
 #include "cli/setup/default_account.h"
 #include "cli/setup/local_address.h"
@@ -20,6 +21,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
+#define TIMEOUT_DEFAULT_MS 300000
 #define SYSTEM_RUNTIME_DIR "/run/brood-agent"
 #define PORT_DEFAULT 4700
 enum { PORT_API, PORT_RAFT, PORT_AGENT }; /* added to --port */
@@ -27,50 +29,63 @@ enum { PORT_API, PORT_RAFT, PORT_AGENT }; /* added to --port */
 static struct {
     char *address, *name, *directory;
     unsigned port; /* 0: not given */
-} options;
+    char **labels;
+    int64_t timeout_ms;
+} options = {.timeout_ms = TIMEOUT_DEFAULT_MS};
 
 static bool parse_address(const struct cli_option *option, const char *text, GError **error)
 {
     bool needs_brackets = strchr(text, ':') != NULL && g_hostname_is_ip_address(text);
     g_autofree char *host = g_strdup_printf(needs_brackets ? "[%s]" : "%s", text);
     g_autofree char *address = g_strconcat(host, ":1", NULL);
-    return address_is_reachable(address)
-               ? option_parse_text(option, host, error)
-               : option_invalid(option, text, "a host name or a single IP address", error);
+    if (!address_is_reachable(address))
+        return option_invalid(option, text, "a host name or a single IP address", error);
+    return option_parse_text(option, host, error);
 }
 
 static bool parse_port(const struct cli_option *option, const char *text, GError **error)
 {
     options.port = address_read_port(text);
-    return (options.port != 0 && options.port <= UINT16_MAX - PORT_AGENT) ||
-           option_invalid(option, text, "a port between 1 and 65533", error);
+    if (options.port != 0 && options.port <= UINT16_MAX - PORT_AGENT) return true;
+    return option_invalid(option, text, "a port between 1 and 65533", error);
 }
 
 static bool parse_directory(const struct cli_option *option, const char *text, GError **error)
 {
     g_autofree char *path = g_canonicalize_filename(text, NULL);
-    return *text != '\0' && strchr(path, '\n') == NULL
-               ? option_parse_text(option, path, error)
-               : option_invalid(option, text, "a directory name", error);
+    if (*text == '\0' || strchr(path, '\n') != NULL)
+        return option_invalid(option, text, "a directory name", error);
+    return option_parse_text(option, path, error);
 }
 
 const struct cli_option host_options[] = {
     {"address", 0, OPTION(parse_address, &options.address, "HOST"),
-     "Name or IP address at which the other machines reach this one (default: detected)"},
+     "Name or IP address at which the other machines reach this one (default: detected at each "
+     "start)"},
     {"port", 0, OPTION(parse_port, NULL, "PORT"),
      "Port of the API; Raft and the agent use the next two (default: 4700)"},
     {"name", 0, OPTION_TEXT(&options.name, "NODE"), "Node name (default: the host name)"},
+    {"label", 0, OPTION_TEXTS(&options.labels, "KEY=VALUE"),
+     "Label of a new node, such as zone=a (repeatable)"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+     "Maximum time to wait for the cluster and the services (default: 5m)"},
     {"dir", 0, OPTION(parse_directory, &options.directory, "DIR"),
      "Keep all settings and data in DIR, and start no service; does not need root"},
     {0},
 };
 
+const struct cli_option host_directory_options[] = {
+    {"dir", 0, OPTION(parse_directory, &options.directory, "DIR"),
+     "The directory that was given to 'brood init' or 'brood join'"},
+    {0},
+};
+
 int host_fail(const GError *error)
 {
-    return command_fail(error_is(error, ERROR_INVALID) ? EXIT_USAGE
-                        : error_is(error, ERROR_STALE) ? EXIT_CONFLICT
-                                                       : EXIT_FAILED,
-                        "%s", error->message);
+    int exit_code = EXIT_FAILED;
+    if (error_is(error, ERROR_INVALID)) exit_code = EXIT_USAGE;
+    else if (error_is(error, ERROR_STALE)) exit_code = EXIT_CONFLICT;
+    return command_fail(exit_code, "%s", error->message);
 }
 
 /* ---------------------------------------------------------------- one daemon */
@@ -78,15 +93,19 @@ int host_fail(const GError *error)
 bool daemon_enter(const struct daemon *daemon)
 {
     if (geteuid() != 0 || daemon->uid == 0) return false;
-    if (setgroups(0, NULL) == 0 && setegid(daemon->gid) == 0 && seteuid(daemon->uid) == 0)
-        return true;
+    int result = setgroups(0, NULL);
+    if (result == 0) result = setegid(daemon->gid);
+    if (result == 0) result = seteuid(daemon->uid);
+    if (result == 0) return true;
     exit(command_fail(EXIT_FAILED, "cannot act as the owner of '%s': %s", daemon->data_dir,
                       g_strerror(errno)));
 }
 
 void daemon_leave(const bool *entered)
 {
-    if (*entered && (seteuid(0) != 0 || setegid(getgid()) != 0)) g_assert_not_reached();
+    if (!*entered) return;
+    if (seteuid(0) != 0) g_error("cannot restore the user ID: %s", g_strerror(errno));
+    if (setegid(getgid()) != 0) g_error("cannot restore the group ID: %s", g_strerror(errno));
 }
 
 bool daemon_has(const struct daemon *daemon, const char *setting)
@@ -110,8 +129,8 @@ static bool make_directory(const char *path, int mode, GError **error)
 {
     if (g_file_test(path, G_FILE_TEST_IS_DIR)) return true;
     g_autofree char *parent = g_path_get_dirname(path);
-    return g_mkdir_with_parents(path, mode) == 0 ? new_file_sync_folder(parent, error)
-                                                 : fail_errno(error, "create directory", path);
+    if (g_mkdir_with_parents(path, mode) != 0) return fail_errno(error, "create directory", path);
+    return new_file_sync_folder(parent, error);
 }
 
 bool daemon_store(const struct daemon *daemon, const char *name, const char *text, GError **error)
@@ -121,9 +140,9 @@ bool daemon_store(const struct daemon *daemon, const char *name, const char *tex
     if (g_file_get_contents(path, &former, NULL, NULL) && strcmp(former, text) == 0) return true;
     /* Children of other users must reach their directories below the agent's. */
     int mode = strcmp(daemon->kind, "agent") == 0 ? 0711 : 0700;
-    return make_directory(daemon->data_dir, mode, error) &&
-           make_directory(daemon->tls_dir, 0700, error) &&
-           new_file_replace(path, text, strlen(text), error);
+    if (!make_directory(daemon->data_dir, mode, error)) return false;
+    if (!make_directory(daemon->tls_dir, 0700, error)) return false;
+    return new_file_replace(path, text, strlen(text), error);
 }
 
 /* Leaves `*text` NULL if the file does not exist. A file that cannot be read is an error, so that
@@ -131,8 +150,9 @@ bool daemon_store(const struct daemon *daemon, const char *name, const char *tex
 static bool read_optional(const char *path, char **text, GError **error)
 {
     g_autoptr(GError) problem = NULL;
-    return g_file_get_contents(path, text, NULL, &problem) || error_is(problem, ERROR_NOT_FOUND) ||
-           error_set(error, ERROR_FAILED, "%s", problem->message);
+    if (g_file_get_contents(path, text, NULL, &problem) || error_is(problem, ERROR_NOT_FOUND))
+        return true;
+    return error_set(error, ERROR_FAILED, "%s", problem->message);
 }
 
 /* The value of `setting`, or else `directory`/`name`; for g_free. */
@@ -182,10 +202,13 @@ static bool read_credentials(struct daemon *daemon, const char *node, GError **e
                                     .name = node};
     g_autoptr(GError) invalid = NULL;
     g_autoptr(tls_credentials) credentials = tls_credentials_read(&files, NULL, &invalid);
-    daemon->is_certified = credentials != NULL;
+    int64_t now_s = g_get_real_time() / G_USEC_PER_SEC;
+    daemon->is_certified = credentials != NULL && credentials->identity.issued_s <= now_s &&
+                           now_s < credentials->identity.expires_s;
     daemon->has_certificate = g_file_test(chain, G_FILE_TEST_EXISTS);
-    return read_optional(key, &daemon->key, error) &&
-           (daemon->key != NULL || (daemon->key = tls_key_generate(error)) != NULL);
+    if (!read_optional(key, &daemon->key, error)) return false;
+    if (daemon->key == NULL) daemon->key = tls_key_generate(error);
+    return daemon->key != NULL;
 }
 
 static void daemon_clear(struct daemon *daemon)
@@ -216,7 +239,8 @@ static bool lock_directory(struct host *host, GError **error)
     if (host->lock == NULL) return fail_errno(error, "open", host->directory);
     if (flock(dirfd(host->lock), LOCK_EX | LOCK_NB) == 0) return true;
     fprintf(stderr, "waiting for another process to unlock %s\n", host->directory);
-    return flock(dirfd(host->lock), LOCK_EX) == 0 || fail_errno(error, "lock", host->directory);
+    if (flock(dirfd(host->lock), LOCK_EX) != 0) return fail_errno(error, "lock", host->directory);
+    return true;
 }
 
 static bool read_node(struct host *host, GError **error)
@@ -238,9 +262,10 @@ static bool read_node(struct host *host, GError **error)
     g_strstrip(host->cluster_id);
     /* After an interrupted join, the name may not be in the settings yet. */
     g_autofree char *has_run = g_build_filename(host->agent.data_dir, "agent-id", NULL);
-    return strcmp(host->name, former) == 0 ||
-           (!daemon_has(&host->agent, "tls-dir") && !g_file_test(has_run, G_FILE_TEST_EXISTS)) ||
-           error_set(error, ERROR_STALE,
+    if (strcmp(host->name, former) == 0 ||
+        (!daemon_has(&host->agent, "tls-dir") && !g_file_test(has_run, G_FILE_TEST_EXISTS)))
+        return true;
+    return error_set(error, ERROR_STALE,
                      "--name: this machine is already the node '%s'; to make it a new node, stop "
                      "its agent, and move the contents of '%s' elsewhere",
                      former, host->agent.data_dir);
@@ -258,18 +283,24 @@ static bool read_server(struct host *host, GError **error)
         find_path(&host->server, "secrets-key-file", host->directory, "secrets.key");
     if (host->self == NULL || host->self->cluster_id == NULL) return true;
     if (host->cluster_id == NULL) host->cluster_id = g_strdup(host->self->cluster_id);
-    return strcmp(host->cluster_id, host->self->cluster_id) == 0 ||
-           error_set(error, ERROR_STALE, "'%s' and '%s' belong to different clusters",
-                     host->server.data_dir, host->agent.data_dir);
+    if (strcmp(host->cluster_id, host->self->cluster_id) != 0)
+        return error_set(error, ERROR_STALE, "'%s' and '%s' belong to different clusters",
+                         host->server.data_dir, host->agent.data_dir);
+    return true;
 }
 
 bool host_open(struct host *host, GError **error)
 {
+    host->deadline_ms = monotonic_ms() + options.timeout_ms;
+    host->reasons = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     umask(022); /* every private file is created with a mode of its own */
-    return lock_directory(host, error) && read_settings(host, &host->server, "server", error) &&
-           read_settings(host, &host->agent, "agent", error) && read_node(host, error) &&
-           read_server(host, error) && read_credentials(&host->server, NULL, error) &&
-           read_credentials(&host->agent, host->name, error);
+    if (!lock_directory(host, error)) return false;
+    if (!read_settings(host, &host->server, "server", error)) return false;
+    if (!read_settings(host, &host->agent, "agent", error)) return false;
+    if (!read_node(host, error)) return false;
+    if (!read_server(host, error)) return false;
+    if (!read_credentials(&host->server, NULL, error)) return false;
+    return read_credentials(&host->agent, host->name, error);
 }
 
 void host_close(struct host *host)
@@ -278,6 +309,7 @@ void host_close(struct host *host)
     daemon_clear(&host->server);
     daemon_clear(&host->agent);
     message_free(host->self);
+    g_clear_pointer(&host->reasons, g_hash_table_destroy);
     g_free(host->directory);
     g_free(host->name);
     g_free(host->cluster_id);
@@ -293,12 +325,49 @@ char *server_api_address(const char *settings)
     return address != NULL ? address : config_file_get(settings, "http");
 }
 
+/* Reads a listen address as the daemon would use it now. Leaves `*address` NULL if it is not set.
+ */
+static bool read_address(const struct daemon *daemon, const char *setting, const char *peer,
+                         char **address, GError **error)
+{
+    g_autofree char *written = config_file_get(daemon->found, setting);
+    g_autofree char *interface = config_file_get(daemon->found, "address-interface");
+    if (written == NULL) return true;
+    *address =
+        local_address_follow(written, interface, peer, options.address == NULL ? error : NULL);
+    /* With --address, only the port is still needed. */
+    if (*address == NULL && options.address != NULL) *address = g_steal_pointer(&written);
+    return *address != NULL;
+}
+
+/* Also makes the daemon follow the interface of the detected host. For g_free; NULL with an error.
+ */
+static char *detect_host(struct daemon *daemon, const char *peer, GError **error)
+{
+    char *host = local_address_detect(peer, error);
+    if (host == NULL) return NULL;
+    g_autofree char *address = g_strconcat(host, ":1", NULL);
+    g_autofree char *interface = local_address_interface(address);
+    daemon_set(daemon, "address-interface", interface);
+    return host;
+}
+
+/* A server that has just been given the agent's detected host follows the same interface. */
+static void share_interface(struct host *host)
+{
+    g_autofree char *interface = config_file_get(host->agent.wanted, "address-interface");
+    g_autofree char *former = config_file_get(host->server.found, "raft");
+    if (interface != NULL && (former == NULL || address_is_loopback(former)))
+        daemon_set(&host->server, "address-interface", interface);
+}
+
 /* `*usual` is the host for a setting that needs one. It is taken from the first setting that has
  * one, or else detected. */
 static bool set_address(struct daemon *daemon, const char *setting, unsigned offset,
                         const char *peer, char **usual, GError **error)
 {
-    g_autofree char *former = config_file_get(daemon->found, setting), *host = NULL;
+    g_autofree char *former = NULL, *host = NULL;
+    if (!read_address(daemon, setting, peer, &former, error)) return false;
     const char *colon = former != NULL ? strrchr(former, ':') : NULL;
     unsigned port = colon != NULL && options.port == 0 ? address_read_port(colon + 1) : 0;
     if (port == 0) port = (options.port != 0 ? options.port : PORT_DEFAULT) + offset;
@@ -308,11 +377,13 @@ static bool set_address(struct daemon *daemon, const char *setting, unsigned off
         if (*usual == NULL && !address_is_wildcard(former)) *usual = g_strdup(host);
     } else if (colon != NULL && address_is_wildcard(former)) {
         host = g_strndup(former, (size_t)(colon - former)); /* it includes --address */
-    } else if (*usual == NULL && (*usual = local_address_detect(peer, error)) == NULL) {
-        return false;
+    } else if (*usual == NULL) {
+        *usual = detect_host(daemon, peer, error);
+        if (*usual == NULL) return false;
     }
     g_autofree char *address = g_strdup_printf("%s:%u", host != NULL ? host : *usual, port);
     daemon_set(daemon, setting, address);
+    if (options.address != NULL) daemon_set(daemon, "address-interface", NULL);
     /* An unchanged address is checked too: the machine may be a clone, or have been renumbered. */
     return local_address_check(address, peer, g_strcmp0(address, former) == 0, error);
 }
@@ -377,6 +448,25 @@ static bool set_default_user(struct host *host, GError **error)
     return true;
 }
 
+static bool set_labels(struct host *host, GError **error)
+{
+    struct daemon *agent = &host->agent;
+    if (!node_labels_check(options.labels, host->name, error)) return false;
+    g_autofree char *original = g_strdup(agent->wanted);
+    for (char **label = options.labels; label != NULL && *label != NULL; label++) {
+        if (strchr(*label, '\n') != NULL)
+            return error_set(error, ERROR_INVALID, "--label: a value must be a single line");
+        g_autofree char *before = agent->wanted;
+        agent->wanted = config_file_set_pair(before, "label", *label);
+    }
+    if (agent->has_certificate && strcmp(original, agent->wanted) != 0)
+        fprintf(stderr,
+                "warning: a node that has registered keeps its labels; to change them, run 'brood "
+                "node set %s --label KEY=VALUE'\n",
+                host->name);
+    return true;
+}
+
 bool host_configure(struct host *host, bool with_server, const char *peer, GError **error)
 {
     g_autofree char *usual = g_strdup(options.address);
@@ -384,14 +474,16 @@ bool host_configure(struct host *host, bool with_server, const char *peer, GErro
     set_secret_storage(host);
     daemon_set(&host->agent, "name", host->name);
     set_credentials(&host->agent);
+    if (!set_labels(host, error)) return false;
     if (!set_default_user(host, error)) return false;
     if (!with_server) return true;
+    daemon_set(&host->server, "name", host->name);
     if (daemon_has(&host->server, "bootstrap-expect") && host->self == NULL)
         return error_set(error, ERROR_STALE, "'%s' sets bootstrap-expect; remove that line first",
                          host->server.config);
-    if (!set_address(&host->server, "http", PORT_API, peer, &usual, error) ||
-        !set_address(&host->server, "raft", PORT_RAFT, peer, &usual, error))
-        return false;
+    if (!set_address(&host->server, "http", PORT_API, peer, &usual, error)) return false;
+    if (!set_address(&host->server, "raft", PORT_RAFT, peer, &usual, error)) return false;
+    share_interface(host);
     daemon_set(&host->server, "secrets-key-file", host->secrets_key_file);
     set_credentials(&host->server);
     return true;
@@ -402,9 +494,10 @@ static struct new_file *stage(const char *path, const char *text, const struct s
                               GError **error)
 {
     struct new_file *file = new_file_open(path, error);
-    if (file != NULL && new_file_write(file, text, strlen(text), error) &&
-        new_file_set_access(file, access, error))
-        return file;
+    if (file == NULL) return NULL;
+    bool done = new_file_write(file, text, strlen(text), error);
+    if (done) done = new_file_set_access(file, access, error);
+    if (done) return file;
     new_file_drop(file);
     return NULL;
 }
@@ -412,11 +505,12 @@ static struct new_file *stage(const char *path, const char *text, const struct s
 /* Leaves `*file` NULL if nothing has changed. */
 static bool stage_settings(const struct daemon *daemon, struct new_file **file, GError **error)
 {
+    if (!daemon_is_changed(daemon)) return true;
     struct stat access;
     if (stat(daemon->config, &access) != 0)
         access = (struct stat){.st_uid = geteuid(), .st_gid = getegid(), .st_mode = 0644};
-    return !daemon_is_changed(daemon) ||
-           (*file = stage(daemon->config, daemon->wanted, &access, error)) != NULL;
+    *file = stage(daemon->config, daemon->wanted, &access, error);
+    return *file != NULL;
 }
 
 static bool store_key(const struct daemon *owner, const char *path, const char *text,
@@ -451,11 +545,16 @@ bool host_commit(const struct host *host, GError **error)
 {
     if (!provide_account(host, error)) return false;
     if (!provide_agent_key(host, error)) return false;
+    return host_store_settings(host, error);
+}
+
+bool host_store_settings(const struct host *host, GError **error)
+{
     struct new_file *server = NULL, *agent = NULL;
-    bool done = stage_settings(&host->server, &server, error) &&
-                stage_settings(&host->agent, &agent, error) &&
-                (server == NULL || new_file_keep(g_steal_pointer(&server), error)) &&
-                (agent == NULL || new_file_keep(g_steal_pointer(&agent), error));
+    bool done = stage_settings(&host->server, &server, error);
+    if (done) done = stage_settings(&host->agent, &agent, error);
+    if (done && server != NULL) done = new_file_keep(g_steal_pointer(&server), error);
+    if (done && agent != NULL) done = new_file_keep(g_steal_pointer(&agent), error);
     new_file_drop(server);
     new_file_drop(agent);
     return done;
@@ -471,5 +570,10 @@ bool host_store_secrets_key(const struct host *host, const char *text, GError **
         if (link(path, kept) != 0) return fail_errno(error, "create", kept);
         printf("The previous secrets key is kept as %s.\n", kept);
     }
+    /* A running server's sandbox lets it write to this file, but not to one that replaces it. */
+    struct stat found = {0};
+    if (g_strcmp0(former, text) == 0 && stat(path, &found) == 0 &&
+        found.st_uid == host->server.uid && (found.st_mode & 0777) == 0600)
+        return true;
     return store_key(&host->server, path, text, error);
 }

@@ -1,5 +1,5 @@
 /* host.h — the settings and credentials of this machine's server and agent, as `brood init` and
- * `brood join` read and change them. See docs/decisions/0074-init-and-join.md.
+ * `brood join` read and change them. See docs/design/security.md#joining.
  *
  * A command opens the host, makes all its checks, writes the credentials, and calls host_commit
  * last. Until then no setting refers to the new files, and a repeated command reuses them. The
@@ -12,8 +12,10 @@
 #include <dirent.h>
 #include <sys/types.h>
 
-/* --address, --name, --dir and --port, which the functions below obey. */
+/* --address, --name, --label, --dir, --port and --timeout, which the functions below obey. */
 extern const struct cli_option host_options[];
+/* Only --dir. */
+extern const struct cli_option host_directory_options[];
 
 struct daemon {
     const char *kind;     /* "server" or "agent" */
@@ -37,6 +39,9 @@ typedef struct host {
     Brood__ServerSelf *self; /* NULL: no server has run here */
     char *secrets_key_file;  /* the servers' secrets key; may not exist yet */
     char *agent_key_file;    /* the agent's own secrets key; may not exist yet */
+    bool is_admitted;        /* the cluster has accepted the node during this command */
+    int64_t deadline_ms;     /* of --timeout, as a time of monotonic_ms */
+    GHashTable *reasons;     /* see host_print_reason */
 } setup_host;
 
 /* Waits until no other command has the host open, and reads it into the zeroed `host`. Creates
@@ -46,7 +51,7 @@ bool host_open(struct host *host, GError **error);
 void host_close(struct host *host);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(setup_host, host_close)
 
-/* Sets the agent's listen address, name, default user and credentials in `wanted`, and
+/* Sets the agent's listen address, name, labels, default user and credentials in `wanted`, and
  * `with_server` also those of the server. Existing addresses stay, unless an option replaces them
  * or they are the loopback addresses of an open cluster. The default is the address from which this
  * machine reaches `peer` (host:port; NULL: the default route). Fails if it cannot listen on an
@@ -56,6 +61,8 @@ bool host_configure(struct host *host, bool with_server, const char *peer, GErro
  * durably replaces the configuration files that have changed. Both are written in full before the
  * first is replaced. */
 bool host_commit(const struct host *host, GError **error);
+/* The last step of host_commit alone. */
+bool host_store_settings(const struct host *host, GError **error);
 /* Stores the servers' secrets key so that the server can read it. A file with other contents is
  * kept under another name, which is printed, because backups may depend on it. */
 bool host_store_secrets_key(const struct host *host, const char *text, GError **error);

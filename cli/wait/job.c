@@ -1,5 +1,5 @@
 #include "cli/wait/job.h"
-#include "cli/wait/log_follower.h"
+#include "cli/wait/log_tail.h"
 #include "cli/wait/wait.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
@@ -25,10 +25,12 @@ bool job_parse_wait(const struct cli_option *option, const char *text, GError **
 static uint64_t index_of_end(struct api *api, const char *path, uint64_t epoch)
 {
     g_auto(api_response) response = {0};
-    bool responded = api_get(api, path, &response) || response.status == 404;
-    bool is_over = (uint64_t)json_number(response.json, "epoch") != epoch ||
-                   json_string(response.json, "node") == NULL;
-    return responded && is_over ? response.index : 0;
+    api_get(api, path, &response);
+    if (response.status == 404) return response.index;
+    message_autofree Brood__Child *child = api_decode(&response, &brood__child__descriptor);
+    if (child == NULL) return 0;
+    bool is_over = child->epoch != epoch || child->node == NULL;
+    return is_over ? response.index : 0;
 }
 
 /* Prints the epoch's output to its end, or until the deadline. The server or the agent may not know
@@ -39,23 +41,22 @@ static void show_output(struct api *api, const struct wait *wait, uint64_t epoch
     g_autofree char *path = api_path("/v1/children/", wait->name, "");
     g_autofree char *logs =
         g_strdup_printf("%s/logs?tail=%d&epoch=%" G_GUINT64_FORMAT, path, LOG_TAIL_ALL, epoch);
-    log_follower_autoclear struct log_follower follower = {0};
+    log_tail_autoclear struct log_tail tail = {0};
     int64_t contact_ms = monotonic_ms(), now_ms = contact_ms;
     uint64_t end_index = 0;
     while (now_ms < deadline_ms && now_ms - contact_ms < LOG_RESUME_LIMIT_MS) {
-        g_autofree char *query = log_follower_path(&follower, logs);
-        struct api_request request = {
-            .method = "GET", .path = query, .headers = log_follower_headers};
+        g_autofree char *query = log_tail_path(&tail, logs);
+        struct api_request request = {.method = "GET", .path = query, .headers = log_tail_headers};
         g_auto(api_response) response = {0};
         if (deadline_ms != INT64_MAX) request.wait_ms = (uint64_t)(deadline_ms - now_ms);
         request.overload_deadline_ms = MIN(deadline_ms, now_ms + API_OVERLOAD_MS);
-        api_stream(api, &request, log_follower_feed, &follower, &response);
+        api_stream(api, &request, log_tail_feed, &tail, &response);
         if (response.overloaded) {
             fprintf(stderr, "brood: cannot show the job's output: %s\n", response.error);
             return;
         }
         bool none = response.status == 404 || response.status == 409 ||
-                    (response.exit_code == EXIT_DONE && !log_follower_has_begun(&follower));
+                    (response.exit_code == EXIT_DONE && !log_tail_has_begun(&tail));
         bool contact = response.begun;
         bool again = response.exit_code == EXIT_NO_SERVER ||
                      (none && (end_index == 0 || response.index < end_index));
@@ -63,20 +64,22 @@ static void show_output(struct api *api, const struct wait *wait, uint64_t epoch
         now_ms = monotonic_ms();
         if (contact || (none && end_index == 0)) contact_ms = now_ms;
         if (!again) return;
-        log_follower_begin_again(&follower);
+        log_tail_begin_again(&tail);
         g_usleep(LOG_RESUME_PAUSE_MS * 1000);
     }
 }
 
 /* ---------------------------------------------------------------- its end */
 
-int job_await(struct api *api, const char *name, const struct api_response *written,
-              int64_t timeout_ms, bool shows_output, bool is_one_off)
+int job_await(struct api *api, const char *name, struct api_response *written, int64_t timeout_ms,
+              bool shows_output, bool is_one_off)
 {
+    message_autofree Brood__Child *child = api_decode(written, &brood__child__descriptor);
+    if (child == NULL) return api_fail(written);
     struct wait wait = {.goal = GOAL_COMPLETED,
                         .name = name,
                         .since = written->index,
-                        .run = (uint64_t)json_number(json_member(written->json, "run"), "number"),
+                        .run = child->run != NULL ? child->run->number : 0,
                         .deadline_ms = wait_deadline(timeout_ms),
                         .on_attempt = shows_output ? show_output : NULL};
     g_auto(api_response) response = {0};

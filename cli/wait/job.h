@@ -18,7 +18,7 @@ option_parser job_parse_wait;
  * the exit status of the run's process, or if that is 0 or unknown, the exit code of the outcome.
  * Any failure has been reported on stderr. With `is_one_off`, a job that fits on no node is
  * stopped, so that it does not run after its failure was reported. */
-int job_await(struct api *api, const char *name, const struct api_response *written,
-              int64_t timeout_ms, bool shows_output, bool is_one_off);
+int job_await(struct api *api, const char *name, struct api_response *written, int64_t timeout_ms,
+              bool shows_output, bool is_one_off);
 
 #endif

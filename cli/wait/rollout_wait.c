@@ -1,5 +1,6 @@
 #include "cli/wait/rollout_wait.h"
 #include "cli/command.h"
+#include "cli/output/release_text.h"
 #include "cli/output/table.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
@@ -10,7 +11,7 @@
 #include <unistd.h>
 
 #define BAR_WIDTH 20
-#define POLL_MS 1000    /* a child's reason may change while its deployment does not */
+#define POLL_MS 1000    /* a child's reason may change while its rollout does not */
 #define NAMED_MAX 10    /* children that a timeout or a summarized rollout explains */
 #define SUMMARY_PARTS 5 /* a summarized rollout gets a line for each such part of its steps */
 #define SILENCE_MS                                                                                 \
@@ -18,30 +19,27 @@
 
 /* ---------------------------------------------------------------- text */
 
-static bool rolls_itself_back(const cJSON *deployment)
+static bool rolls_itself_back(const Brood__Rollout *rollout)
 {
-    return json_true(deployment, "rolling_back") || json_is(deployment, "state", "rolled_back");
+    return rollout->rolling_back || rollout->state == BROOD__ROLLOUT__STATE__ROLLED_BACK;
 }
 
-const char *rollout_state(const cJSON *deployment)
+const char *rollout_state(const Brood__Rollout *rollout)
 {
-    return json_string_or_empty(deployment, "status_text");
+    return text_or(rollout->status_text, "");
 }
 
-char *rollout_progress(const cJSON *deployment)
+char *rollout_progress(const Brood__Rollout *rollout)
 {
-    double done = json_number(deployment, "done");
-    /* Once it has ended, `total` also counts the steps that never began. */
-    double total =
-        json_is(deployment, "state", "rolled_back") ? done : json_number(deployment, "total");
-    return g_strdup_printf("%s%.0f/%.0f", rolls_itself_back(deployment) ? "undo " : "", done,
-                           total);
+    uint32_t done = rollout->done;
+    /* If another rollout has undone it, `total` also counts the steps that never began. */
+    uint32_t total = rollout->state == BROOD__ROLLOUT__STATE__ROLLED_BACK ? done : rollout->total;
+    return g_strdup_printf("%s%u/%u", rolls_itself_back(rollout) ? "undo " : "", done, total);
 }
 
 /* "NAME: STATE: REASON", without a part that is empty. */
-static char *describe(const char *name, const char *state, const cJSON *object)
+static char *describe(const char *name, const char *state, const char *reason)
 {
-    const char *reason = json_string_or_empty(object, "reason");
     g_autofree char *raw = g_strconcat(name, *state != '\0' ? ": " : "", state,
                                        *reason != '\0' ? ": " : "", reason, NULL);
     return text_for_terminal(raw);
@@ -56,16 +54,16 @@ static void append_output(GString *text, const char *output)
     }
 }
 
-char *rollout_failures(const cJSON *deployment)
+char *rollout_failures(const Brood__Rollout *rollout)
 {
     GString *text = g_string_new(NULL);
-    JSON_EACH (child, json_member(deployment, "failing")) {
-        const char *node = json_string(child, "node");
-        g_autofree char *who = g_strconcat(json_string_or_empty(child, "name"), " failed",
-                                           node == NULL ? NULL : " on ", node, NULL);
-        g_autofree char *line = describe(who, "", child);
+    EACH_REPEATED (const Brood__FailingChild, child, rollout, failing) {
+        const char *node = child->node;
+        g_autofree char *who =
+            g_strconcat(child->name, " failed", node == NULL ? NULL : " on ", node, NULL);
+        g_autofree char *line = describe(who, "", child->reason);
         g_string_append_printf(text, "%s\n", line);
-        append_output(text, json_string_or_empty(child, "log_tail"));
+        append_output(text, child->log_tail);
     }
     return g_string_free(text, FALSE);
 }
@@ -95,29 +93,30 @@ void rollout_catch_interrupts(const char *ids)
     }
 }
 
-static bool is_under_way(const cJSON *child)
+static bool is_under_way(const Brood__RolloutStep *child)
 {
-    return json_is(child, "state", "starting") || json_is(child, "state", "watching");
+    return child->state == BROOD__ROLLOUT_STEP__STATE__STARTING ||
+           child->state == BROOD__ROLLOUT_STEP__STATE__WATCHING;
 }
 
 /* After a reversal, the forward steps are only a record. */
-static bool is_past(const cJSON *step, bool is_reversed)
+static bool is_past(const Brood__RolloutStep *step, bool is_reversed)
 {
-    return is_reversed && !json_true(step, "undo");
+    return is_reversed && !step->undo;
 }
 
-static int count_undo_steps(const cJSON *deployment)
+static int count_undo_steps(const Brood__Rollout *rollout)
 {
     int count = 0;
-    JSON_EACH (step, json_member(deployment, "children"))
-        if (json_true(step, "undo")) count += 1;
+    EACH_REPEATED (const Brood__RolloutStep, step, rollout, children)
+        if (step->undo) count += 1;
     return count;
 }
 
 /* The child that a step's state and reason describe. */
-static const char *step_subject(const cJSON *step)
+static const char *step_subject(const Brood__RolloutStep *step)
 {
-    return json_string_or(step, "surge", json_string_or_empty(step, "name"));
+    return text_or(step->surge, text_or(step->name, ""));
 }
 
 static bool has_bar(void)
@@ -126,21 +125,21 @@ static bool has_bar(void)
 }
 
 /* One line that is drawn over and over: "d-17 [#####-----] 1/2 web-1: starting". */
-static void draw_bar(const char *id, const cJSON *deployment, const char *current)
+static void draw_bar(const char *id, const Brood__Rollout *rollout, const char *current)
 {
-    double done = json_number(deployment, "done"), total = json_number(deployment, "total");
+    uint32_t done = rollout->done, total = rollout->total;
     char bar[BAR_WIDTH + 1] = "";
-    for (int i = 0; i < BAR_WIDTH; i++)
+    for (unsigned i = 0; i < BAR_WIDTH; i++)
         bar[i] = (i + 1) * total <= done * BAR_WIDTH ? '#' : '-';
     /* With wrapping off, the terminal cuts the line at its own width. */
-    printf("\033[?7l%s [%s] %.0f/%.0f %s\033[?7h", id, bar, done, total,
-           current != NULL ? current : rollout_state(deployment));
+    printf("\033[?7l%s [%s] %u/%u %s\033[?7h", id, bar, done, total,
+           current != NULL ? current : rollout_state(rollout));
 }
 
 struct progress {
     GHashTable *states, *reasons; /* by name, as last printed */
     GHashTable *sampled;          /* the reasons at `sampled_ms` */
-    int64_t sampled_ms, head_ms;  /* `head_ms`: when the deployment's state was last printed */
+    int64_t sampled_ms, head_ms;  /* `head_ms`: when the rollout's state was last printed */
     unsigned explained;           /* the number of lines with a child's reason */
 };
 
@@ -157,79 +156,104 @@ static bool store_if_changed(GHashTable *texts, const char *name, const char *te
     return true;
 }
 
-static void print_line(const cJSON *deployment, const char *line)
+static void print_line(const Brood__Rollout *rollout, const char *line)
 {
-    g_autofree char *progress = rollout_progress(deployment);
+    g_autofree char *progress = rollout_progress(rollout);
     printf("[%s] %s\n", progress, line);
 }
 
-static const char *step_word(const cJSON *child)
+static const char *starting_word(const Brood__RolloutStep *step)
 {
-    bool returns = json_true(child, "undo");
-    bool goes = json_is(child, "action", "delete");
-    bool restarts = json_is(child, "action", "restart") && json_string(child, "surge") == NULL;
-    if (json_is(child, "state", "watching")) return "ready";
-    if (json_is(child, "state", "done")) return goes ? "removed" : returns ? "restored" : "done";
-    if (json_is(child, "state", "starting") && json_is(child, "action", "reload"))
-        return "reloading";
-    if (json_is(child, "state", "starting"))
-        return goes ? "removing" : returns ? "restoring" : restarts ? "restarting" : "starting";
-    return json_string_or_empty(child, "state");
+    if (step->action == BROOD__ROLLOUT_STEP__ACTION__RELOAD) return "reloading";
+    if (step->action == BROOD__ROLLOUT_STEP__ACTION__DELETE) return "removing";
+    if (step->undo) return "restoring";
+    if (step->action == BROOD__ROLLOUT_STEP__ACTION__RESTART && step->surge == NULL)
+        return "restarting";
+    return "starting";
 }
 
-static bool is_summarized(const cJSON *deployment)
+static const char *step_word(const Brood__RolloutStep *step)
 {
-    int undo = count_undo_steps(deployment);
-    int forward = cJSON_GetArraySize(json_member(deployment, "children")) - undo;
+    switch (step->state) {
+    case BROOD__ROLLOUT_STEP__STATE__STARTING: return starting_word(step);
+    case BROOD__ROLLOUT_STEP__STATE__WATCHING: return "ready";
+    case BROOD__ROLLOUT_STEP__STATE__DONE:
+        if (step->action == BROOD__ROLLOUT_STEP__ACTION__DELETE) return "removed";
+        return step->undo ? "restored" : "done";
+    default: return ENUM_TEXT(step, state);
+    }
+}
+
+static bool is_summarized(const Brood__Rollout *rollout)
+{
+    int undo = count_undo_steps(rollout);
+    int forward = (int)rollout->n_children - undo;
     return MAX(forward, undo) > WAIT_LISTED_MAX;
 }
 
 /* The reason of a summarized rollout may change with each child, so that causes no new line. */
-static void show_head(struct progress *progress, const char *id, const cJSON *deployment)
+static void show_head(struct progress *progress, const char *id, const Brood__Rollout *rollout)
 {
-    double share = json_number(deployment, "done") / MAX(json_number(deployment, "total"), 1);
-    g_autofree char *head = describe(id, rollout_state(deployment), deployment);
-    g_autofree char *stage = g_strdup_printf("%s %d", rollout_state(deployment),
+    double share = (double)rollout->done / MAX(rollout->total, 1);
+    g_autofree char *head = describe(id, rollout_state(rollout), rollout->reason);
+    g_autofree char *stage = g_strdup_printf("%s %d", rollout_state(rollout),
                                              has_bar() ? 0 : (int)(share * SUMMARY_PARTS));
-    if (!store_if_changed(progress->states, "", is_summarized(deployment) ? stage : head) &&
-        (has_bar() || monotonic_ms() < progress->head_ms + SILENCE_MS))
-        return;
-    print_line(deployment, head);
+    bool has_changed =
+        store_if_changed(progress->states, "", is_summarized(rollout) ? stage : head);
+    bool is_overdue = !has_bar() && monotonic_ms() >= progress->head_ms + SILENCE_MS;
+    if (!has_changed && !is_overdue) return;
+    print_line(rollout, head);
     progress->head_ms = monotonic_ms();
 }
 
+static void show_releases(const Brood__Rollout *rollout, bool is_reversed)
+{
+    EACH_REPEATED (const Brood__ReleaseLabel, release, rollout, releases) {
+        g_autofree char *text = release_text(release);
+        printf("%s: %s %s\n", release->application, is_reversed ? "undoing release" : "release",
+               text);
+    }
+}
+
 /* An ordinary start passes through several reasons. Only one that lasts gets a line. */
-static void show_progress(struct progress *progress, const char *id, const cJSON *deployment,
+static void show_progress(struct progress *progress, const char *id, const Brood__Rollout *rollout,
                           bool goes_on)
 {
     g_autofree char *current = NULL;
-    bool lists = !is_summarized(deployment);
-    bool is_reversed = rolls_itself_back(deployment) || count_undo_steps(deployment) > 0;
+    bool lists = !is_summarized(rollout);
+    bool is_reversed = rolls_itself_back(rollout) || count_undo_steps(rollout) > 0;
     bool bar = has_bar(), samples = monotonic_ms() >= progress->sampled_ms + POLL_MS;
     if (bar) fputs("\r\033[K", stdout);
-    if (progress->sampled_ms == 0 && json_string(deployment, "supersedes") != NULL)
-        printf("%s supersedes %s, which had not finished\n", id,
-               json_string(deployment, "supersedes"));
+    if (progress->sampled_ms == 0) show_releases(rollout, is_reversed);
+    if (progress->sampled_ms == 0 && rollout->supersedes != NULL)
+        printf("%s supersedes %s, which had not finished\n", id, rollout->supersedes);
     if (samples) progress->sampled_ms = monotonic_ms();
-    if (goes_on) show_head(progress, id, deployment);
-    JSON_EACH (child, json_member(deployment, "children")) {
+    if (goes_on) show_head(progress, id, rollout);
+    EACH_REPEATED (const Brood__RolloutStep, child, rollout, children) {
         if (is_past(child, is_reversed)) continue;
         const char *name = step_subject(child);
-        if (json_is(child, "state", "waiting") || json_is(child, "state", "skipped")) continue;
-        bool has_reason = is_under_way(child) && *json_string_or_empty(child, "reason") != '\0';
-        g_autofree char *state = describe(name, step_word(child), NULL);
-        g_autofree char *reason = describe(name, "", child);
+        if (child->state == BROOD__ROLLOUT_STEP__STATE__WAITING ||
+            child->state == BROOD__ROLLOUT_STEP__STATE__SKIPPED)
+            continue;
+        bool has_reason = is_under_way(child) && *child->reason != '\0';
+        g_autofree char *state = describe(name, step_word(child), "");
+        g_autofree char *reason = describe(name, "", child->reason);
         if (bar && is_under_way(child)) {
             if (current == NULL) current = g_strdup(has_reason ? reason : state);
             continue;
         }
-        if (lists && store_if_changed(progress->states, name, state)) print_line(deployment, state);
-        bool lasts = samples && !store_if_changed(progress->sampled, name, reason);
-        if (has_reason && lasts && store_if_changed(progress->reasons, name, reason) &&
-            (lists || progress->explained++ < NAMED_MAX))
-            print_line(deployment, reason);
+        if (lists) {
+            if (store_if_changed(progress->states, name, state)) print_line(rollout, state);
+        }
+        if (!samples) continue;
+        bool lasts = !store_if_changed(progress->sampled, name, reason);
+        if (!has_reason || !lasts) continue;
+        if (!store_if_changed(progress->reasons, name, reason)) continue;
+        if (!lists && progress->explained >= NAMED_MAX) continue;
+        print_line(rollout, reason);
+        progress->explained++;
     }
-    if (bar) draw_bar(id, deployment, current);
+    if (bar) draw_bar(id, rollout, current);
     fflush(stdout);
 }
 
@@ -248,38 +272,40 @@ static void show_output(struct api *api, const char *name)
 }
 
 /* Prints what each child that is under way waits for, and what it has written. */
-static void show_unfinished(struct api *api, const cJSON *deployment)
+static void show_unfinished(struct api *api, const Brood__Rollout *rollout)
 {
     unsigned shown = 0;
-    JSON_EACH (child, json_member(deployment, "children")) {
-        if (is_past(child, rolls_itself_back(deployment))) continue;
-        if (!is_under_way(child) || shown++ >= NAMED_MAX) continue;
-        g_autofree char *line = describe(step_subject(child), "", child);
+    EACH_REPEATED (const Brood__RolloutStep, child, rollout, children) {
+        if (is_past(child, rolls_itself_back(rollout))) continue;
+        if (!is_under_way(child) || shown >= NAMED_MAX) continue;
+        shown++;
+        g_autofree char *line = describe(step_subject(child), "", child->reason);
         fprintf(stderr, "%s\n", line);
         show_output(api, step_subject(child));
     }
 }
 
-static int conclude(struct api *api, const char *id, const cJSON *deployment,
+static int conclude(struct api *api, const char *id, const Brood__Rollout *rollout,
                     const Brood__Verdict *verdict)
 {
     if (outcome_is_reached(verdict->outcome)) {
-        g_autofree char *head = describe(id, rollout_state(deployment), deployment);
+        g_autofree char *head = describe(id, rollout_state(rollout), rollout->reason);
         if (output_is_for_people()) puts(head);
         for (size_t i = 0; i < verdict->n_notes && output_is_for_people(); i++)
             puts(verdict->notes[i]);
         return wait_report(verdict);
     }
-    g_autofree char *failures = rollout_failures(deployment);
-    g_autofree char *next = advice_for_paused_deployment(json_string_or_empty(deployment, "id"),
-                                                         json_true(deployment, "awaits_promotion"));
-    bool goes_on = json_is(deployment, "outcome", "pending");
+    g_autofree char *failures = rollout_failures(rollout);
+    g_autofree char *next = advice_for_paused_rollout(rollout->id, rollout->awaits_promotion);
+    bool goes_on = rollout->outcome == OUTCOME(PENDING);
     fflush(stdout);
     fputs(failures, stderr);
-    if (goes_on) show_unfinished(api, deployment);
+    if (goes_on) show_unfinished(api, rollout);
     int exit_code = wait_report(verdict);
     if (verdict->failed_child != NULL) show_output(api, verdict->failed_child);
-    if (json_is(deployment, "state", "paused")) fprintf(stderr, "Next: %s\n", next);
+    if (rollout->state == BROOD__ROLLOUT__STATE__PAUSED) fprintf(stderr, "Next: %s\n", next);
+    else if (goes_on && rollout->kind == BROOD__ROLLOUT__KIND__SECRETS)
+        fprintf(stderr, "Next: brood rollout watch %s\n", id);
     else if (goes_on)
         fprintf(stderr, "Next: brood rollout watch %s, or brood rollback %s\n", id, id);
     return exit_code;
@@ -303,11 +329,11 @@ static int fail_to_read(const char *id, const struct api_response *response)
         id, response->error, id, id);
 }
 
-/* Reads the deployment into `response` until it is no longer pending. If the time is up first, it
+/* Reads the rollout into `response` until it is no longer pending. If the time is up first, it
  * sets the wait's deadline to that time. */
 static void watch(struct api *api, struct wait *wait, struct api_response *response)
 {
-    g_autofree char *path = api_path("/v1/deployments/", wait->deployment, "");
+    g_autofree char *path = api_path("/v1/rollouts/", wait->rollout, "");
     g_autoptr(GHashTable) states = texts_new(), reasons = texts_new(), sampled = texts_new();
     struct progress progress = {.states = states, .reasons = reasons, .sampled = sampled};
     for (int64_t end_ms = wait->deadline_ms;;) {
@@ -319,14 +345,16 @@ static void watch(struct api *api, struct wait *wait, struct api_response *respo
             g_strdup_printf("%s?index=%" G_GUINT64_FORMAT "&wait_ms=%" G_GUINT64_FORMAT, path,
                             response->index, request.wait_ms);
         request.path = query;
-        if (!api_send(api, &request, response)) return;
-        bool goes_on = json_is(response->json, "outcome", "pending");
-        if (output_is_for_people())
-            show_progress(&progress, wait->deployment, response->json, goes_on);
+        api_send(api, &request, response);
+        message_autofree Brood__Rollout *rollout =
+            api_decode(response, &brood__rollout__descriptor);
+        if (rollout == NULL) return;
+        bool goes_on = rollout->outcome == OUTCOME(PENDING);
+        if (output_is_for_people()) show_progress(&progress, wait->rollout, rollout, goes_on);
         if (!goes_on) return;
         /* The default timeout limits only a pause. */
         if (wait->deadline_ms == INT64_MAX &&
-            (end_ms == INT64_MAX || json_is(response->json, "state", "running")))
+            (end_ms == INT64_MAX || rollout->state == BROOD__ROLLOUT__STATE__RUNNING))
             end_ms = wait_deadline((int64_t)goal_timeout_ms(GOAL_DEPLOYED));
         if (monotonic_ms() < end_ms) continue;
         wait->deadline_ms = end_ms;
@@ -340,14 +368,15 @@ int rollout_await(struct api *api, struct wait wait, cJSON *report)
     g_auto(api_response) response = {0};
     watch(api, &wait, &response);
     if (has_bar()) fputs("\r\033[K", stdout);
-    if (response.exit_code != EXIT_DONE) return fail_to_read(wait.deployment, &response);
-    const cJSON *deployment = json_put(report, "result", g_steal_pointer(&response.json));
+    message_autofree Brood__Rollout *rollout = api_decode(&response, &brood__rollout__descriptor);
+    if (rollout == NULL) return fail_to_read(wait.rollout, &response);
+    json_put(report, "result", g_steal_pointer(&response.json));
     const char *service = g_steal_pointer(&wait.name);
     message_autofree Brood__Verdict *verdict = wait_verdict(api, &wait, &response);
-    if (verdict == NULL) return fail_to_read(wait.deployment, &response);
+    if (verdict == NULL) return fail_to_read(wait.rollout, &response);
     g_autoptr(cJSON) json = json_encode(&verdict->base);
     for (size_t i = 0; i < G_N_ELEMENTS(members); i++)
         json_put(report, members[i], cJSON_DetachItemFromObject(json, members[i]));
     if (service != NULL && outcome_is_reached(verdict->outcome)) return wait_report(verdict);
-    return conclude(api, wait.deployment, deployment, verdict);
+    return conclude(api, wait.rollout, rollout, verdict);
 }

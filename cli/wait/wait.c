@@ -28,7 +28,8 @@ static void add_number(GString *path, const char *name, uint64_t value)
 static char *subject_path(const struct wait *wait)
 {
     if (wait->goal == GOAL_REBALANCED) return g_strdup("/v1/rebalance");
-    if (wait->name == NULL) return api_path("/v1/deployments/", wait->deployment, "");
+    if (wait->name == NULL) return api_path("/v1/rollouts/", wait->rollout, "");
+    if (wait->goal == GOAL_MACHINE_REMOVED) return api_path("/v1/machines/", wait->name, "");
     if (goal_is_of_server(wait->goal)) return api_path("/v1/cluster/servers/", wait->name, "");
     return api_path(wait->goal == GOAL_DRAINED ? "/v1/nodes/" : "/v1/names/", wait->name, "");
 }
@@ -53,8 +54,11 @@ static Brood__Verdict *query(struct api *api, const struct wait *wait, uint64_t 
     return api_decode(response, &brood__verdict__descriptor);
 }
 
-static void print_new_notes(const Brood__Verdict *verdict, GHashTable *printed)
+/* Prints each note once in the life of the process, which may wait for several machines. */
+static void print_new_notes(const Brood__Verdict *verdict)
 {
+    static GHashTable *printed;
+    if (printed == NULL) printed = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     for (size_t i = 0; i < verdict->n_notes; i++) {
         g_autofree char *note = text_for_terminal(verdict->notes[i]);
         if (g_hash_table_add(printed, g_strdup(note))) fprintf(stderr, "%s\n", note);
@@ -89,21 +93,23 @@ static void show_status(struct status_line *line, const Brood__Verdict *verdict)
 Brood__Verdict *wait_verdict(struct api *api, const struct wait *wait,
                              struct api_response *response)
 {
-    g_autoptr(GHashTable) printed = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    bool is_strict = wait->deadline_ms != INT64_MAX, shows_notes = wait->goal == GOAL_DRAINED;
+    bool is_strict = wait->deadline_ms != INT64_MAX;
+    bool shows_notes = wait->goal == GOAL_DRAINED || wait->goal == GOAL_MACHINE_REMOVED;
     int64_t default_ms = (int64_t)goal_timeout_ms(wait->goal);
     int64_t end_ms = is_strict ? wait->deadline_ms : monotonic_ms() + default_ms;
     uint64_t epoch = 0;
     struct status_line status = {.begun_ms = monotonic_ms(), .next_ms = FIRST_PAUSE_MS};
     bool shows_status = output_is_for_people() && wait->on_attempt == NULL;
-    int64_t first_ms = shows_notes ? 0 : shows_status && terminal_has_colours() ? 1000 : QUERY_MS;
+    int64_t first_ms = QUERY_MS;
+    if (shows_notes) first_ms = 0;
+    else if (shows_status && terminal_has_colours()) first_ms = 1000;
     for (int64_t longest_ms = first_ms;; longest_ms = QUERY_MS) {
         int64_t left_ms = end_ms - monotonic_ms();
         message_autofree Brood__Verdict *verdict =
             query(api, wait, (uint64_t)CLAMP(left_ms, 0, longest_ms), end_ms, epoch, response);
         erase_status(&status);
         if (verdict == NULL) return NULL;
-        if (shows_notes) print_new_notes(verdict, printed);
+        if (shows_notes) print_new_notes(verdict);
         bool has_new_attempt = wait->on_attempt != NULL && verdict->epoch > epoch;
         epoch = MAX(epoch, verdict->epoch);
         if (has_new_attempt) wait->on_attempt(api, wait, epoch);
@@ -136,7 +142,8 @@ int wait_await(struct api *api, const struct wait *wait)
 {
     g_auto(api_response) response = {0};
     message_autofree Brood__Verdict *verdict = wait_verdict(api, wait, &response);
-    return verdict != NULL ? wait_report(verdict) : api_fail(&response);
+    if (verdict == NULL) return api_fail(&response);
+    return wait_report(verdict);
 }
 
 void wait_refresh(struct api *api, const char *path, struct api_response *response)

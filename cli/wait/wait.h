@@ -22,7 +22,7 @@ extern struct wait_options wait_options;
 struct wait {
     enum goal goal;
     const char *name;              /* of a child, service, node or server … */
-    const char *deployment;        /* … or else this id; neither for a rebalance */
+    const char *rollout;           /* … or else this id; neither for a rebalance */
     uint64_t since, revision, run; /* the query parameters of these names; 0: omitted */
     int64_t deadline_ms;           /* from wait_deadline */
     /* Optional: called for each attempt of the run, once it has a node. */

@@ -28,7 +28,7 @@
 /* Modified only by the thread that has claimed the blob's checksum. */
 struct file {
     uint64_t size;
-    /* `asked_index` is the latest revision at which a push relied on the file or the state
+    /* `asked_index` is the latest index at which a push relied on the file or the state
      * contained the blob (0: unknown). `requested_ms` is when it was last requested. */
     uint64_t asked_index, requested_ms;
     uint64_t scrub_ms;   /* when to check it next */
@@ -47,8 +47,8 @@ struct blob_store {
     GHashTable *files;  /* sum → struct file */
     GHashTable *claims; /* sums whose file a thread is working on */
     uint64_t stored_bytes, reserved_bytes;
-    GQueue transfers[BLOB_TRANSFERS];    /* the caller of each, borrowed */
-    uint64_t window_ms, window_revision; /* at which the current window began */
+    GQueue transfers[BLOB_TRANSFERS]; /* the caller of each, borrowed */
+    uint64_t window_ms, window_index; /* at which the current window began */
     bool log_is_busy;
 };
 
@@ -134,10 +134,10 @@ bool blob_store_begin_transfer(struct blob_store *store, enum blob_transfer kind
     bool admitted = !full && (kind == BLOB_COPY || own < CALLER_TRANSFERS);
     if (admitted) g_queue_push_tail(transfers, (char *)caller);
     g_mutex_unlock(&store->mutex);
-    return admitted || fault_set(fault, FAULT_THROTTLED, "",
-                                 "too many blob transfers: %d%s are already in progress",
-                                 full ? LIMIT_BLOB_TRANSFERS : CALLER_TRANSFERS,
-                                 full ? "" : " from this client");
+    if (admitted) return true;
+    return fault_set(
+        fault, FAULT_THROTTLED, "", "too many blob transfers: %d%s are already in progress",
+        full ? LIMIT_BLOB_TRANSFERS : CALLER_TRANSFERS, full ? "" : " from this client");
 }
 
 void blob_store_end_transfer(struct blob_store *store, enum blob_transfer kind, const char *caller)
@@ -154,15 +154,15 @@ bool blob_store_has_transfers(struct blob_store *store, enum blob_transfer kind)
 
 bool blob_store_should_throttle(struct blob_store *store)
 {
-    uint64_t revision = state_revision(shared_state_read(store->plane->state));
+    uint64_t index = state_index(shared_state_read(store->plane->state));
     shared_state_done(store->plane->state);
     LOCK_SCOPE(&store->mutex);
     uint64_t elapsed_ms = clock_boot_ms() - store->window_ms;
     uint64_t windows = MAX(elapsed_ms / BUSY_WINDOW_MS, 1);
-    bool many = revision >= store->window_revision + windows * BUSY_COMMANDS;
+    bool many = index >= store->window_index + windows * BUSY_COMMANDS;
     if (many || elapsed_ms >= BUSY_WINDOW_MS) {
         store->window_ms += elapsed_ms;
-        store->window_revision = revision;
+        store->window_index = index;
         store->log_is_busy = many;
     }
     return store->log_is_busy;
@@ -183,15 +183,15 @@ bool blob_store_reserve(struct blob_store *store, const char *sum, uint64_t size
                 reserved + status.disk.reserve_bytes <= status.disk.free_bytes;
     if (within_limit && fits) store->reserved_bytes = reserved;
     g_mutex_unlock(&store->mutex);
-    return (within_limit && fits) ||
-           fault_set(fault, FAULT_LIMIT, "",
+    if (within_limit && fits) return true;
+    return fault_set(fault, FAULT_LIMIT, "",
                      "server %" G_GUINT64_FORMAT " has no space for %" G_GUINT64_FORMAT
                      " more bytes %s; 'brood artifact ls' shows which blobs can be deleted",
                      store->options.server_id, size,
                      within_limit ? "on its disk" : "under its --blob-store-size limit");
 }
 
-void blob_store_release(struct blob_store *store, uint64_t size)
+void blob_store_unreserve(struct blob_store *store, uint64_t size)
 {
     LOCK_SCOPE(&store->mutex);
     store->reserved_bytes -= size;
@@ -211,10 +211,12 @@ static struct file *commit_claimed(struct blob_store *store, const char *temp_pa
 {
     g_autofree char *path = blob_store_path(store, sum);
     g_autofree char *data_dir = g_path_get_dirname(store->folder);
-    bool committed = (rename(temp_path, path) == 0 || fail_errno(error, "create", path)) &&
-                     new_file_sync_folder(store->folder, error) &&
-                     new_file_sync_folder(data_dir, error);
-    if (!committed) return NULL;
+    if (rename(temp_path, path) != 0) {
+        fail_errno(error, "create", path);
+        return NULL;
+    }
+    if (!new_file_sync_folder(store->folder, error)) return NULL;
+    if (!new_file_sync_folder(data_dir, error)) return NULL;
     struct file *file = record_file(store, sum, size);
     file->scrub_ms = clock_boot_ms() + SCRUB_MS;
     return file;
@@ -225,9 +227,9 @@ bool blob_store_commit(struct blob_store *store, const char *temp_path, const ch
 {
     claim(store, sum);
     struct file *file = commit_claimed(store, temp_path, sum, size, error);
-    uint64_t revision = state_revision(shared_state_read(store->plane->state));
+    uint64_t index = state_index(shared_state_read(store->plane->state));
     shared_state_done(store->plane->state);
-    if (file != NULL) file->asked_index = MAX(file->asked_index, revision);
+    if (file != NULL) file->asked_index = MAX(file->asked_index, index);
     unclaim(store, sum);
     return file != NULL;
 }
@@ -266,30 +268,31 @@ static struct file *copy_claimed(struct blob_store *store, const struct blob_cop
                                 .cancelled = &store->closed};
     struct file *file = NULL;
     struct stat status;
-    if (download_run(&download, &error) &&
-        (stat(temp_path, &status) == 0 || fail_errno(&error, "read", temp_path)))
-        file = commit_claimed(store, temp_path, copy->sum, (uint64_t)status.st_size, &error);
+    if (download_run(&download, &error)) {
+        if (stat(temp_path, &status) != 0) fail_errno(&error, "read", temp_path);
+        else file = commit_claimed(store, temp_path, copy->sum, (uint64_t)status.st_size, &error);
+    }
     if (file == NULL) {
         unlink(temp_path);
         fault_set(fault, error_is(error, ERROR_INVALID) ? FAULT_NOT_FOUND : FAULT_UNAVAILABLE, "",
                   "server %" G_GUINT64_FORMAT " cannot copy blob %.12s from another server: %s",
                   store->options.server_id, copy->sum, error->message);
     }
-    blob_store_release(store, copy->size);
+    blob_store_unreserve(store, copy->size);
     return file;
 }
 
 bool blob_store_fetch(struct blob_store *store, const struct blob_copy *copy, struct fault *fault)
 {
     claim(store, copy->sum);
-    struct file *file =
-        !blob_store_is_damaged(store, copy->sum) && is_on_disk(store, copy->sum, copy->size)
-            ? record_file(store, copy->sum, copy->size)
-            : copy_claimed(store, copy, fault);
+    struct file *file;
+    if (!blob_store_is_damaged(store, copy->sum) && is_on_disk(store, copy->sum, copy->size))
+        file = record_file(store, copy->sum, copy->size);
+    else file = copy_claimed(store, copy, fault);
     if (file != NULL) file->asked_index = MAX(file->asked_index, copy->asked_index);
-    bool good = file != NULL &&
-                (file->size == copy->size ||
-                 fault_set(fault, FAULT_INVALID, "", "the size does not match the stored blob"));
+    bool good = file != NULL && file->size == copy->size;
+    if (file != NULL && !good)
+        fault_set(fault, FAULT_INVALID, "", "the size does not match the stored blob");
     unclaim(store, copy->sum);
     return good;
 }
@@ -329,7 +332,7 @@ static bool should_delete(struct blob_store *store, const char *sum, struct file
 {
     const struct state *state = shared_state_read(store->plane->state);
     bool known = state_blob(state, sum) != NULL;
-    if (known) file->asked_index = MAX(file->asked_index, state_revision(state));
+    if (known) file->asked_index = MAX(file->asked_index, state_index(state));
     uint64_t removed_index = state_blob_removed_index(state);
     shared_state_done(store->plane->state);
     uint64_t now_ms = clock_boot_ms();
@@ -386,7 +389,9 @@ struct blob_store *blob_store_open(const struct blob_store_options *options,
     g_mutex_init(&store->mutex);
     g_cond_init(&store->unclaimed);
     g_autoptr(GDir) listing = g_dir_open(store->folder, 0, NULL);
-    for (const char *name; listing != NULL && (name = g_dir_read_name(listing)) != NULL;) {
+    if (listing == NULL) return store;
+    const char *name;
+    while ((name = g_dir_read_name(listing)) != NULL) {
         g_autofree char *path = g_build_filename(store->folder, name, NULL);
         struct stat status;
         if (g_str_has_suffix(name, ".part")) unlink(path);

@@ -43,11 +43,11 @@ bool blob_store_has_transfers(struct blob_store *store, enum blob_transfer kind)
 /* Decides from the number of commands applied between calls. Takes the state's read lock. */
 bool blob_store_should_throttle(struct blob_store *store);
 
-/* Reserves space for a blob that is about to arrive, until blob_store_release. False with
+/* Reserves space for a blob that is about to arrive, until blob_store_unreserve. False with
  * FAULT_LIMIT if a new blob would exceed the limit, or any would use the log's reserve. */
 bool blob_store_reserve(struct blob_store *store, const char *sum, uint64_t size,
                         struct fault *fault);
-void blob_store_release(struct blob_store *store, uint64_t size);
+void blob_store_unreserve(struct blob_store *store, uint64_t size);
 
 /* Return the path of a blob's file, and a new temporary path (this one blocks). Free with
  * g_free. */
@@ -62,7 +62,7 @@ struct blob_copy {
     const char *sum;
     uint64_t size;
     uint64_t from;        /* the server to try first; 0: any */
-    uint64_t asked_index; /* the revision at which it was found to be needed: see PutBlob */
+    uint64_t asked_index; /* the index at which it was found to be needed: see PutBlob */
 };
 /* Copies the blob from another server, unless it is here. FAULT_NOT_FOUND: none of them has it.
  * Blocks. */

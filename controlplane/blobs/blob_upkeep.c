@@ -80,7 +80,7 @@ static void run_round(struct blob_upkeep *upkeep, const struct server_status *st
     g_autoptr(GHashTable) before = upkeep->unused;
     upkeep->unused = unused_new();
     blob_store_should_throttle(
-        upkeep->store); /* so that the next transfer is judged by recent commands */
+        upkeep->store); /* so that the next transfer is evaluated by recent commands */
     blob_store_sweep(upkeep->store);
     for (Brood__Blob *blob = NULL; next_blob(upkeep, &blob);)
         /* Not during a push, which would have to begin again: see check_put_blob. */

@@ -73,7 +73,7 @@ void loop_watch_begin(struct loop_watch *watch, enum loop_work work)
     watch->work_began = now;
 }
 
-static void note_turn(struct loop_watch *watch, uint64_t now, uint64_t busy, uint64_t processor)
+static void record_turn(struct loop_watch *watch, uint64_t now, uint64_t busy, uint64_t processor)
 {
     struct longest *longest = watch->longest;
     if (now - watch->window_began >= WINDOW_NS) {
@@ -119,7 +119,7 @@ static void on_prepare(uv_prepare_t *prepare)
         uint64_t passed = now - watch->turn_began, waited = idle - watch->idle;
         uint64_t busy = passed > waited ? passed - waited : 0;
         uint64_t ran = time_on_processor(watch, busy);
-        note_turn(watch, now, busy, ran);
+        record_turn(watch, now, busy, ran);
         if (busy > watch->limit_ns) log_turn(watch, busy, ran);
     } else {
         watch->processor = processor_ns();

@@ -15,7 +15,7 @@ enum loop_work {
     LOOP_OTHER,      /* libraft's log and network, timers, and all other work */
     LOOP_WAITING,    /* for readers of the state */
     LOOP_APPLYING,   /* entries */
-    LOOP_RESPONDING, /* to requests that wait for an entry or a revision */
+    LOOP_RESPONDING, /* to requests that wait for an entry or an index */
     LOOP_SNAPSHOT,   /* taking a snapshot; another thread writes it */
     LOOP_DECIDING,   /* the leader's rounds */
     LOOP_PROPOSING,

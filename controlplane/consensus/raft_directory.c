@@ -2,7 +2,6 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
-#include "raft_fsm/store/format.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,8 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define DIRECTORY_FORMAT 1 /* the layout of the files; their content has its own format */
 #define MARK_GROUP "server"
-#define TRIAL_BYTES (64 * 1024)
+#define PROBE_BYTES (64 * 1024)
 
 bool raft_directory_check_owner(const char *data_dir, GError **error)
 {
@@ -55,8 +55,8 @@ static char *install_path(const char *data_dir)
     return g_build_filename(data_dir, "raft", "installing", NULL);
 }
 
-bool raft_directory_note_install(const char *data_dir, uint64_t term, uint64_t index,
-                                 GError **error)
+bool raft_directory_record_install(const char *data_dir, uint64_t term, uint64_t index,
+                                   GError **error)
 {
     g_autofree char *path = install_path(data_dir);
     g_autofree char *text =
@@ -70,8 +70,9 @@ static bool has_snapshot_of(const char *files, uint64_t term, uint64_t index)
     g_autoptr(GDir) directory = g_dir_open(files, 0, NULL);
     g_autofree char *prefix =
         g_strdup_printf("snapshot-%" G_GUINT64_FORMAT "-%" G_GUINT64_FORMAT "-", term, index);
+    if (directory == NULL) return false;
     const char *name;
-    while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
+    while ((name = g_dir_read_name(directory)) != NULL) {
         struct stat metadata, data;
         if (!g_str_has_prefix(name, prefix) || g_str_has_suffix(name, ".meta")) continue;
         g_autofree char *data_path = g_build_filename(files, name, NULL);
@@ -146,7 +147,8 @@ static char *first_file(const char *data_dir)
 {
     g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
     g_autoptr(GDir) directory = g_dir_open(files, 0, NULL);
-    return directory != NULL ? g_strdup(g_dir_read_name(directory)) : NULL;
+    if (directory == NULL) return NULL;
+    return g_strdup(g_dir_read_name(directory));
 }
 
 /* Distinguishes a directory from its copies, because the lock file is never replaced. */
@@ -162,6 +164,8 @@ static bool mark_from_keys(GKeyFile *keys, struct raft_directory_mark *mark)
     g_autofree char *phase = g_key_file_get_string(keys, MARK_GROUP, "phase", NULL);
     g_autofree char *address = g_key_file_get_string(keys, MARK_GROUP, "address", NULL);
     mark->id = g_key_file_get_uint64(keys, MARK_GROUP, "id", NULL);
+    mark->era_id = g_key_file_get_uint64(keys, MARK_GROUP, "era", NULL);
+    mark->superseded_by = g_key_file_get_uint64(keys, MARK_GROUP, "superseded_by", NULL);
     mark->has_term = g_key_file_get_boolean(keys, MARK_GROUP, "has_term", NULL);
     mark->recovering = g_key_file_get_boolean(keys, MARK_GROUP, "recovering", NULL);
     if (phase == NULL || address == NULL || mark->id == 0) return false;
@@ -187,11 +191,10 @@ bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *
         if (!mark_from_keys(keys, &found))
             return error_set(error, ERROR_INVALID,
                              "'%s' is damaged: the server id, address or phase is missing", path);
-        if (g_key_file_get_integer(keys, MARK_GROUP, "format", NULL) < STATE_FORMAT_OLDEST)
+        if (g_key_file_get_integer(keys, MARK_GROUP, "format", NULL) != DIRECTORY_FORMAT)
             return error_set(error, ERROR_INVALID,
-                             "'%s' was written by an older build of brood in a format that this "
-                             "build cannot read; run 'brood export' with the older build, and "
-                             "apply the result to a new cluster",
+                             "'%s' has a format that this version of brood cannot read: use the "
+                             "version that wrote it",
                              data_dir);
         found.copied =
             g_key_file_get_uint64(keys, MARK_GROUP, "inode", NULL) != lock_inode(data_dir);
@@ -214,12 +217,13 @@ bool raft_directory_write_mark(const char *data_dir, const struct raft_directory
                                GError **error)
 {
     g_autofree char *path = mark_path(data_dir);
-    g_autofree char *text =
-        g_strdup_printf("[" MARK_GROUP "]\nformat=%d\nphase=%s\nid=%" G_GUINT64_FORMAT
-                        "\naddress=%s\ninode=%" G_GUINT64_FORMAT "\nhas_term=%s\n%s",
-                        STATE_FORMAT_OLDEST, phase_names[mark->phase], mark->id, mark->address,
-                        lock_inode(data_dir), mark->has_term ? "true" : "false",
-                        mark->recovering ? "recovering=true\n" : "");
+    g_autofree char *text = g_strdup_printf(
+        "[" MARK_GROUP "]\nformat=%d\nphase=%s\nid=%" G_GUINT64_FORMAT
+        "\naddress=%s\ninode=%" G_GUINT64_FORMAT "\nera=%" G_GUINT64_FORMAT
+        "\nsuperseded_by=%" G_GUINT64_FORMAT "\nhas_term=%s\n%s",
+        DIRECTORY_FORMAT, phase_names[mark->phase], mark->id, mark->address, lock_inode(data_dir),
+        mark->era_id, mark->superseded_by, mark->has_term ? "true" : "false",
+        mark->recovering ? "recovering=true\n" : "");
     return new_file_replace(path, text, strlen(text), error);
 }
 
@@ -245,9 +249,10 @@ static bool move_into(const char *data_dir, const char *name, const char *into, 
 bool raft_directory_move_aside(const char *data_dir, const char *into, GError **error)
 {
     if (mkdir(into, 0700) != 0 && errno != EEXIST) return fail_errno(error, "create", into);
-    return move_into(data_dir, "raft", into, error) &&
-           move_into(data_dir, "raft.mark", into, error) && new_file_sync_folder(into, error) &&
-           new_file_sync_folder(data_dir, error);
+    if (!move_into(data_dir, "raft", into, error)) return false;
+    if (!move_into(data_dir, "raft.mark", into, error)) return false;
+    if (!new_file_sync_folder(into, error)) return false;
+    return new_file_sync_folder(data_dir, error);
 }
 
 /* Gets the status of the newest snapshot file. Returns false if there is none. */
@@ -256,8 +261,9 @@ static bool find_snapshot(const char *data_dir, struct stat *newest)
     g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
     g_autoptr(GDir) directory = g_dir_open(files, 0, NULL);
     bool found = false;
+    if (directory == NULL) return false;
     const char *name;
-    while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
+    while ((name = g_dir_read_name(directory)) != NULL) {
         struct stat status;
         g_autofree char *path = g_build_filename(files, name, NULL);
         bool snapshot = g_str_has_prefix(name, "snapshot-") && !g_str_has_suffix(name, ".meta");
@@ -297,12 +303,13 @@ bool raft_directory_empty_files(const char *data_dir, GError **error)
 
 bool raft_directory_try_disk(const char *data_dir, uint64_t room)
 {
-    g_autofree char *path = g_build_filename(data_dir, "disk.trial", NULL);
-    g_autofree char *bytes = g_malloc0(TRIAL_BYTES);
+    g_autofree char *path = g_build_filename(data_dir, "disk.probe", NULL);
+    g_autofree char *bytes = g_malloc0(PROBE_BYTES);
     int file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (file < 0) return false;
-    bool done = posix_fallocate(file, 0, (off_t)room) == 0 &&
-                new_file_write_all(file, bytes, TRIAL_BYTES) && fsync(file) == 0;
+    bool done = posix_fallocate(file, 0, (off_t)room) == 0;
+    if (done) done = new_file_write_all(file, bytes, PROBE_BYTES);
+    if (done) done = fsync(file) == 0;
     close(file);
     unlink(path);
     return done;

@@ -5,7 +5,7 @@
  * DIR/raft.mark identifies the server that owns the log. It is written before libraft's files, so
  * that those are created only once. When a snapshot is restored, it is written after them.
  *
- * DIR/raft/ holds libraft's files, and `installing` (see raft_directory_note_install). */
+ * DIR/raft/ holds libraft's files, and `installing` (see raft_directory_record_install). */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_DIRECTORY_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_DIRECTORY_H
 
@@ -29,6 +29,8 @@ struct raft_directory_mark {
     enum raft_directory_phase phase;
     uint64_t id;
     char address[256];
+    uint64_t era_id;        /* of the log (raft_fsm/store/era.h); only a recovery changes it */
+    uint64_t superseded_by; /* the id of a later era, so the server must not run; 0: none known */
     bool has_term;   /* the term and vote were stored before the first run; their file must exist */
     bool recovering; /* a recovery is unfinished, and the server must not run */
     bool copied;     /* set by reading: the mark was written in another directory */
@@ -46,8 +48,8 @@ bool raft_directory_write_mark(const char *data_dir, const struct raft_directory
  * snapshot first and then removes the log, and cannot start after a crash in between. With this
  * note, the next raft_directory_lock removes the old segments. The note may stay until then: newer
  * segments begin after `index`. */
-bool raft_directory_note_install(const char *data_dir, uint64_t term, uint64_t index,
-                                 GError **error);
+bool raft_directory_record_install(const char *data_dir, uint64_t term, uint64_t index,
+                                   GError **error);
 
 /* Returns the path DIR/raft, for g_free. Creates the directory if it is missing. */
 char *raft_directory_files(const char *data_dir, GError **error);

@@ -40,7 +40,7 @@ void raft_files_clear(struct raft_files *found)
     g_clear_pointer(&found->damage, g_free);
 }
 
-static void note_damage(struct reading *reading, const char *name, const char *what)
+static void record_damage(struct reading *reading, const char *name, const char *what)
 {
     if (reading->found->damage != NULL) return;
     reading->found->damage = g_strdup_printf("%s: %s", name, what);
@@ -48,7 +48,7 @@ static void note_damage(struct reading *reading, const char *name, const char *w
 
 /* ---- which files there are */
 
-static void note_segment(struct reading *reading, const char *name)
+static void record_segment(struct reading *reading, const char *name)
 {
     struct segment segment = {0};
     unsigned long long first, last, counter;
@@ -67,7 +67,7 @@ static void note_segment(struct reading *reading, const char *name)
 }
 
 /* A snapshot with missing or empty data was never finished, and libraft deletes it. */
-static void note_snapshot(struct reading *reading, const char *name)
+static void record_snapshot(struct reading *reading, const char *name)
 {
     struct snapshot snapshot = {0};
     int used = 0;
@@ -101,14 +101,14 @@ static int compare_snapshots(const void *a, const void *b)
     return left->stamp < right->stamp ? -1 : left->stamp > right->stamp;
 }
 
-static bool list(struct reading *reading)
+static bool list_files(struct reading *reading)
 {
     g_autoptr(GDir) directory = g_dir_open(reading->files, 0, &reading->error);
     const char *name;
     if (directory == NULL) return false;
     while ((name = g_dir_read_name(directory)) != NULL) {
-        note_segment(reading, name);
-        note_snapshot(reading, name);
+        record_segment(reading, name);
+        record_snapshot(reading, name);
     }
     g_array_sort(reading->segments, compare_segments);
     g_array_sort(reading->snapshots, compare_snapshots);
@@ -151,7 +151,7 @@ static void add_entry(void *data, const struct raft_segment_entry *entry)
     }
     if (entry->type != TYPE_CONFIGURATION || reading->index <= found->members_index) return;
     if (!raft_members_read(entry->data, entry->size, &check)) {
-        note_damage(reading, "the log", "the list of cluster members is invalid");
+        record_damage(reading, "the log", "the list of cluster members is invalid");
         return;
     }
     g_ptr_array_set_size(found->members, 0);
@@ -171,13 +171,13 @@ static bool read_snapshot(struct reading *reading)
     gsize size;
     const uint8_t *start = g_bytes_get_data(bytes, &size);
     const char *fault = raft_snapshot_meta_read(start, size, &found->members_index, &collect);
-    if (fault != NULL) note_damage(reading, newest->name, fault);
+    if (fault != NULL) record_damage(reading, newest->name, fault);
     g_autofree char *data_name = g_strndup(newest->name, strlen(newest->name) - strlen(".meta"));
     g_autoptr(GBytes) content = read_file(reading, data_name);
     if (content == NULL) return false;
     start = g_bytes_get_data(content, &size);
     fault = raft_snapshot_data_check(start, size);
-    if (fault != NULL) note_damage(reading, data_name, fault);
+    if (fault != NULL) record_damage(reading, data_name, fault);
     found->snapshot_bytes = size;
     found->snapshot_index = found->last_index = newest->index;
     found->snapshot_term = found->last_term = newest->term;
@@ -193,9 +193,9 @@ static bool read_segment(struct reading *reading, const struct segment *segment)
     static const uint8_t nothing[1];
     const char *fault =
         raft_segment_read(start != NULL ? start : nothing, size, segment->open, add_entry, reading);
-    if (fault != NULL) note_damage(reading, segment->name, fault);
+    if (fault != NULL) record_damage(reading, segment->name, fault);
     else if (!segment->open && reading->index != segment->last)
-        note_damage(reading, segment->name, "the number of entries does not match the file name");
+        record_damage(reading, segment->name, "the number of entries does not match the file name");
     return true;
 }
 
@@ -209,10 +209,10 @@ static bool read_metadata(struct reading *reading)
         gsize size;
         const uint8_t *start = g_bytes_get_data(bytes, &size);
         if (!raft_metadata_read(start, size, &each[i]))
-            note_damage(reading, names[i], "the file contains no valid term and vote");
+            record_damage(reading, names[i], "the file contains no valid term and vote");
     }
     const char *fault = raft_metadata_choose(&each[0], &each[1], &chosen);
-    if (fault != NULL) note_damage(reading, "metadata1, metadata2", fault);
+    if (fault != NULL) record_damage(reading, "metadata1, metadata2", fault);
     reading->found->has_term = chosen.version > 0;
     reading->found->term = chosen.term;
     reading->found->vote = chosen.vote;
@@ -251,14 +251,14 @@ static bool read_segments(struct reading *reading)
             reading->index = behind ? segment->first - 1 : snapshot;
         }
         if (!segment->open && segment->first != reading->index + 1)
-            note_damage(reading, segment->name, "earlier log entries are missing");
+            record_damage(reading, segment->name, "earlier log entries are missing");
         /* The indexes of the entries after a damaged segment are unknown. */
         if (reading->found->damage != NULL) return true;
         if (!read_segment(reading, segment)) return false;
     }
     if (start < reading->segments->len && reading->index < reading->found->snapshot_index &&
         reading->found->damage == NULL) {
-        note_damage(reading, "the log", "the last entry is older than the newest snapshot");
+        record_damage(reading, "the log", "the last entry is older than the newest snapshot");
     }
     return true;
 }
@@ -268,10 +268,10 @@ static void check_term(struct reading *reading)
     const struct raft_files *found = reading->found;
     bool log = found->last_index > 0;
     if (log && !found->has_term)
-        note_damage(reading, "metadata1, metadata2", "the term and the vote are missing");
+        record_damage(reading, "metadata1, metadata2", "the term and the vote are missing");
     else if (log && found->last_term > found->term)
-        note_damage(reading, "metadata1, metadata2",
-                    "the stored term is lower than the term of the last log entry");
+        record_damage(reading, "metadata1, metadata2",
+                      "the stored term is lower than the term of the last log entry");
 }
 
 bool raft_files_read(const char *files, struct raft_files *found, GError **error)
@@ -281,8 +281,10 @@ bool raft_files_read(const char *files, struct raft_files *found, GError **error
     found->members = g_ptr_array_new_with_free_func(free_member);
     reading.segments = g_array_new(FALSE, FALSE, sizeof(struct segment));
     reading.snapshots = g_array_new(FALSE, FALSE, sizeof(struct snapshot));
-    bool done = list(&reading) && read_metadata(&reading) && read_snapshot(&reading) &&
-                read_segments(&reading);
+    bool done = list_files(&reading);
+    if (done) done = read_metadata(&reading);
+    if (done) done = read_snapshot(&reading);
+    if (done) done = read_segments(&reading);
     if (done) check_term(&reading);
     g_array_unref(reading.segments);
     g_array_unref(reading.snapshots);

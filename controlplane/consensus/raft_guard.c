@@ -188,7 +188,7 @@ struct peer *raft_guard_find_peer(struct raft_guard *guard, raft_id id)
 }
 
 /* A new peer takes the slot of the one that was heard least recently. */
-struct peer *raft_guard_note_peer(struct raft_guard *guard, raft_id id)
+struct peer *raft_guard_record_peer(struct raft_guard *guard, raft_id id)
 {
     struct peer *peer = raft_guard_find_peer(guard, id);
     if (peer == NULL) {
@@ -201,7 +201,7 @@ struct peer *raft_guard_note_peer(struct raft_guard *guard, raft_id id)
     return peer;
 }
 
-static void guard_note_handled(struct raft_guard *guard, const struct raft_message *message)
+static void guard_record_handled(struct raft_guard *guard, const struct raft_message *message)
 {
     if (message->type == RAFT_IO_APPEND_ENTRIES) {
         guard->handled.term = message->append_entries.term;
@@ -354,7 +354,7 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         return;
     }
     if (type == RAFT_IO_APPEND_ENTRIES_RESULT && raft->state == RAFT_LEADER) {
-        raft_guard_note_peer(guard, id);
+        raft_guard_record_peer(guard, id);
         bool counts = message->append_entries_result.term == raft->current_term &&
                       message->append_entries_result.rejected == 0;
         if (counts) {
@@ -365,7 +365,7 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         }
     } else {
         guard_refuse_whole_log(guard, message);
-        guard_note_handled(guard, message);
+        guard_record_handled(guard, message);
         guard_forget_uncommitted(guard, message);
         guard->receive(io, message);
         guard->handled.active = false;

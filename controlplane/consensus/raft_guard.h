@@ -2,7 +2,7 @@
  * struct raft_io.
  *
  * The bugs are listed in guard_switch.h, and the workarounds in
- * docs/decisions/0002-libraft-guarded.md. Each has a test that fails without the guard
+ * docs/design/consensus.md. Each has a test that fails without the guard
  * (tests/integration/test_guard_removed.py).
  *
  * Loop thread only. */
@@ -74,8 +74,8 @@ const struct raft_entry *raft_guard_log_entry(const struct raft_log *log, raft_i
 bool raft_guard_is_frozen(const struct raft_guard *guard);
 /* Whether this server is the leader and has applied an entry of its own term. */
 bool raft_guard_is_ready(const struct raft_guard *guard);
-/* As raft_node_note_flush and raft_node_flush_ms. */
-void raft_guard_note_flush(struct raft_guard *guard, raft_time took_ms);
+/* As raft_node_record_flush and raft_node_flush_ms. */
+void raft_guard_record_flush(struct raft_guard *guard, raft_time took_ms);
 unsigned raft_guard_flush_ms(const struct raft_guard *guard);
 /* As raft_node_is_catching_up. */
 bool raft_guard_is_catching_up(const struct raft_guard *guard);

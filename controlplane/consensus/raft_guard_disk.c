@@ -15,7 +15,7 @@ static void guard_freeze_disk(struct raft_guard *guard, const char *what, int st
     raft_guard_freeze_for(guard, what, status);
 }
 
-void raft_guard_note_flush(struct raft_guard *guard, raft_time took_ms)
+void raft_guard_record_flush(struct raft_guard *guard, raft_time took_ms)
 {
     unsigned *samples = guard->flushes_ms;
     memmove(samples + 1, samples, (FLUSH_SAMPLES - 1) * sizeof *samples);
@@ -41,7 +41,7 @@ static int guard_stored(struct raft_guard *guard, int status, const char *failur
 {
     raft_time began_ms = guard->io->time(guard->io);
     if (guard->hooks.update_time) guard->hooks.update_time(guard->hooks.data);
-    raft_guard_note_flush(guard, guard->io->time(guard->io) - began_ms);
+    raft_guard_record_flush(guard, guard->io->time(guard->io) - began_ms);
     if (status != 0) guard_freeze_disk(guard, failure, status);
     return status;
 }
@@ -119,7 +119,7 @@ static void guard_append_done(struct raft_io_append *request, int status)
         return;
     }
     if (status != 0) guard_freeze_disk(guard, "cannot write the Raft log", status);
-    raft_guard_note_flush(guard, guard->io->time(guard->io) - append->began_ms);
+    raft_guard_record_flush(guard, guard->io->time(guard->io) - append->began_ms);
     guard_on_members(guard, append);
     if (guard->frozen) {
         guard_withhold(append);

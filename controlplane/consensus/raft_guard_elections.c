@@ -1,5 +1,5 @@
 /* raft_guard_elections.c — lets elections succeed on slow networks and disks
- * (docs/decisions/0054-slow-elections.md).
+ * (docs/design/consensus.md#elections).
  *
  * libraft has one timeout for every purpose. Noticing a silent leader can be quick at any distance,
  * because heartbeats arrive in a steady stream. But a vote takes a round trip and two flushes on

@@ -121,7 +121,7 @@ void raft_guard_disk_attach(struct raft_guard *guard);
 /* Returns NULL if the peer has never been heard from. */
 struct peer *raft_guard_find_peer(struct raft_guard *guard, raft_id id);
 /* Records that the peer has just been heard from. */
-struct peer *raft_guard_note_peer(struct raft_guard *guard, raft_id id);
+struct peer *raft_guard_record_peer(struct raft_guard *guard, raft_id id);
 /* Its progress, if this server leads and is probing it; else NULL. */
 struct raft_progress *raft_guard_probed(struct raft_guard *guard, raft_id id);
 /* Sends a message without entries, bypassing libraft. Delivery is not guaranteed. */

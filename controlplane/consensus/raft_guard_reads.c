@@ -1,5 +1,5 @@
 /* raft_guard_reads.c — linearizable reads without a log entry or a clock, which libraft lacks:
- * ReadIndex (Ongaro, "Consensus", 6.4; docs/decisions/0025-failover-and-reads.md).
+ * ReadIndex (Ongaro, "Consensus", 6.4; docs/design/consensus.md#reads).
  *
  * A read needs the leader's commit index, and proof that a majority was still in the leader's term
  * after the read began. libraft's messages have no field that matches a response to its request.
@@ -135,7 +135,7 @@ static bool handle_result(struct raft_guard *guard, const struct raft_message *m
     /* For a later term libraft steps down, and reads no further. */
     if (kind == TAG_NONE || result->term > guard->raft->current_term) return false;
     if (result->term < guard->raft->current_term) return true;
-    struct peer *peer = raft_guard_note_peer(guard, message->server_id);
+    struct peer *peer = raft_guard_record_peer(guard, message->server_id);
     if (kind == TAG_ROUND && guard->ready) {
         handle_echo(guard, peer, result->rejected & NUMBER_MASK);
     } else if (kind == TAG_REQUEST) {
@@ -183,8 +183,8 @@ static bool handle_append(struct raft_guard *guard, const struct raft_append_ent
 bool raft_guard_reads_receive(struct raft_guard *guard, const struct raft_message *message)
 {
     if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT) return handle_result(guard, message);
-    return message->type == RAFT_IO_APPEND_ENTRIES &&
-           handle_append(guard, &message->append_entries);
+    if (message->type != RAFT_IO_APPEND_ENTRIES) return false;
+    return handle_append(guard, &message->append_entries);
 }
 
 void raft_guard_reads_tick(struct raft_guard *guard)

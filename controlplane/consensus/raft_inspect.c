@@ -114,8 +114,8 @@ static bool load(const char *data_dir, const struct raft_directory_mark *mark,
     g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
     g_autofree char *copy = g_dir_make_tmp("brood-check-XXXXXX", error);
     if (copy == NULL) return false;
-    bool done = copy_files(files, copy, error) &&
-                raft_storage_use(copy, mark, load_all, loaded, "load the log in", error);
+    bool done = copy_files(files, copy, error);
+    if (done) done = raft_storage_use(copy, mark, load_all, loaded, "load the log in", error);
     g_autoptr(GError) left = NULL;
     if (!folder_remove(copy, &left)) g_warning("%s", left->message);
     return done;
@@ -130,7 +130,7 @@ static bool apply_entries(struct state *state, const struct loaded *loaded,
         const struct raft_entry *entry = &loaded->entries[i];
         raft_index index = loaded->first + i;
         struct apply_result result;
-        if (index <= report->snapshot_index || index > report->applied_index) continue;
+        if (index <= report->snapshot_index || index > report->applied_raft_index) continue;
         if (entry->type != RAFT_COMMAND) continue; /* only commands change the state */
         if (!state_apply_entry(state, entry->buf.base, entry->buf.len, &result))
             return error_set(error, ERROR_FAILED,
@@ -146,13 +146,13 @@ static bool digest(const struct state *state, struct raft_inspect *report, GErro
     if (broken != NULL)
         return error_set(error, ERROR_FAILED,
                          "at index %" G_GUINT64_FORMAT " the state violates an invariant: %s",
-                         report->applied_index, broken);
+                         report->applied_raft_index, broken);
     struct snapshot *snapshot = snapshot_take(state);
     g_autoptr(GByteArray) bytes = snapshot_serialise(snapshot);
     snapshot_free(snapshot);
     g_autofree char *text = g_compute_checksum_for_data(G_CHECKSUM_SHA256, bytes->data, bytes->len);
     g_strlcpy(report->digest, text, sizeof report->digest);
-    report->revision = state_revision(state);
+    report->applied_index = state_index(state);
     return true;
 }
 
@@ -166,7 +166,8 @@ static bool make_state(const struct loaded *loaded, struct raft_inspect *report,
     } else {
         state = state_new();
     }
-    bool done = apply_entries(state, loaded, report, error) && digest(state, report, error);
+    bool done = apply_entries(state, loaded, report, error);
+    if (done) done = digest(state, report, error);
     state_free(state);
     return done;
 }
@@ -185,8 +186,8 @@ static bool measure(const struct loaded *loaded, uint64_t index, struct raft_ins
     report->last_term =
         loaded->count > 0 ? loaded->entries[loaded->count - 1].term : report->snapshot_term;
     uint64_t last = MAX(report->last_index, report->snapshot_index);
-    report->applied_index = index > 0 ? index : last;
-    if (report->applied_index >= report->snapshot_index && report->applied_index <= last)
+    report->applied_raft_index = index > 0 ? index : last;
+    if (report->applied_raft_index >= report->snapshot_index && report->applied_raft_index <= last)
         return true;
     return error_set(error, ERROR_FAILED,
                      "index %" G_GUINT64_FORMAT
@@ -207,7 +208,8 @@ static bool inspect_locked(const char *data_dir, uint64_t index, struct raft_ins
     found.id = mark.id;
     g_strlcpy(found.address, mark.address, sizeof found.address);
     if (!load(data_dir, &mark, &loaded, error)) return false;
-    bool done = measure(&loaded, index, &found, error) && make_state(&loaded, &found, error);
+    bool done = measure(&loaded, index, &found, error);
+    if (done) done = make_state(&loaded, &found, error);
     loaded_clear(&loaded);
     if (done) *report = found;
     return done;

@@ -19,8 +19,8 @@ struct raft_inspect {
     uint64_t snapshot_index, snapshot_term; /* 0: there is no snapshot */
     uint64_t first_index, last_index;       /* of the log; last < first: it is empty */
     uint64_t last_term;                     /* of the last entry, or of the snapshot */
-    uint64_t applied_index;                 /* the index of `revision` and `digest` */
-    uint64_t revision;
+    uint64_t applied_raft_index;            /* the log position of `applied_index` and `digest` */
+    uint64_t applied_index;
     char digest[65]; /* SHA-256 of the state's snapshot, in hexadecimal digits */
 };
 

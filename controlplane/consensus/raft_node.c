@@ -4,9 +4,10 @@
 
 #include "controlplane/consensus/raft_directory.h"
 
+#include "lib/base/each.h"
 #include <string.h>
 
-#define DISK_TRIAL_MS 1000
+#define DISK_PROBE_MS 1000
 
 /* ---- callbacks from inside libraft */
 
@@ -80,7 +81,7 @@ static void node_installing(void *data, uint64_t term, uint64_t index)
 {
     const struct raft_node *node = data;
     g_autoptr(GError) error = NULL;
-    if (!raft_directory_note_install(node->data_dir, term, index, &error))
+    if (!raft_directory_record_install(node->data_dir, term, index, &error))
         g_warning("cannot record the installation of a snapshot: %s", error->message);
 }
 
@@ -266,13 +267,13 @@ enum read_outcome raft_node_read_outcome(struct raft_node *node)
 
 /* ---- probing the disk while the node is frozen */
 
-static void trial_work(uv_work_t *work)
+static void probe_work(uv_work_t *work)
 {
     struct raft_node *node = work->data;
     node->disk_works = raft_directory_try_disk(node->data_dir, SEGMENT_BYTES);
 }
 
-static void trial_done(uv_work_t *work, int status)
+static void probe_done(uv_work_t *work, int status)
 {
     struct raft_node *node = work->data;
     node->trying = false;
@@ -281,16 +282,16 @@ static void trial_done(uv_work_t *work, int status)
     } else if (status == 0 && node->disk_works && !node->recovery_reported) {
         node->recovery_reported = true;
         g_warning("the disk is writable again; exiting so that the server can be restarted");
-        uv_timer_stop(&node->trial_timer);
+        uv_timer_stop(&node->probe_timer);
         if (node->hooks.recovered) node->hooks.recovered(node->hooks.data);
     }
 }
 
-static void trial_due(uv_timer_t *timer)
+static void probe_due(uv_timer_t *timer)
 {
     struct raft_node *node = timer->data;
     if (node->trying) return;
-    node->trying = uv_queue_work(node->loop, &node->trial, trial_work, trial_done) == 0;
+    node->trying = uv_queue_work(node->loop, &node->probe, probe_work, probe_done) == 0;
 }
 
 /* ---- the members */
@@ -396,11 +397,26 @@ static bool change_begun(struct raft_node *node, int status)
     return false;
 }
 
+/* libraft refuses an address that is in its configuration, even if that member has since moved. The
+ * member's present address may be taken in the same way, so it gets a placeholder. */
+static void forget_address(struct raft_node *node, const char *address)
+{
+    EACH_IN (struct raft_server, member, node->raft.configuration.servers,
+             node->raft.configuration.n) {
+        if (strcmp(member->address, address) != 0) continue;
+        const Brood__ServerRecord *record = state_find_server(raft_node_state(node), member->id);
+        if (record == NULL || g_strcmp0(record->raft, address) == 0) continue;
+        g_autofree char *placeholder = g_strdup_printf("moved-%llu", member->id);
+        raft_node_set_member_address(member, placeholder);
+    }
+}
+
 bool raft_node_add(struct raft_node *node, uint64_t id, const char *address,
                    raft_node_change_done done, void *data)
 {
     struct change *change = change_begin(node, done, data);
     if (change == NULL) return false;
+    forget_address(node, address);
     return change_begun(node, raft_add(&node->raft, &change->request, id, address, change_called));
 }
 
@@ -463,7 +479,7 @@ void raft_node_call_hooks(struct raft_node *node)
     if (node->failure != NULL && !node->failure_reported) {
         node->failure_reported = true;
         g_warning("this server has stopped participating in Raft: %s", node->failure);
-        uv_timer_start(&node->trial_timer, trial_due, DISK_TRIAL_MS, DISK_TRIAL_MS);
+        uv_timer_start(&node->probe_timer, probe_due, DISK_PROBE_MS, DISK_PROBE_MS);
         if (node->hooks.failed) node->hooks.failed(node->hooks.data, node->failure);
     }
 }
@@ -495,9 +511,9 @@ bool raft_node_is_catching_up(const struct raft_node *node)
     return raft_guard_is_catching_up(node->guard);
 }
 
-void raft_node_note_flush(struct raft_node *node, unsigned took_ms)
+void raft_node_record_flush(struct raft_node *node, unsigned took_ms)
 {
-    raft_guard_note_flush(node->guard, took_ms);
+    raft_guard_record_flush(node->guard, took_ms);
 }
 
 unsigned raft_node_flush_ms(const struct raft_node *node)

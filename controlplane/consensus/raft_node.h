@@ -114,7 +114,7 @@ bool raft_node_is_catching_up(const struct raft_node *node);
 /* The median duration of the last nine durable writes: of entries, the term or the vote. */
 unsigned raft_node_flush_ms(const struct raft_node *node);
 /* Counts a flush outside the log towards that median. */
-void raft_node_note_flush(struct raft_node *node, unsigned took_ms);
+void raft_node_record_flush(struct raft_node *node, unsigned took_ms);
 uint64_t raft_node_term(const struct raft_node *node);
 uint64_t raft_node_last_raft_index(const struct raft_node *node);
 uint64_t raft_node_commit_raft_index(const struct raft_node *node);
@@ -173,9 +173,9 @@ void raft_node_set_overdue_code(struct raft_node *node, int exit_code);
 void raft_node_close(struct raft_node *node, void (*closed)(void *data), void *data);
 void raft_node_free(struct raft_node *node);
 
-/* Checks that the stopped server of this directory may be opened at other addresses: it is the only
- * member of its cluster, so no other server has to agree, and the directory is not a copy. The
- * caller holds raft_directory_lock. Changes nothing; blocks. */
-bool raft_node_check_move(const char *data_dir, GError **error);
+/* Checks that the stopped server of this directory may be opened at other addresses: the directory
+ * is not a copy, and the server either `has_certificate`, by which the others recognise it, or is
+ * the only member of its cluster. The caller holds raft_directory_lock. Changes nothing; blocks. */
+bool raft_node_check_move(const char *data_dir, bool has_certificate, GError **error);
 
 #endif

@@ -72,6 +72,9 @@ struct raft_node {
     struct peer_stream *peers;      /* NULL: it is alone */
     struct raft_uv_transport alone; /* used if `peers` is NULL */
     struct raft_io io;
+    /* The original of io.send, if `peers` chooses the addresses. */
+    int (*send)(struct raft_io *io, struct raft_io_send *request,
+                const struct raft_message *message, raft_io_send_cb sent);
     struct raft raft;
     struct fsm *fsm;
     struct raft_guard *guard;
@@ -90,9 +93,9 @@ struct raft_node {
 
     uv_prepare_t prepare;
     uv_check_t check;
-    uv_timer_t trial_timer, watchdog, election_timer, idle_timer;
+    uv_timer_t probe_timer, watchdog, election_timer, idle_timer;
     unsigned announce_again_ms; /* the next pause of `idle_timer` */
-    uv_work_t trial;
+    uv_work_t probe;
     bool trying, disk_works, recovery_reported;
 
     bool started; /* libraft has its configuration */
@@ -110,7 +113,7 @@ struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node);
 void raft_node_count_applied(struct raft_node *node, uint64_t bytes);
 bool raft_node_snapshot_allowed(struct raft_node *node);
 void raft_node_snapshot_put(void *data, int status);
-void raft_node_dispose(void *data, void *garbage, GDestroyNotify release);
+void raft_node_dispose(void *data, void *garbage, GDestroyNotify destroy);
 /* How long libraft waits for a snapshot that it has sent. */
 void raft_node_set_install_timeout(struct raft_node *node);
 /* The clock of `newest_ms` and `failed_ms`: never 0. */
@@ -118,6 +121,10 @@ uint64_t raft_node_now_ms(void);
 
 /* raft_node_elections.c: starts the timer of `leader_timer`, which runs until it is closed. */
 void raft_node_open_leader_timer(struct raft_node *node);
+
+/* Changes a member's address in memory. The next membership change stores it, because its entry is
+ * a copy of the configuration. No other member may have that address. */
+void raft_node_set_member_address(struct raft_server *member, const char *address);
 
 /* Calls the hooks that are due. Not from inside libraft. */
 void raft_node_call_hooks(struct raft_node *node);

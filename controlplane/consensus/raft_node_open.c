@@ -1,7 +1,7 @@
 /* raft_node_open.c — how a node is opened and closed. */
 #include "controlplane/consensus/raft_node_internal.h"
 
-#include "controlplane/consensus/aio_release.h"
+#include "controlplane/consensus/aio_destroy.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_recovery.h"
@@ -26,19 +26,20 @@ static bool fail_raft(GError **error, int status, const char *what, const char *
                      detail[0] != '\0' ? ": " : "", detail);
 }
 
-bool raft_node_check_move(const char *data_dir, GError **error)
+bool raft_node_check_move(const char *data_dir, bool has_certificate, GError **error)
 {
     g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
     struct raft_directory_mark mark;
     struct raft_files found;
-    if (!raft_directory_read_mark(data_dir, &mark, error) || !raft_files_read(files, &found, error))
-        return false;
+    if (!raft_directory_read_mark(data_dir, &mark, error)) return false;
+    if (!raft_files_read(files, &found, error)) return false;
     const struct raft_files_member *only = found.members->len == 1 ? found.members->pdata[0] : NULL;
     const char *refusal = NULL;
     if (found.damage != NULL) {
         refusal = "its log is damaged; start it at its previous addresses for details";
-    } else if (only == NULL || only->id != mark.id) {
-        refusal = "the cluster has other servers. Start it at its previous addresses, or add a new "
+    } else if (!has_certificate && (only == NULL || only->id != mark.id)) {
+        refusal = "the cluster has other servers, and no TLS. Start it at its previous addresses, "
+                  "or add a new "
                   "server and then remove this one. If the other servers are permanently lost, run "
                   "'brood server recover'";
     } else if (mark.copied) {
@@ -47,8 +48,8 @@ bool raft_node_check_move(const char *data_dir, GError **error)
             "never runs again, and then run 'brood server recover' with the new addresses";
     }
     raft_files_clear(&found);
-    return refusal == NULL ||
-           error_set(error, ERROR_INVALID,
+    if (refusal == NULL) return true;
+    return error_set(error, ERROR_INVALID,
                      "server %" G_GUINT64_FORMAT " cannot change its address: %s", mark.id,
                      refusal);
 }
@@ -67,8 +68,8 @@ static bool node_check_mark(const struct raft_node_options *options,
                          "the data directory '%s' belongs to server %" G_GUINT64_FORMAT
                          ", not to server %" G_GUINT64_FORMAT,
                          options->data_dir, mark->id, options->id);
-    return strcmp(mark->address, options->address) == 0 ||
-           raft_node_check_move(options->data_dir, error);
+    if (strcmp(mark->address, options->address) == 0) return true;
+    return raft_node_check_move(options->data_dir, options->peers.addresses != NULL, error);
 }
 
 static bool fail_damaged(GError **error, const char *data_dir, const char *what)
@@ -118,8 +119,9 @@ static bool node_begin_directory(struct raft_node *node, const struct raft_node_
                (is_current || raft_directory_write_mark(node->data_dir, mark, error));
     mark->phase = RAFT_DIRECTORY_BEGUN;
     mark->id = options->id;
-    return raft_directory_write_mark(node->data_dir, mark, error) &&
-           raft_directory_empty_files(node->data_dir, error);
+    mark->era_id = options->peers.era_id;
+    if (!raft_directory_write_mark(node->data_dir, mark, error)) return false;
+    return raft_directory_empty_files(node->data_dir, error);
 }
 
 static bool node_bootstrap(struct raft_node *node, const struct raft_node_options *options,
@@ -130,8 +132,8 @@ static bool node_bootstrap(struct raft_node *node, const struct raft_node_option
     if (options->bootstrap == NULL) {
         /* A joining server stores a term before it runs, so that its loss can be detected. */
         status = node->io.set_term(&node->io, 1);
-        return status == 0 ||
-               fail_raft(error, status, "cannot write the initial term", node->io.errmsg);
+        if (status == 0) return true;
+        return fail_raft(error, status, "cannot write the initial term", node->io.errmsg);
     }
     raft_configuration_init(&members);
     for (size_t i = 0; i < options->bootstrap_count && status == 0; i++) {
@@ -140,8 +142,8 @@ static bool node_bootstrap(struct raft_node *node, const struct raft_node_option
     }
     if (status == 0) status = raft_bootstrap(&node->raft, &members);
     raft_configuration_close(&members);
-    return status == 0 ||
-           fail_raft(error, status, "cannot write the initial membership", node->io.errmsg);
+    if (status == 0) return true;
+    return fail_raft(error, status, "cannot write the initial membership", node->io.errmsg);
 }
 
 static bool node_initialise(struct raft_node *node, const struct raft_node_options *options,
@@ -190,18 +192,35 @@ static const char *node_address_of(void *data, uint64_t id)
     return member != NULL && node_find_member(node, node->raft.id) != NULL ? member->address : NULL;
 }
 
-/* After a move, the log still has the previous address. Only other members need the new one, so it
- * is enough to correct it in memory: the entry that adds a member is a copy of this configuration.
- */
+void raft_node_set_member_address(struct raft_server *member, const char *address)
+{
+    size_t size = strlen(address) + 1;
+    raft_free(member->address);
+    member->address = raft_malloc(size);
+    if (member->address == NULL) g_error("cannot allocate %zu bytes for an address", size);
+    memcpy(member->address, address, size);
+}
+
+/* After a sole server has moved, the log still has its previous address. Servers that join it
+ * without TLS need the new one. */
 static void node_update_own_address(struct raft_node *node)
 {
     struct raft_server *self = node_find_member(node, node->raft.id);
-    if (self == NULL || strcmp(self->address, node->address) == 0) return;
-    size_t size = strlen(node->address) + 1;
-    raft_free(self->address);
-    self->address = raft_malloc(size);
-    if (self->address == NULL) g_error("cannot allocate %zu bytes for an address", size);
-    memcpy(self->address, node->address, size);
+    if (self != NULL && node->raft.configuration.n == 1)
+        raft_node_set_member_address(self, node->address);
+}
+
+/* libraft sends requests to a member's configured address and responses to its announced one, and
+ * drops the connection whenever the address differs from the last. So it is given none, and the
+ * transport chooses. */
+static int node_send_by_id(struct raft_io *io, struct raft_io_send *request,
+                           const struct raft_message *message, raft_io_send_cb sent)
+{
+    const struct raft_node *node =
+        (struct raft_node *)((char *)io - offsetof(struct raft_node, io));
+    struct raft_message by_id = *message;
+    by_id.server_address = "";
+    return node->send(io, request, &by_id, sent);
 }
 
 static void node_hung_up(void *data, uint64_t id)
@@ -230,7 +249,7 @@ static bool node_open_io(struct raft_node *node, const struct raft_node_options 
 {
     struct raft_uv_transport *transport;
     if (!node_open_transport(node, options, &transport, error)) return false;
-    aio_release_begin();
+    aio_destroy_begin();
     int status = raft_uv_init(&node->io, node->loop, node->files, transport);
     if (status != 0) {
         peer_stream_free(node->peers);
@@ -239,6 +258,10 @@ static bool node_open_io(struct raft_node *node, const struct raft_node_options 
     /* As the library's own header allows: its async_work runs in libuv's threads. Snapshots are
      * serialised there. */
     node->io.version = 2;
+    if (options->peers.addresses != NULL) {
+        node->send = node->io.send;
+        node->io.send = node_send_by_id;
+    }
     raft_uv_set_segment_size(&node->io, SEGMENT_BYTES);
     raft_uv_set_connect_retry_delay(&node->io, CONNECT_RETRY_MS);
     /* Auto-recovery would discard a damaged log tail, and with it acknowledged entries. */
@@ -287,11 +310,12 @@ static bool node_start(struct raft_node *node, const struct raft_node_options *o
             const char *detail = raft_errmsg(&node->raft);
             if (detail[0] == '\0' && node->peers != NULL) detail = peer_stream_error(node->peers);
             if (status == FSM_TOO_NEW) detail = FSM_TOO_NEW_TEXT;
-            started =
-                is_load_damage(status, detail)
-                    ? fail_damaged(error, node->data_dir,
-                                   detail[0] != '\0' ? detail : raft_strerror(status))
-                    : fail_raft(error, status, "cannot load the log or listen for peers", detail);
+            if (is_load_damage(status, detail))
+                started = fail_damaged(error, node->data_dir,
+                                       detail[0] != '\0' ? detail : raft_strerror(status));
+            else
+                started =
+                    fail_raft(error, status, "cannot load the log or listen for peers", detail);
         }
     }
     node->started = started;
@@ -321,19 +345,19 @@ static void node_open_handles(struct raft_node *node)
 {
     uv_prepare_init(node->loop, &node->prepare);
     uv_check_init(node->loop, &node->check);
-    uv_timer_init(node->loop, &node->trial_timer);
+    uv_timer_init(node->loop, &node->probe_timer);
     uv_timer_init(node->loop, &node->watchdog);
     uv_timer_init(node->loop, &node->election_timer);
     uv_timer_init(node->loop, &node->idle_timer);
     node->election_timer.data = node->idle_timer.data = node;
-    node->prepare.data = node->check.data = node->trial.data = node;
-    node->trial_timer.data = node->watchdog.data = node;
+    node->prepare.data = node->check.data = node->probe.data = node;
+    node->probe_timer.data = node->watchdog.data = node;
     uv_prepare_start(&node->prepare, node_prepared);
     uv_check_start(&node->check, node_checked);
     raft_node_open_leader_timer(node);
 }
 
-static void node_release(struct raft_node *node)
+static void node_free_parts(struct raft_node *node)
 {
     raft_guard_free(node->guard);
     fsm_free(node->fsm);
@@ -359,7 +383,8 @@ struct raft_node *raft_node_open(const struct raft_node_options *options,
     node->address = g_strdup(options->address);
     node->election_timeout_ms = options->election_timeout_ms;
     node->watch = options->watch;
-    node->lock = options->locked ? -1 : raft_directory_lock(node->data_dir, error);
+    node->lock = -1;
+    if (!options->locked) node->lock = raft_directory_lock(node->data_dir, error);
     if (node->lock < 0 && !options->locked) goto free_node;
     if (!node_begin_directory(node, options, &mark, error)) goto free_node;
     uint64_t age_ms = raft_directory_snapshot_age_ms(node->data_dir);
@@ -373,7 +398,7 @@ close_io:
     node_close_io(node);
 free_node:
     g_prefix_error(error, "cannot start Raft in '%s' at %s: ", options->data_dir, options->address);
-    node_release(node);
+    node_free_parts(node);
     return NULL;
 }
 
@@ -401,7 +426,7 @@ static void node_handles_closed(void *data)
 static void node_raft_closed(struct raft *raft)
 {
     struct raft_node *node = node_of(raft);
-    HANDLES_CLOSE(node_handles_closed, node, &node->prepare, &node->check, &node->trial_timer,
+    HANDLES_CLOSE(node_handles_closed, node, &node->prepare, &node->check, &node->probe_timer,
                   &node->leader_timer.timer, &node->watchdog, &node->election_timer,
                   &node->idle_timer);
 }
@@ -435,5 +460,5 @@ void raft_node_free(struct raft_node *node)
     if (node == NULL) return;
     g_assert(node->closing);
     node_close_io(node);
-    node_release(node);
+    node_free_parts(node);
 }

@@ -115,13 +115,13 @@ uint64_t raft_node_snapshot_age_ms(const struct raft_node *node)
 struct disposal {
     uv_work_t work;
     void *garbage;
-    GDestroyNotify release;
+    GDestroyNotify destroy;
 };
 
 static void disposal_run(uv_work_t *work)
 {
     struct disposal *disposal = work->data;
-    disposal->release(g_steal_pointer(&disposal->garbage));
+    disposal->destroy(g_steal_pointer(&disposal->garbage));
 }
 
 static void disposal_done(uv_work_t *work, int status)
@@ -132,13 +132,13 @@ static void disposal_done(uv_work_t *work, int status)
     g_free(disposal);
 }
 
-void raft_node_dispose(void *data, void *garbage, GDestroyNotify release)
+void raft_node_dispose(void *data, void *garbage, GDestroyNotify destroy)
 {
     const struct raft_node *node = data;
     struct disposal *disposal = g_new0(struct disposal, 1);
     disposal->work.data = disposal;
     disposal->garbage = garbage;
-    disposal->release = release;
+    disposal->destroy = destroy;
     if (uv_queue_work(node->loop, &disposal->work, disposal_run, disposal_done) != 0)
         disposal_done(&disposal->work, UV_ECANCELED);
 }

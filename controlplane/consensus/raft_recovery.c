@@ -6,6 +6,7 @@
 #include "controlplane/consensus/raft_node.h"
 #include "lib/base/error.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/tokens.h"
 
 #include <sys/random.h>
 
@@ -17,20 +18,27 @@
 
 static int alone_init(struct raft_uv_transport *transport, raft_id id, const char *address)
 {
-    (void)transport, (void)id, (void)address;
+    (void)transport;
+    (void)id;
+    (void)address;
     return 0;
 }
 
 static int alone_listen(struct raft_uv_transport *transport, raft_uv_accept_cb accepted)
 {
-    (void)transport, (void)accepted;
+    (void)transport;
+    (void)accepted;
     return 0;
 }
 
 static int alone_connect(struct raft_uv_transport *transport, struct raft_uv_connect *request,
                          raft_id id, const char *address, raft_uv_connect_cb connected)
 {
-    (void)transport, (void)request, (void)id, (void)address, (void)connected;
+    (void)transport;
+    (void)request;
+    (void)id;
+    (void)address;
+    (void)connected;
     return RAFT_NOCONNECTION;
 }
 
@@ -72,14 +80,14 @@ bool raft_storage_use(const char *files, const struct raft_directory_mark *mark,
         raft_uv_close(&io);
     }
     uv_loop_close(&loop);
-    return status == 0 ||
-           error_set(error, ERROR_FAILED, "cannot %s '%s': %s%s%s", action, files,
+    if (status == 0) return true;
+    return error_set(error, ERROR_FAILED, "cannot %s '%s': %s%s%s", action, files,
                      raft_strerror(status), io.errmsg[0] != '\0' ? ": " : "", io.errmsg);
 }
 
 /* ---- the log: this server is the only member */
 
-static void note_closed(struct raft *raft)
+static void record_closed(struct raft *raft)
 {
     *(bool *)raft->data = true;
 }
@@ -101,11 +109,11 @@ static bool write_members(uv_loop_t *loop, const char *files,
             raft_configuration_init(&members);
             status = raft_configuration_add(&members, mark->id, mark->address, RAFT_VOTER);
             if (status == 0) status = raft_recover(&raft, &members);
-            /* Later entries get a term that no other server has written in. */
+            /* The former members may elect the same term, but no message passes between eras. */
             if (status == 0) status = io.set_term(&io, term + 1);
             raft_configuration_close(&members);
             raft.data = &closed;
-            raft_close(&raft, note_closed);
+            raft_close(&raft, record_closed);
             while (!closed)
                 uv_run(loop, UV_RUN_ONCE);
         }
@@ -123,7 +131,8 @@ static bool write_members(uv_loop_t *loop, const char *files,
 struct recovery {
     uv_loop_t *loop;
     struct raft_node *node;
-    const char *http; /* NULL: as the state has it */
+    const char *http;                          /* NULL: as the state has it */
+    const struct raft_restored_node *own_node; /* may be NULL */
     uv_timer_t limit;
     bool over, lost, failed, closed;
 };
@@ -165,7 +174,54 @@ static void describe_server(const struct state *state, const struct raft_directo
     server->replaces = 0;
 }
 
-static bool propose_era(struct recovery *recovery, const struct raft_directory_mark *mark)
+#define ERA_ENTRIES_MAX 4
+
+/* The first entries of an era. */
+struct era_entries {
+    uint64_t proposer;
+    const Brood__Command *first; /* which dates them all */
+    uint8_t *entries[ERA_ENTRIES_MAX];
+    size_t sizes[ERA_ENTRIES_MAX];
+    unsigned count;
+};
+
+static void add_entry(struct era_entries *era, Brood__Command command)
+{
+    unsigned at = era->count++;
+    g_assert(at < ERA_ENTRIES_MAX);
+    command.base = era->first->base;
+    MESSAGE_SET(&command, at_ms, era->first->at_ms);
+    MESSAGE_SET(&command, steady_ms, era->first->steady_ms);
+    era->sizes[at] = entry_size(&command);
+    era->entries[at] = raft_node_entry_new(era->sizes[at]);
+    entry_pack(&command, era->proposer, era->count, era->entries[at]);
+}
+
+static void add_removal_of_name(struct era_entries *era, const char *name)
+{
+    Brood__NodeChange death = BROOD__NODE_CHANGE__INIT;
+    death.name = (char *)name;
+    death.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
+    add_entry(era, (Brood__Command){.kind_case = BROOD__COMMAND__KIND_NODE_CHANGE,
+                                    .node_change = &death});
+    g_autofree char *credentials = g_strconcat(TOKEN_NODE_PREFIX, name, NULL);
+    Brood__RevokeToken revoke = BROOD__REVOKE_TOKEN__INIT;
+    revoke.id = credentials;
+    add_entry(era, (Brood__Command){.kind_case = BROOD__COMMAND__KIND_REVOKE_TOKEN,
+                                    .revoke_token = &revoke});
+}
+
+static void add_node(struct era_entries *era, const struct raft_restored_node *node)
+{
+    if (node->replaces) add_removal_of_name(era, node->name);
+    Brood__Join join = BROOD__JOIN__INIT;
+    join.name = (char *)node->name;
+    join.key = (char *)node->key_id;
+    add_entry(era, (Brood__Command){.kind_case = BROOD__COMMAND__KIND_JOIN, .join = &join});
+}
+
+/* Also stores the id of the new era in `mark`. */
+static bool propose_era(struct recovery *recovery, struct raft_directory_mark *mark)
 {
     const struct state *state = raft_node_state(recovery->node);
     Brood__ServerRecord server = BROOD__SERVER_RECORD__INIT;
@@ -173,15 +229,19 @@ static bool propose_era(struct recovery *recovery, const struct raft_directory_m
     if (getrandom(&proposer, sizeof proposer, 0) != sizeof proposer) return false;
     describe_server(state, mark, recovery->http, &server);
     Brood__Command *command = era_command_new(state, clock_wall_ms(), &server);
-    size_t size = entry_size(command);
-    uint8_t *entry = raft_node_entry_new(size);
-    entry_pack(command, proposer, 1, entry);
+    /* The mark may know a later era than the log. The random part separates two recoveries from
+     * one copy whose clocks agree. */
+    uint64_t known_id = MAX(mark->era_id, mark->superseded_by);
+    mark->era_id = MAX(command->begin_era->id, known_id + 1) + proposer % ERA_IDS_PER_MS;
+    command->begin_era->id = mark->era_id;
+    struct era_entries era = {.proposer = proposer, .first = command};
+    add_entry(&era, *command);
+    if (recovery->own_node != NULL) add_node(&era, recovery->own_node);
     brood__command__free_unpacked(command, NULL);
-    return raft_node_propose(recovery->node, &entry, &size, 1);
+    return raft_node_propose(recovery->node, era.entries, era.sizes, era.count);
 }
 
-static bool begin_era(struct recovery *recovery, const struct raft_directory_mark *mark,
-                      GError **error)
+static bool begin_era(struct recovery *recovery, struct raft_directory_mark *mark, GError **error)
 {
     uv_timer_init(recovery->loop, &recovery->limit);
     recovery->limit.data = recovery;
@@ -198,10 +258,10 @@ static bool begin_era(struct recovery *recovery, const struct raft_directory_mar
                      "cannot record the recovery in the log; run the command again");
 }
 
-static bool settle_state(uv_loop_t *loop, const char *data_dir,
-                         const struct raft_directory_mark *mark, const char *http, GError **error)
+static bool settle_state(uv_loop_t *loop, const char *data_dir, struct raft_directory_mark *mark,
+                         const char *http, const struct raft_restored_node *node, GError **error)
 {
-    struct recovery recovery = {.loop = loop, .http = http};
+    struct recovery recovery = {.loop = loop, .http = http, .own_node = node};
     struct raft_node_hooks hooks = {
         .data = &recovery, .batch_over = on_batch_over, .failed = on_failed};
     struct raft_node_options options = {.loop = loop,
@@ -242,7 +302,8 @@ static bool read_term(const char *files, uint64_t *term, GError **error)
     return good;
 }
 
-bool raft_node_recover(const char *data_dir, const char *raft, const char *http, GError **error)
+static bool recover(const char *data_dir, const char *raft, const char *http,
+                    const struct raft_restored_node *node, GError **error)
 {
     struct raft_directory_mark mark;
     uv_loop_t loop;
@@ -257,13 +318,19 @@ bool raft_node_recover(const char *data_dir, const char *raft, const char *http,
     if (raft != NULL) g_strlcpy(mark.address, raft, sizeof mark.address);
     if (!raft_directory_write_mark(data_dir, &mark, error)) return false;
     uv_loop_init(&loop);
-    bool done = write_members(&loop, files, &mark, term, error) &&
-                settle_state(&loop, data_dir, &mark, http, error);
+    bool done = write_members(&loop, files, &mark, term, error);
+    if (done) done = settle_state(&loop, data_dir, &mark, http, node, error);
     uv_run(&loop, UV_RUN_DEFAULT);
     uv_loop_close(&loop);
     if (!done) return false;
     mark.recovering = false;
+    mark.superseded_by = 0;
     return raft_directory_write_mark(data_dir, &mark, error);
+}
+
+bool raft_node_recover(const char *data_dir, const char *raft, const char *http, GError **error)
+{
+    return recover(data_dir, raft, http, NULL, error);
 }
 
 /* ---- restoring from a snapshot file */
@@ -294,7 +361,8 @@ static int load_nothing(struct raft_io *io)
     size_t count = 0;
     int status = io->load(io, &term, &vote, &snapshot, &first, &entries, &count);
     g_assert(status != 0 || (snapshot == NULL && count == 0));
-    return status != 0 ? status : io->set_term(io, FIRST_TERM);
+    if (status != 0) return status;
+    return io->set_term(io, FIRST_TERM);
 }
 
 /* Writes the snapshot as if it resulted from the first log entry of a single server. */
@@ -334,6 +402,7 @@ bool raft_node_restore(const char *data_dir, const struct raft_node_restore *res
         raft_storage_use(files, &mark, put_snapshot, (void *)restore, "write the state to", error);
     /* The mark lets `server recover` finish this: without the state it would begin an empty
      * cluster. */
-    return written && raft_directory_write_mark(data_dir, &mark, error) &&
-           raft_node_recover(data_dir, NULL, restore->http, error);
+    if (!written) return false;
+    if (!raft_directory_write_mark(data_dir, &mark, error)) return false;
+    return recover(data_dir, NULL, restore->http, restore->node, error);
 }

@@ -20,15 +20,22 @@ bool raft_storage_use(const char *files, const struct raft_directory_mark *mark,
  * as committed from now on, and what other servers had committed beyond that is lost. Then it
  * begins a new era of the state (raft_fsm/store/era.h), in which there is no other server. `raft`
  * and `http` are its addresses from now on; NULL: as before. If it is interrupted, the server does
- * not start until it has been repeated. The caller holds raft_directory_lock; the former members
- * must never run with their directories again. Blocks. */
+ * not start until it has been repeated. The caller holds raft_directory_lock. Blocks. */
 bool raft_node_recover(const char *data_dir, const char *raft, const char *http, GError **error);
+
+/* The node on the machine of a restored server. It joins as part of the restore. */
+struct raft_restored_node {
+    const char *name;
+    const char *key_id; /* see tls_key_id */
+    bool replaces;      /* the machine that has this name is confirmed dead, and is revoked */
+};
 
 struct raft_node_restore {
     uint64_t id;
     const char *raft, *http; /* host:port, as advertised */
     const uint8_t *records;  /* of a snapshot that snapshot_restore accepts */
     size_t size;
+    const struct raft_restored_node *node; /* may be NULL */
 };
 /* The state begins a new era (raft_fsm/store/era.h). The server does not start unless this
  * completes. The caller holds raft_directory_lock on an empty directory. Blocks. */

@@ -12,6 +12,7 @@
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/sealed_secrets.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/stop_settings.h"
 #include <string.h>
 
@@ -31,20 +32,39 @@ static uint64_t find_create_index(const struct state *state, const struct child_
     return replaced != NULL ? replaced->create_index : child->create_index;
 }
 
+static void collect_secrets(const struct state *state, const struct child_record *child,
+                            GTree *secrets)
+{
+    const struct spec *spec = child_assigned_spec(child);
+    if (spec->secrets == NULL) return;
+    g_autofree char *workload = child_workload_name(child);
+    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    for (char **name = spec->secrets; *name != NULL; name++) {
+        const Brood__SecretRecord *record = state_secret(state, scope, *name);
+        if (record == NULL) continue;
+        Brood__SecretRecord *kept = secret_record_ref(record);
+        g_tree_replace(secrets, kept, kept);
+    }
+}
+
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
                                const char *name, uint64_t index)
 {
     const struct node_record *node = state_node(state, name);
     collected->known = node != NULL;
     collected->session = node != NULL ? node->session : 0;
-    collected->revision = state_revision(state);
+    collected->index = state_index(state);
     collected->after = index;
     collected->forbids_root = state_forbids_root_by_default(state);
     collected->route_key = g_strdup(state_route_key(state));
+    collected->route_secrets_key = g_strdup(state_route_secrets_key(state));
     collected->children = state_assigned(state, name, index);
     collected->create_indexes = g_new(uint64_t, collected->children->len);
     for (guint i = 0; i < collected->children->len; i++)
         collected->create_indexes[i] = find_create_index(state, collected->children->pdata[i]);
+    collected->secrets = secret_set_new();
+    EACH_POINTER (const struct child_record, child, collected->children)
+        collect_secrets(state, child, collected->secrets);
     collected->strays = state_strays(state, NULL, name);
 }
 
@@ -52,7 +72,9 @@ void agent_assignments_clear(struct agent_assignments *collected)
 {
     g_clear_pointer(&collected->create_indexes, g_free);
     g_clear_pointer(&collected->route_key, g_free);
+    g_clear_pointer(&collected->route_secrets_key, g_free);
     g_clear_pointer(&collected->children, g_ptr_array_unref);
+    g_clear_pointer(&collected->secrets, g_tree_unref);
     g_clear_pointer(&collected->strays, g_ptr_array_unref);
 }
 
@@ -66,6 +88,17 @@ static void add_artifacts(Brood__Assignment *assignment, const struct child_reco
     assignment->n_fetch = next->n_artifacts;
     next->n_artifacts = 0;
     MESSAGE_SET(assignment, fetch_index, child->prefetch->index);
+}
+
+static void add_secrets(Brood__ChildSpec *spec, const struct child_record *child, GTree *secrets)
+{
+    if (spec->n_secrets == 0) return;
+    g_autofree char *workload = child_workload_name(child);
+    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    EACH_REPEATED (Brood__SecretEntry, entry, spec, secrets) {
+        const Brood__SecretRecord *record = secret_set_find(secrets, scope, secret_name(entry));
+        if (record != NULL) secret_copy_value(entry->value, record->value);
+    }
 }
 
 static void add_order(Brood__Assignment *assignment, const struct child_record *child)
@@ -134,8 +167,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
         MESSAGE_SET(assignment->spec, partition, BROOD__PARTITION_POLICY__HOLD);
     /* A successful exit ends the assignment, and the worker sleeps. */
     if (child->is_worker) MESSAGE_SET(assignment->spec, restart, BROOD__RESTART_POLICY__TRANSIENT);
-    /* These may be the secrets of the next process, which may run on another node. */
-    if (child->want_down) secrets_drop_values(assignment->spec);
+    /* A stopping child may have the spec of its next process, which may run on another node. */
+    if (!child->want_down) add_secrets(assignment->spec, child, collected->secrets);
     MESSAGE_SET(assignment, revision, child_assigned_revision(child));
     MESSAGE_SET(assignment, epoch, child->epoch);
     MESSAGE_SET(assignment, want,
@@ -146,7 +179,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     MESSAGE_SET(assignment, restarts, child->restarts);
     add_order(assignment, child);
     if (child->rare->streak > 0) MESSAGE_SET(assignment, streak, child->rare->streak);
-    if (child->rare->ends > 0) MESSAGE_SET(assignment, ends, child->rare->ends);
+    if (child->rare->failed_exits > 0)
+        MESSAGE_SET(assignment, failed_exits, child->rare->failed_exits);
     if (child->incarnation > 0) MESSAGE_SET(assignment, incarnation, child->incarnation);
     const Brood__Run *run = child_current_run(child);
     if (run != NULL && run->has_due_at) MESSAGE_SET(assignment, due_at, run->due_at);
@@ -198,10 +232,10 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     EACH_POINTER (Brood__Assignment, assignment, all)
         if (collected->forbids_root) MESSAGE_SET(assignment, forbids_root, true);
     Brood__Assignments *response = message_new(&brood__assignments__descriptor);
-    /* The response is complete up to our revision, so the agent continues from there. If nothing is
+    /* The response is complete up to our index, so the agent continues from there. If nothing is
      * new it keeps its index, which may be ahead of this server. */
     MESSAGE_SET(response, index,
-                collected->after > 0 && all->len == 0 ? collected->after : collected->revision);
+                collected->after > 0 && all->len == 0 ? collected->after : collected->index);
     MESSAGE_SET(response, session, collected->session);
     response->assignments = (Brood__Assignment **)g_ptr_array_steal(all, &response->n_assignments);
     add_states(response, collected->children);

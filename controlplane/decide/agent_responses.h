@@ -9,10 +9,12 @@
 struct agent_assignments {
     bool known;        /* there is such a node */
     bool forbids_root; /* see state_forbids_root_by_default */
-    uint64_t session, revision, after;
+    uint64_t session, index, after;
     uint64_t *create_indexes; /* for each child: see Assignment */
     char *route_key;          /* see state_route_key */
+    char *route_secrets_key;  /* see state_route_secrets_key */
     GPtrArray *children;      /* struct child_record * */
+    GTree *secrets;           /* those that the children use: see secret_set_new */
     GPtrArray *strays;        /* Brood__Stray * */
 };
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,

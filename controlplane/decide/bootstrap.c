@@ -169,8 +169,8 @@ static enum bootstrap_decision compare_with_all(const Brood__ServerSelf *self,
 }
 
 /* Adopts the list of members, unless another server has written a different one. */
-static enum bootstrap_decision agree(Brood__ServerSelf *self, const GPtrArray *found, char *reason,
-                                     size_t size)
+static enum bootstrap_decision adopt_members(Brood__ServerSelf *self, const GPtrArray *found,
+                                             char *reason, size_t size)
 {
     Brood__ServerSelf proposal = BROOD__SERVER_SELF__INIT;
     set_members(&proposal, found);
@@ -199,7 +199,7 @@ enum bootstrap_decision bootstrap_decide(Brood__ServerSelf *self, bool written, 
                       found->len, expect);
     }
     if (found->len < expect) return BOOTSTRAP_WAIT;
-    return agree(self, found, reason, reason_size);
+    return adopt_members(self, found, reason, reason_size);
 }
 
 char *bootstrap_cluster_name(const Brood__ServerSelf *document)

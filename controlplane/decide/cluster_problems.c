@@ -6,15 +6,21 @@
 #include "lib/base/address.h"
 #include "lib/base/utc.h"
 #include "lib/model/auth/token_rules.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/human.h"
+#include "lib/model/lease_parameters.h"
+#include "lib/model/server_settings.h"
 #include "raft_fsm/commands/capacity.h"
+#include "raft_fsm/store/key_rotation.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 #include <inttypes.h>
 
+#define BACKUP_GRACE_MS 30000 /* covers an election if the interval is short */
+
 #define AGENT_WAIT_MAX_MS 3000 /* for a start or a disk write */
-#define DISTANT_SERVER_MS 600  /* an election then takes several terms */
+#define DISTANT_SERVER_MS 600  /* an election then takes several parameters */
 #define CLOCK_SKEW_MAX_S 30    /* more than a message is delayed */
 #define DAY_S INT64_C(86400)
 #define CERTIFICATE_RENEWAL_S (30 * DAY_S) /* before its expiry, if an operator renews it */
@@ -69,11 +75,12 @@ void server_problems_find(struct problem_list *list, const struct server_facts *
         {PROBLEM_CREDENTIALS_REFUSED,
          "still uses its previous certificate and secrets, because the new files are invalid: ",
          facts->credentials},
-        {PROBLEM_BACKUP_FAILED, "cannot write a backup to --snapshot-dir: ", facts->backup},
+        {PROBLEM_BACKUP_FAILED, "cannot write a backup: ", facts->backup},
         {PROBLEM_BACKUP_FAILED, "cannot delete old backups: ", facts->pruning},
         {PROBLEM_CLIENT_OVERLOAD, "is limiting ", facts->overloads},
         {PROBLEM_FOREIGN_AGENTS, "", facts->foreign_agent},
         {PROBLEM_FOREIGN_AGENTS_UNVERIFIED, "", facts->unverified_foreign_agent},
+        {PROBLEM_EARLIER_ERA, "", facts->later_agent},
         {PROBLEM_LEASE_OPTION_IGNORED, "", facts->ignored_lease},
         {PROBLEM_SERVER_OUTDATED_CODE, "still runs the replaced file ", facts->replaced_file},
     };
@@ -81,6 +88,10 @@ void server_problems_find(struct problem_list *list, const struct server_facts *
         if (faults[i].text != NULL && faults[i].text[0] != '\0')
             problem_raise_server(list, faults[i].code, facts->id, "%s%s", faults[i].prefix,
                                  faults[i].text);
+    if (facts->has_unapplied_settings)
+        problem_raise_server(
+            list, PROBLEM_SETTINGS_NOT_APPLIED, facts->id,
+            "is configured with a backup policy or API names that the cluster does not have");
     if (facts->missing_blobs > 0)
         problem_raise_server(list, PROBLEM_BLOBS_MISSING, facts->id,
                              "cannot copy %u %s from the other servers; see its log for the cause",
@@ -91,18 +102,25 @@ void server_problems_find(struct problem_list *list, const struct server_facts *
                              "flushes, during which no lease is renewed",
                              facts->flush_ms);
     if (facts->foreign_backups > 0)
-        problem_raise_server(list, PROBLEM_FOREIGN_BACKUPS, facts->id,
-                             "--snapshot-dir has backups of another cluster, or from before a "
-                             "recovery (%u, the newest is %s)",
-                             facts->foreign_backups, facts->newest_foreign_backup);
+        problem_raise_server(
+            list, PROBLEM_FOREIGN_BACKUPS, facts->id,
+            "the snapshot directory has backups of another cluster, or from before a "
+            "recovery (%u, the newest is %s)",
+            facts->foreign_backups, facts->newest_foreign_backup);
 }
 
 void follower_problems_find(struct problem_list *list, const struct follower_facts *facts)
 {
     if (!facts->reachable) {
-        problem_raise_server(list, PROBLEM_SERVER_UNREACHABLE, facts->id,
-                             "this %s does not respond%s%s", facts->role,
-                             facts->refusal[0] != '\0' ? ": " : "", facts->refusal);
+        Brood__ClusterProblem *problem = problem_raise_server(
+            list, PROBLEM_SERVER_UNREACHABLE, facts->id, "this %s does not respond%s%s",
+            facts->role, facts->refusal[0] != '\0' ? ": " : "", facts->refusal);
+        if (facts->machine != NULL)
+            problem_advise(problem,
+                           "start the server on %s, and check that its Raft port is open; if the "
+                           "machine is permanently lost, run 'brood machine rm %s', and then "
+                           "'brood join --server' on a new one",
+                           facts->machine, facts->machine);
         return;
     }
     if (facts->catching_up)
@@ -125,7 +143,16 @@ void follower_problems_find(struct problem_list *list, const struct follower_fac
                              facts->round_trip_ms);
 }
 
-static void judge_secrets_keys(struct problem_list *list, const struct state *state)
+/* Further keys may differ, because an interrupted rotation leaves an unused key on some servers. */
+static bool seals_differently(const struct state *state, const Brood__ServerRecord *server,
+                              const Brood__ServerRecord *usual)
+{
+    if (server->n_secrets_keys == 0) return true;
+    if (state_is_rotating_keys(state)) return false;
+    return g_strcmp0(server->secrets_keys[0], usual->secrets_keys[0]) != 0;
+}
+
+static void evaluate_secrets_keys(struct problem_list *list, const struct state *state)
 {
     const Brood__ServerRecord *usual = state_server_with_usual_keys(state);
     for (size_t i = 0; i < state_server_count(state); i++) {
@@ -136,8 +163,7 @@ static void judge_secrets_keys(struct problem_list *list, const struct state *st
         if (missing != NULL) {
             problem_raise_server(list, PROBLEM_SECRETS_KEY_MISSING, server->id,
                                  "has %s, but secrets were sealed with the key %s", keys, missing);
-        } else if (usual != NULL &&
-                   !server_has_same_keys(server, usual->secrets_keys, usual->n_secrets_keys)) {
+        } else if (usual != NULL && seals_differently(state, server, usual)) {
             g_autofree char *others = server_describe_keys(usual);
             problem_raise_server(list, PROBLEM_SECRETS_KEYS_DIFFER, server->id,
                                  "has %s, but server %" PRIu64 " has %s", keys, usual->id, others);
@@ -175,8 +201,8 @@ void node_process_problems_find(struct problem_list *list, const struct node_rec
                       "its warden still runs the replaced file %s", facts->warden_replaced_file);
 }
 
-static void judge_lease(struct problem_list *list, const struct state *state,
-                        const struct cluster_facts *facts, const struct node_record *node)
+static void evaluate_lease(struct problem_list *list, const struct state *state,
+                           const struct cluster_facts *facts, const struct node_record *node)
 {
     struct lease_status status;
     if (!leases_status(facts->leases, node->name, node->session, facts->boot_ms, &status)) return;
@@ -197,7 +223,7 @@ static void judge_lease(struct problem_list *list, const struct state *state,
                       "children were stopped in the last %d minutes, because the lease was not "
                       "renewed in time",
                       RECENT_FENCE_MS / 60000);
-    if (state_era(state).settling) return; /* see judge_recovery */
+    if (state_era(state).settling) return; /* see evaluate_recovery */
     if (status.stuck && leases_is_straggler(facts->leases, node->name, facts->boot_ms))
         problem_raise(list, PROBLEM_LEASE_EXTENDED, node->name,
                       "its children are not moved, because witnesses have kept them running since "
@@ -208,7 +234,7 @@ static void judge_lease(struct problem_list *list, const struct state *state,
                       "witnesses can reach the leader to confirm that the lease has expired");
     /* A node that is cut off does not learn that maintenance has ended or the lease is shorter. */
     uint64_t end_ms = leases_end_ms(facts->leases, node->name, node->session);
-    uint64_t usual_ms = (uint64_t)lease_terms_duration_ms(state_lease_terms(state));
+    uint64_t usual_ms = (uint64_t)lease_parameters_duration_ms(state_lease_parameters(state));
     if (node->state == BROOD__NODE_STATE__NODE_SILENT && end_ms >= facts->boot_ms + 2 * usual_ms &&
         facts->steady_ms >= state_settings(state).maintenance_until)
         problem_raise(list, PROBLEM_LONG_LEASE, node->name,
@@ -223,8 +249,8 @@ static bool advertises_loopback(const Brood__AgentRegistration *registration)
            (registration->address != NULL && address_host_is_loopback(registration->address));
 }
 
-static void judge_nodes(struct problem_list *list, const struct state *state,
-                        const struct cluster_facts *facts)
+static void evaluate_nodes(struct problem_list *list, const struct state *state,
+                           const struct cluster_facts *facts)
 {
     g_auto(GStrv) servers = state_server_addresses(state);
     bool is_local = true;
@@ -258,7 +284,7 @@ static void judge_nodes(struct problem_list *list, const struct state *state,
                 problem_advise(problem, "check the agent's log; then run 'brood node uncordon %s'",
                                node->name);
         }
-        judge_lease(list, state, facts, node);
+        evaluate_lease(list, state, facts, node);
         if (!is_local && advertises_loopback(node->registration))
             problem_raise(list, PROBLEM_LOOPBACK_NODES, node->name,
                           "advertises a loopback address, so other machines cannot reach its "
@@ -275,15 +301,15 @@ static void judge_nodes(struct problem_list *list, const struct state *state,
 /* ------------------------------------------------------------------ the cluster */
 
 /* The first phase of a recovery, in which earlier leases expire. */
-static void judge_recovery(struct problem_list *list, const struct state *state,
-                           const struct cluster_facts *facts)
+static void evaluate_recovery(struct problem_list *list, const struct state *state,
+                              const struct cluster_facts *facts)
 {
-    const Brood__LeaseTerms *terms = state_lease_terms(state);
-    if (terms->longest->maintenance_ms > 0)
+    const Brood__LeaseParameters *parameters = state_lease_parameters(state);
+    if (parameters->longest->maintenance_ms > 0)
         problem_raise(list, PROBLEM_RECOVERY_DELAYED, NULL,
                       "nothing is started for %" PRId64 " s after the leader's election, because "
                       "nodes may still hold long leases from an earlier maintenance window",
-                      (terms->longest->maintenance_ms + 999) / 1000);
+                      (parameters->longest->maintenance_ms + 999) / 1000);
     if (!leases_era_is_stuck(facts->leases, facts->boot_ms)) return;
     if (leases_is_straggler(facts->leases, NULL, facts->boot_ms)) {
         problem_raise(list, PROBLEM_RECOVERY_AWAITS_LEASE, NULL,
@@ -293,11 +319,11 @@ static void judge_recovery(struct problem_list *list, const struct state *state,
     }
     g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
-        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+        const Brood__Witness *witness = lease_parameters_witness(parameters, slot);
         if (witness == NULL || state_witness_is_gone(state, witness)) continue;
         const struct node_record *node = state_node(state, witness->name);
-        if ((node == NULL || node->state != BROOD__NODE_STATE__NODE_READY) &&
-            g_hash_table_add(seen, witness->name))
+        if (node != NULL && node->state == BROOD__NODE_STATE__NODE_READY) continue;
+        if (g_hash_table_add(seen, witness->name))
             problem_raise(list, PROBLEM_RECOVERY_AWAITS_WITNESS, witness->name,
                           "the recovered cluster starts no children until more witnesses contact "
                           "the leader");
@@ -305,7 +331,7 @@ static void judge_recovery(struct problem_list *list, const struct state *state,
 }
 
 /* The second phase, in which the nodes report what they run. */
-static void judge_awaited_nodes(struct problem_list *list, const struct state *state)
+static void evaluate_awaited_nodes(struct problem_list *list, const struct state *state)
 {
     bool awaits = false;
     EACH_NODE (node, state, NULL) {
@@ -321,6 +347,23 @@ static void judge_awaited_nodes(struct problem_list *list, const struct state *s
                       "on a node that the recovered cluster does not know");
 }
 
+static void evaluate_machines(struct problem_list *list, const struct state *state)
+{
+    g_autoptr(GPtrArray) names = state_machine_names(state);
+    EACH_POINTER (const char, name, names) {
+        if (state_machine_removal(state, name) != REMOVAL(NONE))
+            problem_raise(list, PROBLEM_MACHINE_REMOVING, NULL, "machine %s is being removed",
+                          name);
+        else if (state_machine_record(state, name) != NULL)
+            problem_raise(
+                list, PROBLEM_MACHINE_HAS_KEYS, NULL,
+                "machine %s is no longer a server, but has the secrets key and the CA's key", name);
+        else if (state_node(state, name) == NULL && state_machine_server(state, name) == NULL)
+            problem_raise(list, PROBLEM_MACHINE_UNREGISTERED, NULL,
+                          "machine %s has joined, but its agent has not registered", name);
+    }
+}
+
 static bool concerns(const Brood__Token *viewer, const Brood__Token *token)
 {
     return token_allows_all(viewer, BROOD__RULE__RIGHT__READ) ||
@@ -328,8 +371,8 @@ static bool concerns(const Brood__Token *viewer, const Brood__Token *token)
            token_administers(viewer, token->rules, token->n_rules);
 }
 
-static void judge_tokens(struct problem_list *list, const struct state *state,
-                         const struct cluster_facts *facts)
+static void evaluate_tokens(struct problem_list *list, const struct state *state,
+                            const struct cluster_facts *facts)
 {
     g_autoptr(GPtrArray) expiring = tokens_expiring_soon(state, facts->wall_ms);
     g_autoptr(GPtrArray) unconfirmed = tokens_unconfirmed(state, facts->wall_ms);
@@ -349,6 +392,22 @@ static void judge_tokens(struct problem_list *list, const struct state *state,
                       "after the backup was taken: %s",
                       names);
     }
+}
+
+/* The second interval is the time for writing the backup, and for retries. */
+static void evaluate_backups(struct problem_list *list, const struct state *state,
+                             uint64_t steady_ms)
+{
+    struct cluster_settings settings = state_settings(state);
+    if (server_settings_snapshot_dir(settings.servers) == NULL) return;
+    uint64_t allowed_ms = 2 * (uint64_t)settings.servers->snapshot_every_ms + BACKUP_GRACE_MS;
+    if (steady_ms <= settings.backup_steady_ms + allowed_ms) return;
+    char since[UTC_SIZE];
+    utc_format(state_date_of(state, settings.backup_steady_ms), since);
+    g_autofree char *interval = human_format_duration(settings.servers->snapshot_every_ms);
+    problem_raise(list, PROBLEM_BACKUP_OVERDUE, NULL,
+                  "no complete backup has been saved since %.19sZ, although one is due every %s",
+                  since, interval);
 }
 
 void cluster_problems_find(struct problem_list *list, const struct state *state,
@@ -376,11 +435,13 @@ void cluster_problems_find(struct problem_list *list, const struct state *state,
         g_autofree char *risk = tolerance_describe_risk(facts->tolerance);
         problem_raise(list, PROBLEM_NODES_AT_RISK, NULL, "%s", risk);
     }
-    if (state_era(state).settling) judge_recovery(list, state, facts);
-    else if (!state_knows_all_nodes(state)) judge_awaited_nodes(list, state);
-    judge_secrets_keys(list, state);
-    judge_nodes(list, state, facts);
-    judge_tokens(list, state, facts);
+    if (state_era(state).settling) evaluate_recovery(list, state, facts);
+    else if (!state_knows_all_nodes(state)) evaluate_awaited_nodes(list, state);
+    evaluate_backups(list, state, facts->steady_ms);
+    evaluate_secrets_keys(list, state);
+    evaluate_nodes(list, state, facts);
+    evaluate_machines(list, state);
+    evaluate_tokens(list, state, facts);
     if (!state_schedules_may_be_ahead(state, facts->wall_ms)) return;
     EACH_CHILD (child, walk_scheduled(state))
         if (schedule_is_ahead(child, facts->wall_ms))

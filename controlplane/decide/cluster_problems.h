@@ -21,19 +21,21 @@ struct server_facts {
     uint64_t id;
     uint64_t wall_ms;
     bool leaderless, leader_silent, catching_up, insecure;
+    bool has_unapplied_settings; /* initial settings, which only a leader can store */
     unsigned flush_ms, missing_blobs, foreign_backups;
     struct certificate_facts certificate;
     const char *failure, *disk, *condition, *credentials, *ignored_lease;
     const char *backup, *pruning, *newest_foreign_backup;
     const char *overloads; /* the clients that it has recently refused */
     const char *replaced_file;
-    const char *foreign_agent, *unverified_foreign_agent;
+    const char *foreign_agent, *unverified_foreign_agent, *later_agent;
 };
 void server_problems_find(struct problem_list *list, const struct server_facts *facts);
 
 /* What the leader knows about another server. */
 struct follower_facts {
     uint64_t id;
+    const char *machine; /* its name; NULL if the server has no record */
     bool reachable, catching_up;
     const char *role, *refusal; /* as in struct server_peer */
     const GPtrArray *problems;  /* those that it has reported; NULL: there is no recent report */
@@ -42,7 +44,7 @@ struct follower_facts {
 };
 void follower_problems_find(struct problem_list *list, const struct follower_facts *facts);
 
-/* Judges the certificate that a node last presented, and the error that
+/* Evaluates the certificate that a node last presented, and the error that
  * it reported about its files ("" if none). */
 void node_credential_problems_find(struct problem_list *list, const struct node_record *node,
                                    const struct certificate_facts *certificate, const char *error,

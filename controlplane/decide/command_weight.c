@@ -2,8 +2,8 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/commands/key_timers.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/services.h"
 
 #define KIND(name) BROOD__COMMAND__KIND_##name
@@ -15,12 +15,15 @@ size_t command_own_weight(const Brood__Command *command)
     switch (command->kind_case) {
     case KIND(APPLY_MANIFEST):
     case KIND(SERVICE_REQUEST):
-    case KIND(DEPLOYMENT_TIMEOUT):
+    case KIND(ROLLOUT_TIMEOUT):
     case KIND(REGISTER_NODE):
     case KIND(NODE_CHANGE):
     case KIND(PUT_SUPERVISOR):
     case KIND(DELETE_SUPERVISOR): return 0;
-    case KIND(DEPLOYMENT_REQUEST):
+    case KIND(REMOVE_WORKLOADS):
+    case KIND(REMOVE_MACHINE):
+    case KIND(ROLLOUT_REQUEST):
+    case KIND(PUT_SECRETS):
     case KIND(RESEAL_SECRETS): return UNKNOWN_WEIGHT;
     case KIND(ASSIGN): return MAX(1, command->assign->n_items);
     case KIND(REPORT): return MAX(1, command->report->report->n_children);
@@ -66,14 +69,13 @@ static size_t weigh_manifest(const struct state *state, const Brood__ApplyManife
 
 static size_t weigh_service_request(const struct state *state, const Brood__ServiceRequest *request)
 {
-    if (request->kind == BROOD__SERVICE_REQUEST__KIND__ROLLBACK) return UNKNOWN_WEIGHT;
     return present_replicas(state, request->name) + request->count;
 }
 
-static size_t weigh_deployment(const struct state *state, uint64_t number)
+static size_t weigh_rollout(const struct state *state, uint64_t number)
 {
-    const struct deployment *deployment = state_deployment(state, number);
-    return deployment != NULL ? MIN(deployment->step_count, LIMIT_COMMAND_CHILDREN) : 0;
+    const struct rollout *rollout = state_rollout(state, number);
+    return rollout != NULL ? MIN(rollout->step_count, LIMIT_COMMAND_CHILDREN) : 0;
 }
 
 size_t command_weight(const struct state *state, const Brood__Command *command)
@@ -81,8 +83,7 @@ size_t command_weight(const struct state *state, const Brood__Command *command)
     switch (command->kind_case) {
     case KIND(APPLY_MANIFEST): return 1 + weigh_manifest(state, command->apply_manifest);
     case KIND(SERVICE_REQUEST): return 1 + weigh_service_request(state, command->service_request);
-    case KIND(DEPLOYMENT_TIMEOUT):
-        return 1 + weigh_deployment(state, command->deployment_timeout->deployment);
+    case KIND(ROLLOUT_TIMEOUT): return 1 + weigh_rollout(state, command->rollout_timeout->rollout);
     case KIND(REGISTER_NODE):
         return 1 + state_node_child_count(state, command->register_node->name);
     case KIND(NODE_CHANGE): return 1 + state_node_child_count(state, command->node_change->name);

@@ -4,9 +4,9 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec_checks.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/stop_settings.h"
 
@@ -22,17 +22,16 @@ static int64_t hooks_ms(Brood__Hook *const *hooks, size_t count)
 }
 
 /* The sum of the limits that the spec sets for this phase of the child's life. */
-static int64_t specified_ms(const struct child_record *child, enum difference difference)
+static int64_t specified_ms(const struct child_record *child, enum drift difference)
 {
     message_autofree Brood__ChildSpec *spec = child_unpack_stop_spec(child);
     Brood__Hooks hooks = spec->hooks != NULL ? *spec->hooks : (Brood__Hooks)BROOD__HOOKS__INIT;
     Brood__Ready ready = spec->ready != NULL ? *spec->ready : (Brood__Ready)BROOD__READY__INIT;
     int64_t handoff_ms = spec->channel ? 2 * spec->handoff_timeout_ms : 0;
     switch (difference) {
-    case DIFFERENCE_WORKING: return spec->time_limit_ms;
-    case DIFFERENCE_PAUSED:
-        return CONVERGENCE_UNSPECIFIED_MS + (int64_t)restart_longest_delay_ms(spec);
-    case DIFFERENCE_STOPPING:
+    case DRIFT_WORKING: return spec->time_limit_ms;
+    case DRIFT_PAUSED: return CONVERGENCE_UNSPECIFIED_MS + (int64_t)restart_longest_delay_ms(spec);
+    case DRIFT_STOPPING:
         return spec->stop_delay_ms + handoff_ms + hooks_ms(hooks.after_stop, hooks.n_after_stop) +
                (spec->shutdown_ms < 0 ? UNLIMITED : spec->shutdown_ms);
     default:
@@ -43,37 +42,37 @@ static int64_t specified_ms(const struct child_record *child, enum difference di
     }
 }
 
-/* A follower has no node while its target is on its way to one. */
+/* A sidecar has no node while its target is on its way to one. */
 static int64_t unplaced_ms(const struct state *state, const struct child_record *child)
 {
     if (child->node != NULL || child->spec->follows == NULL) return 0;
-    enum difference ahead = DIFFERENCE_UNPLACED;
-    for (unsigned i = 0; i < LIMIT_FOLLOW_CHAIN && ahead == DIFFERENCE_UNPLACED; i++) {
+    enum drift ahead = DRIFT_UNPLACED;
+    for (unsigned i = 0; i < LIMIT_FOLLOW_CHAIN && ahead == DRIFT_UNPLACED; i++) {
         child = child->spec->follows != NULL ? state_child(state, child->spec->follows) : NULL;
-        ahead = child != NULL ? child_difference(child) : DIFFERENCE_NONE;
+        ahead = child != NULL ? child_drift(child) : DRIFT_NONE;
     }
     bool is_on_its_way =
-        ahead == DIFFERENCE_STARTING || ahead == DIFFERENCE_STOPPING || ahead == DIFFERENCE_QUEUED;
+        ahead == DRIFT_STARTING || ahead == DRIFT_STOPPING || ahead == DRIFT_QUEUED;
     return is_on_its_way ? UNLIMITED : CONVERGENCE_GRACE_MS;
 }
 
 /* There is no time for a difference that brood cannot close. There is no limit while the child
- * waits for something that has a limit of its own: another child or a deployment. */
+ * waits for something that has a limit of its own: another child or a rollout. */
 static int64_t allowed_ms(const struct state *state, const struct child_record *child,
-                          enum difference difference)
+                          enum drift difference)
 {
     switch (difference) {
-    case DIFFERENCE_NONE:
-    case DIFFERENCE_QUEUED: return UNLIMITED;
-    case DIFFERENCE_UNKNOWN:
-    case DIFFERENCE_FAILING: return 0;
-    case DIFFERENCE_UNPLACED: return unplaced_ms(state, child);
-    case DIFFERENCE_ABSENT: return state_service_of(state, child)->stopped ? UNLIMITED : 0;
-    case DIFFERENCE_OUTDATED:
+    case DRIFT_NONE:
+    case DRIFT_QUEUED: return UNLIMITED;
+    case DRIFT_UNKNOWN:
+    case DRIFT_FAILING: return 0;
+    case DRIFT_UNPLACED: return unplaced_ms(state, child);
+    case DRIFT_ABSENT: return state_service_of(state, child)->stopped ? UNLIMITED : 0;
+    case DRIFT_OUTDATED:
         if (child->prefetch != NULL && child->prefetch->error != NULL) return 0;
         if (state_step(state, child->name) != NULL) return UNLIMITED;
         return child->prefetch != NULL ? CONVERGENCE_UNSPECIFIED_MS : CONVERGENCE_GRACE_MS;
-    case DIFFERENCE_MISPLACED:
+    case DRIFT_MISPLACED:
         return CONVERGENCE_GRACE_MS +
                MAX(0, (int64_t)(state_node(state, child->node)->drain_until_ms - child->since_ms));
     default:
@@ -83,22 +82,21 @@ static int64_t allowed_ms(const struct state *state, const struct child_record *
     }
 }
 
-enum difference convergence_of_child(const struct state *state, const struct child_record *child,
-                                     uint64_t now_ms)
+enum drift convergence_of_child(const struct state *state, const struct child_record *child,
+                                uint64_t now_ms)
 {
-    enum difference difference = child_difference(child);
-    if (difference != DIFFERENCE_UNKNOWN && child_is_on_probation(child, now_ms))
-        return DIFFERENCE_FAILING;
+    enum drift difference = child_drift(child);
+    if (difference != DRIFT_UNKNOWN && child_is_on_probation(child, now_ms)) return DRIFT_FAILING;
     int64_t age_ms = (int64_t)(now_ms - MIN(now_ms, child->since_ms));
-    return age_ms >= allowed_ms(state, child, difference) ? difference : DIFFERENCE_NONE;
+    return age_ms >= allowed_ms(state, child, difference) ? difference : DRIFT_NONE;
 }
 
 bool convergence_is_delayed(const struct state *state, const struct child_record *child,
                             uint64_t now_ms)
 {
-    enum difference difference = child_difference(child);
-    bool waits = difference == DIFFERENCE_QUEUED || difference == DIFFERENCE_STOPPING ||
-                 difference == DIFFERENCE_UNPLACED;
+    enum drift difference = child_drift(child);
+    bool waits =
+        difference == DRIFT_QUEUED || difference == DRIFT_STOPPING || difference == DRIFT_UNPLACED;
     return waits && now_ms >= child->since_ms + CONVERGENCE_DELAY_MS &&
            allowed_ms(state, child, difference) >= UNLIMITED;
 }
@@ -115,9 +113,9 @@ static const struct child_record *find_unspread(const struct state *state, const
     return last;
 }
 
-/* A deployment has its own deadline. Without one, nothing creates or replaces a replica later. */
-enum service_difference convergence_of_service(const struct state *state,
-                                               const struct service_record *service)
+/* A rollout has its own deadline. Without one, nothing creates or replaces a replica later. */
+enum service_drift convergence_of_service(const struct state *state,
+                                          const struct service_record *service)
 {
     if (g_atomic_int_get(&service->converged) || state_change(state, service->name) != NULL)
         return SERVICE_CONVERGED;
@@ -149,22 +147,21 @@ void log_progress_update(struct log_progress *log, bool reachable, uint64_t stor
     if (is_known) log->catching_up = stored < log->missed;
 }
 
-enum difference convergence_of_node(const struct state *state, const struct node_record *node,
-                                    uint64_t now_ms)
+enum drift convergence_of_node(const struct state *state, const struct node_record *node,
+                               uint64_t now_ms)
 {
-    if (node->state == BROOD__NODE_STATE__NODE_SILENT) return DIFFERENCE_UNKNOWN;
-    if (node->state == BROOD__NODE_STATE__NODE_LOST) return DIFFERENCE_FAILING;
+    if (node->state == BROOD__NODE_STATE__NODE_SILENT) return DRIFT_UNKNOWN;
+    if (node->state == BROOD__NODE_STATE__NODE_LOST) return DRIFT_FAILING;
     bool drains = node->draining && state_node_child_count(state, node->name) > 0;
-    if (node_is_gone(node) || (!node->leaving && !drains)) return DIFFERENCE_NONE;
+    if (node_is_gone(node) || (!node->leaving && !drains)) return DRIFT_NONE;
     uint64_t since_ms = MAX(node_progress_ms(state, node), drains ? node->drain_until_ms : 0);
     int64_t late_ms = (int64_t)now_ms - (int64_t)since_ms - CONVERGENCE_UNSPECIFIED_MS;
     /* A child may have to finish its work or fall asleep, wait for a peer to start, and stop. */
     EACH_CHILD (child, walk_assigned(state, node->name, 0))
-        if (late_ms < specified_ms(child, DIFFERENCE_WORKING) + child->spec->wait_for_sleep_ms +
-                          specified_ms(child, DIFFERENCE_STARTING) +
-                          specified_ms(child, DIFFERENCE_STOPPING))
-            return DIFFERENCE_NONE;
-    return late_ms < 0 ? DIFFERENCE_NONE : DIFFERENCE_STOPPING;
+        if (late_ms < specified_ms(child, DRIFT_WORKING) + child->spec->wait_for_sleep_ms +
+                          specified_ms(child, DRIFT_STARTING) + specified_ms(child, DRIFT_STOPPING))
+            return DRIFT_NONE;
+    return late_ms < 0 ? DRIFT_NONE : DRIFT_STOPPING;
 }
 
 const char *convergence_of_server(const Brood__ServerRecord *server, bool votes,

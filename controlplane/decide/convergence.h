@@ -5,7 +5,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_CONVERGENCE_H
 #define BROOD_CONTROLPLANE_DECIDE_CONVERGENCE_H
 
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/services.h"
 
 /* Added to the limits of a spec, for brood's own work: placing, reporting and elections. */
@@ -14,24 +14,24 @@
 #define CONVERGENCE_UNSPECIFIED_MS 300000
 #define CONVERGENCE_DELAY_MS 900000
 
-/* The child's difference if that is overdue, or else DIFFERENCE_NONE. */
-enum difference convergence_of_child(const struct state *state, const struct child_record *child,
-                                     uint64_t now_ms);
+/* The child's difference if that is overdue, or else DRIFT_NONE. */
+enum drift convergence_of_child(const struct state *state, const struct child_record *child,
+                                uint64_t now_ms);
 /* Whether the child has waited for CONVERGENCE_DELAY_MS, for its own stop or for another child, and
  * no spec limits that wait. */
 bool convergence_is_delayed(const struct state *state, const struct child_record *child,
                             uint64_t now_ms);
 
-enum service_difference {
+enum service_drift {
     SERVICE_CONVERGED,
     SERVICE_MIXED,      /* it has outdated or surplus replicas */
     SERVICE_INCOMPLETE, /* a replica does not exist, or a per-node service has no node */
     SERVICE_ON_ONE_NODE /* all replicas share a node, although another one fits */
 };
-/* Compares the set of replicas with the service; each replica is judged as a child. Cost: O(1) if
- * the service had converged at the last call and has not changed since, or else O(replicas). */
-enum service_difference convergence_of_service(const struct state *state,
-                                               const struct service_record *service);
+/* Compares the set of replicas with the service; each replica is evaluated as a child. Cost: O(1)
+ * if the service had converged at the last call and has not changed since, or else O(replicas). */
+enum service_drift convergence_of_service(const struct state *state,
+                                          const struct service_record *service);
 
 /* What the leader knows about a follower's log. Its times are those of the leader's boot clock. */
 struct log_progress {
@@ -46,8 +46,8 @@ void log_progress_update(struct log_progress *log, bool reachable, uint64_t stor
 
 /* A node's difference: UNKNOWN if it is silent, FAILING if it is lost, and STOPPING if its drain or
  * shutdown has made no progress for longer than its children's specs explain. */
-enum difference convergence_of_node(const struct state *state, const struct node_record *node,
-                                    uint64_t now_ms);
+enum drift convergence_of_node(const struct state *state, const struct node_record *node,
+                               uint64_t now_ms);
 
 /* What the server should have done by now, as a static phrase; NULL if it has converged.
  * `stalled_ms` is how long it has lacked log entries without storing any. */

@@ -20,7 +20,8 @@ void drain_deadlines_tick(const struct state *state, uint64_t at_ms, GPtrArray *
             until_ms = node->drain_until_ms;
             is_due = drain_due_ms(node, child) <= at_ms;
         }
-        if (is_due && g_hash_table_add(due, (void *)node))
+        if (!is_due) continue;
+        if (g_hash_table_add(due, (void *)node))
             commands_add_node_change(commands, node, BROOD__NODE_CHANGE__KIND__DRAIN_DUE, NULL);
     }
 }

@@ -95,7 +95,8 @@ struct share_client *fair_share_client(struct fair_share *share, const char *nam
 static gboolean holds_nothing(void *name, void *value, void *data)
 {
     const struct share_client *client = value;
-    (void)name, (void)data;
+    (void)name;
+    (void)data;
     for (int i = 0; i < SHARE_RESOURCES; i++)
         if (client->held[i] > 0) return false;
     return true;
@@ -122,12 +123,12 @@ static int compare_steps(const void *a, const void *b, void *data)
     return (first->order > second->order) - (first->order < second->order);
 }
 
-static bool lane_has_room(const struct share_client *client, enum share_lane lane)
+static bool lane_has_capacity(const struct share_client *client, enum share_lane lane)
 {
     if (lane == LANE_CONTINUATIONS) return true;
-    if (lane == LANE_WRITES && !share_has_room(client, SHARE_WRITES)) return false;
+    if (lane == LANE_WRITES && !share_has_capacity(client, SHARE_WRITES)) return false;
     if (lane == LANE_WRITES && client->is_admin) return true; /* it can replace its own token */
-    return share_has_room(client, SHARE_RESPONSE_BYTES);
+    return share_has_capacity(client, SHARE_RESPONSE_BYTES);
 }
 
 /* Adds the lane to the ready lanes, or removes it. */
@@ -135,7 +136,7 @@ static void review_lane(struct share_client *client, enum share_lane index)
 {
     struct fair_share *share = client->share;
     struct lane *lane = &client->lanes[index];
-    if (g_sequence_is_empty(lane->steps) || !lane_has_room(client, index)) {
+    if (g_sequence_is_empty(lane->steps) || !lane_has_capacity(client, index)) {
         g_clear_pointer(&lane->position, g_sequence_remove);
     } else if (lane->position == NULL) {
         lane->virtual_us = MAX(lane->virtual_us, share->virtual_us); /* idling earns nothing */
@@ -151,7 +152,7 @@ static struct lane *lane_of(const struct share_step *step)
 bool share_step_is_first(const struct share_step *step)
 {
     return g_sequence_is_empty(step->client->share->ready) &&
-           g_sequence_is_empty(lane_of(step)->steps) && lane_has_room(step->client, step->lane);
+           g_sequence_is_empty(lane_of(step)->steps) && lane_has_capacity(step->client, step->lane);
 }
 
 void share_step_enqueue(struct share_step *step)
@@ -196,7 +197,7 @@ uint64_t share_step_estimate_us(const struct share_step *step)
 
 /* ------------------------------------------------------------------ resources */
 
-bool share_has_room(const struct share_client *client, enum share_resource resource)
+bool share_has_capacity(const struct share_client *client, enum share_resource resource)
 {
     const struct fair_share *share = client->share;
     uint64_t held = client->held[resource];
@@ -220,7 +221,7 @@ void share_acquire(struct share_client *client, enum share_resource resource, ui
     review_lanes(client, resource);
 }
 
-void share_release(struct share_client *client, enum share_resource resource, uint64_t amount)
+void share_return(struct share_client *client, enum share_resource resource, uint64_t amount)
 {
     g_assert(client->held[resource] >= amount);
     client->held[resource] -= amount;

@@ -1,5 +1,5 @@
 /* fair_share.h — divides an HTTP thread's resources and time among its clients. Pure, and for one
- * thread. See docs/decisions/0087-fair-shares.md.
+ * thread. See docs/design/api.md#fair-shares.
  *
  * Resources are divided by the rule of threshold.h. Time is divided by start-time fair queueing
  * (Goyal, Vin and Cheng, 1996), which needs the cost of a step only after it has run. */
@@ -61,9 +61,9 @@ struct share_client *fair_share_client(struct fair_share *share, const char *nam
 void fair_share_sweep(struct fair_share *share);
 
 /* Whether the client may acquire more, in any amount. */
-bool share_has_room(const struct share_client *client, enum share_resource resource);
+bool share_has_capacity(const struct share_client *client, enum share_resource resource);
 void share_acquire(struct share_client *client, enum share_resource resource, uint64_t amount);
-void share_release(struct share_client *client, enum share_resource resource, uint64_t amount);
+void share_return(struct share_client *client, enum share_resource resource, uint64_t amount);
 
 /* Whether a step that is not queued would be the only one that is ready to run. */
 bool share_step_is_first(const struct share_step *step);

@@ -1,7 +1,7 @@
 #include "controlplane/decide/leases.h"
 #include "controlplane/decide/receipts.h"
 #include "lib/base/message.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 #include <glib.h>
 
 #define JUMP_MS 1000 /* a tick comes every 100 ms; a gap this long means that the loop stalled */
@@ -13,9 +13,9 @@ struct lease {
     uint64_t heard_ms;        /* the last renewal that this leader saw, or 0 */
     uint64_t alive_ms;        /* the latest time at which one of those can have been sent */
     uint64_t duration_ms;     /* from granted_ms */
-    uint64_t silent_after_ms; /* likewise, by the terms that the node holds */
+    uint64_t silent_after_ms; /* likewise, by the parameters that the node holds */
     uint64_t outage_from_ms;  /* as granted_ms, but not moved by a pause of this process */
-    uint64_t applied_version; /* of the terms, as the node has reported it; 0: none */
+    uint64_t applied_version; /* of the parameters, as the node has reported it; 0: none */
     uint32_t unreachable;     /* slots of that version */
     uint64_t isolated_ms; /* since when it has reached too few witnesses; 0: it reaches enough */
     struct quiet_period quiet;         /* any node may become a witness */
@@ -34,7 +34,7 @@ struct lease {
 struct leases {
     GPtrArray *items; /* owns them */
     GHashTable *by_node;
-    Brood__LeaseTerms *terms; /* NULL until leases_configure */
+    Brood__LeaseParameters *parameters; /* NULL until leases_configure */
     bool settling;
     uint64_t settling_since_ms;      /* as far as this leader knows */
     uint64_t gone_ms[WITNESS_SLOTS]; /* since when the witness is known to be gone; 0: it is not */
@@ -62,48 +62,50 @@ void leases_free(struct leases *leases)
     if (leases == NULL) return;
     g_hash_table_unref(leases->by_node);
     g_ptr_array_unref(leases->items);
-    message_free(leases->terms);
+    message_free(leases->parameters);
     g_free(leases);
 }
 
 /* A witness that stays gone keeps its time, even if it changes slots. */
-static void replace_terms(struct leases *leases, const Brood__LeaseTerms *terms)
+static void replace_parameters(struct leases *leases, const Brood__LeaseParameters *parameters)
 {
     uint64_t gone_ms[WITNESS_SLOTS] = {0};
-    for (unsigned slot = 0; leases->terms != NULL && slot < WITNESS_SLOTS; slot++) {
-        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+    for (unsigned slot = 0; leases->parameters != NULL && slot < WITNESS_SLOTS; slot++) {
+        const Brood__Witness *witness = lease_parameters_witness(parameters, slot);
         for (unsigned old = 0; witness != NULL && old < WITNESS_SLOTS; old++) {
-            const Brood__Witness *before = lease_terms_witness(leases->terms, old);
+            const Brood__Witness *before = lease_parameters_witness(leases->parameters, old);
             if (before != NULL && g_str_equal(before->name, witness->name))
                 gone_ms[slot] = leases->gone_ms[old];
         }
     }
     memcpy(leases->gone_ms, gone_ms, sizeof gone_ms);
-    message_free(leases->terms);
-    leases->terms = message_copy(&terms->base);
+    message_free(leases->parameters);
+    leases->parameters = message_copy(&parameters->base);
 }
 
 static uint64_t longest_grant_ms(const struct leases *leases)
 {
-    return (uint64_t)(leases->terms->longest->lease_ms + leases->terms->longest->maintenance_ms);
+    return (uint64_t)(leases->parameters->longest->lease_ms +
+                      leases->parameters->longest->maintenance_ms);
 }
 
 void leases_configure(struct leases *leases, const struct state *state, uint64_t now_ms)
 {
-    const Brood__LeaseTerms *terms = state_lease_terms(state);
-    if (leases->terms == NULL || !leases->settling) leases->settling_since_ms = now_ms;
+    const Brood__LeaseParameters *parameters = state_lease_parameters(state);
+    if (leases->parameters == NULL || !leases->settling) leases->settling_since_ms = now_ms;
     leases->settling = state_era(state).settling;
-    /* Terms without a version still change with the first settings. */
-    if (leases->terms == NULL || leases->terms->version != terms->version || terms->version == 0) {
-        replace_terms(leases, terms);
-        /* An agent has reported terms of the lost history, whose leases may be longer. */
+    /* Parameters without a version still change with the first settings. */
+    if (leases->parameters == NULL || leases->parameters->version != parameters->version ||
+        parameters->version == 0) {
+        replace_parameters(leases, parameters);
+        /* An agent has reported parameters of the lost history, whose leases may be longer. */
         for (guint i = 0; leases->settling && i < leases->items->len; i++) {
             struct lease *lease = g_ptr_array_index(leases->items, i);
             lease->duration_ms = MAX(lease->duration_ms, longest_grant_ms(leases));
         }
     }
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
-        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+        const Brood__Witness *witness = lease_parameters_witness(parameters, slot);
         if (witness == NULL || !state_witness_is_gone(state, witness)) leases->gone_ms[slot] = 0;
         else if (leases->gone_ms[slot] == 0) leases->gone_ms[slot] = now_ms;
     }
@@ -113,7 +115,7 @@ void leases_clear(struct leases *leases)
 {
     g_hash_table_remove_all(leases->by_node);
     g_ptr_array_set_size(leases->items, 0);
-    g_clear_pointer(&leases->terms, message_free);
+    g_clear_pointer(&leases->parameters, message_free);
     leases->ticked_ms = leases->first_stale_ms = 0;
 }
 
@@ -124,9 +126,9 @@ static struct lease *find(const struct leases *leases, const char *node)
 
 /* A node is marked silent before it can begin to stop its children, so that no stopped child is
  * shown as running. */
-static uint64_t silent_after_ms(const Brood__LeaseTerms *terms)
+static uint64_t silent_after_ms(const Brood__LeaseParameters *parameters)
 {
-    return (uint64_t)(lease_terms_duration_ms(terms) - terms->lease_ms / 2);
+    return (uint64_t)(lease_parameters_duration_ms(parameters) - parameters->lease_ms / 2);
 }
 
 static uint64_t silence_ms(const struct lease *lease)
@@ -136,7 +138,7 @@ static uint64_t silence_ms(const struct lease *lease)
 
 static const char *describe_lag(const struct leases *leases, const struct lease *lease)
 {
-    return receipts_describe_lag(&lease->receipts, (uint64_t)leases->terms->lease_ms);
+    return receipts_describe_lag(&lease->receipts, (uint64_t)leases->parameters->lease_ms);
 }
 
 /* A node whose lease is assumed may have been dead for the whole of an outage. So it gets only the
@@ -145,7 +147,8 @@ static uint64_t stale_ms(const struct leases *leases, const struct lease *lease)
 {
     if (agent_stall_hangs(&lease->stall) || describe_lag(leases, lease) != NULL) return 0;
     if (!lease->assumed) return silence_ms(lease);
-    int64_t due_ms = leases->terms->renew_ms + MAX(leases->terms->lease_ms / 6, FIND_LEADER_MIN_MS);
+    int64_t due_ms =
+        leases->parameters->renew_ms + MAX(leases->parameters->lease_ms / 6, FIND_LEADER_MIN_MS);
     return MIN(lease->granted_ms + (uint64_t)due_ms, silence_ms(lease));
 }
 
@@ -157,7 +160,7 @@ static void watch_staleness(struct leases *leases, const struct lease *lease)
 
 static bool is_acknowledged(const struct leases *leases, const struct lease *lease)
 {
-    return lease->applied_version != 0 && lease->applied_version == leases->terms->version;
+    return lease->applied_version != 0 && lease->applied_version == leases->parameters->version;
 }
 
 /* A shorter lease than the one before does not shorten what the node already holds. */
@@ -187,8 +190,8 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
     if (lease->over) lease->receipts = (struct receipts){0};
     lease->over = lease->assumed = false;
     lease->outage_from_ms = now_ms;
-    /* The grant may be lost, so a longer lease counts only once the node has the terms. */
-    lease->silent_after_ms = MIN(lease->silent_after_ms, silent_after_ms(leases->terms));
+    /* The grant may be lost, so a longer lease counts only once the node has the parameters. */
+    lease->silent_after_ms = MIN(lease->silent_after_ms, silent_after_ms(leases->parameters));
     restart(lease, now_ms, duration_ms);
     watch_staleness(leases, lease);
     return lease;
@@ -205,8 +208,8 @@ struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseReques
 {
     struct lease_renewal renewal = {
         .session = request->session,
-        .terms_version = request->terms_version,
-        .terms_applied = request->terms_applied,
+        .parameters_version = request->parameters_version,
+        .parameters_applied = request->parameters_applied,
         .reports_pending = request->reports_pending,
         .records_stale = request->records_stale,
         .unreachable = request->unreachable,
@@ -225,10 +228,10 @@ struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseReques
     return renewal;
 }
 
-static uint64_t maintenance_left_ms(const Brood__LeaseTerms *terms, uint64_t steady_ms)
+static uint64_t maintenance_left_ms(const Brood__LeaseParameters *parameters, uint64_t steady_ms)
 {
-    if (steady_ms >= terms->maintenance_until) return 0;
-    return MIN(terms->maintenance_until - steady_ms, (uint64_t)terms->maintenance_ms);
+    if (steady_ms >= parameters->maintenance_until) return 0;
+    return MIN(parameters->maintenance_until - steady_ms, (uint64_t)parameters->maintenance_ms);
 }
 
 /* The latest time at which the agent can have sent the renewal, which may have waited in the
@@ -243,8 +246,8 @@ static uint64_t latest_sent_ms(const struct lease_renewal *renewal, uint64_t ter
 }
 
 /* Requests may overtake each other, so older information never replaces newer. */
-static void note_renewal(struct lease *lease, const struct lease_renewal *renewal, uint64_t term,
-                         uint64_t now_ms)
+static void record_renewal(struct lease *lease, const struct lease_renewal *renewal, uint64_t term,
+                           uint64_t now_ms)
 {
     lease->heard_ms = now_ms;
     lease->stall = renewal->stall;
@@ -259,25 +262,28 @@ static void note_renewal(struct lease *lease, const struct lease_renewal *renewa
 Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewal *renewal,
                                 uint64_t term, uint64_t now_ms, uint64_t steady_ms)
 {
-    const Brood__LeaseTerms *terms = leases->terms;
+    const Brood__LeaseParameters *parameters = leases->parameters;
     struct lease *lease = find(leases, renewal->node);
     if (lease != NULL && lease->session == renewal->session && lease->over) return NULL;
-    uint64_t duration_ms =
-        (uint64_t)lease_terms_duration_ms(terms) + maintenance_left_ms(terms, steady_ms);
+    uint64_t duration_ms = (uint64_t)lease_parameters_duration_ms(parameters) +
+                           maintenance_left_ms(parameters, steady_ms);
     lease = extend(leases, renewal->node, renewal->session, now_ms, duration_ms);
-    note_renewal(lease, renewal, term, now_ms);
+    record_renewal(lease, renewal, term, now_ms);
     lease->alive_ms = MAX(lease->alive_ms, latest_sent_ms(renewal, term, now_ms));
     watch_staleness(leases, lease);
-    bool has_terms = renewal->terms_version != 0 && renewal->terms_version == terms->version;
-    if (has_terms) lease->silent_after_ms = silent_after_ms(terms);
-    if (has_terms && renewal->terms_applied) {
-        lease->applied_version = terms->version;
+    bool has_parameters =
+        renewal->parameters_version != 0 && renewal->parameters_version == parameters->version;
+    if (has_parameters) lease->silent_after_ms = silent_after_ms(parameters);
+    if (has_parameters && renewal->parameters_applied) {
+        lease->applied_version = parameters->version;
         lease->unreachable = renewal->unreachable;
-        if (lease_terms_have_quorum(terms, renewal->unreachable)) lease->isolated_ms = 0;
+        if (lease_parameters_have_quorum(parameters, renewal->unreachable)) lease->isolated_ms = 0;
         else if (lease->isolated_ms == 0) lease->isolated_ms = now_ms;
-        /* New terms replace the node's lease, so it holds none that is longer than they allow. That
-         * is the whole of a maintenance window, since another leader's time of day may differ. */
-        uint64_t allowed_ms = (uint64_t)(lease_terms_duration_ms(terms) + terms->maintenance_ms);
+        /* New parameters replace the node's lease, so it holds none that is longer than they allow.
+         * That is the whole of a maintenance window, since another leader's time of day may differ.
+         */
+        uint64_t allowed_ms =
+            (uint64_t)(lease_parameters_duration_ms(parameters) + parameters->maintenance_ms);
         lease->duration_ms = MIN(lease->duration_ms, allowed_ms);
     }
 
@@ -285,7 +291,7 @@ Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewa
     MESSAGE_SET(grant, duration_ms, (int64_t)duration_ms);
     MESSAGE_SET(grant, term, term);
     MESSAGE_SET(grant, stamp_ms, now_ms);
-    if (!has_terms) grant->terms = message_copy(&terms->base);
+    if (!has_parameters) grant->parameters = message_copy(&parameters->base);
     return grant;
 }
 
@@ -339,14 +345,14 @@ void leases_forget(struct leases *leases, const char *node)
 }
 
 /* How long after the start of a lease the node's processes may still run. */
-static uint64_t over_ms(const struct leases *leases, uint64_t duration_ms)
+static uint64_t longest_run_ms(const struct leases *leases, uint64_t duration_ms)
 {
-    return clock_drift_max_ms(duration_ms) + (uint64_t)leases->terms->kill_budget_ms;
+    return clock_drift_max_ms(duration_ms) + (uint64_t)leases->parameters->kill_budget_ms;
 }
 
 static uint64_t end_ms(const struct leases *leases, const struct lease *lease)
 {
-    return lease->granted_ms + over_ms(leases, lease->duration_ms);
+    return lease->granted_ms + longest_run_ms(leases, lease->duration_ms);
 }
 
 uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session)
@@ -364,11 +370,11 @@ static bool is_silent(const struct lease *lease, uint64_t now_ms)
 static bool set_proves_gap(const struct leases *leases, unsigned first_slot,
                            const struct lease *lease, uint64_t now_ms)
 {
-    const Brood__LeaseTerms *terms = leases->terms;
+    const Brood__LeaseParameters *parameters = leases->parameters;
     struct quiet_period periods[LIMIT_WITNESSES] = {{0}};
     unsigned size = 0;
     for (; size < LIMIT_WITNESSES; size++) {
-        const Brood__Witness *witness = lease_terms_witness(terms, first_slot + size);
+        const Brood__Witness *witness = lease_parameters_witness(parameters, first_slot + size);
         if (witness == NULL) break;
         const struct lease *reporter = find(leases, witness->name);
         uint64_t gone_ms = leases->gone_ms[first_slot + size];
@@ -376,20 +382,21 @@ static bool set_proves_gap(const struct leases *leases, unsigned first_slot,
         else if (reporter != NULL && !stragglers_include(&reporter->stragglers, lease->node))
             periods[size] = reporter->quiet;
     }
-    int64_t vouched_ms =
-        is_acknowledged(leases, lease) ? lease_terms_duration_ms(terms) : terms->longest->lease_ms;
+    int64_t vouched_ms = is_acknowledged(leases, lease) ? lease_parameters_duration_ms(parameters)
+                                                        : parameters->longest->lease_ms;
     return quiet_periods_prove_gap(periods, size,
                                    lease->granted_ms + clock_drift_max_ms(lease->duration_ms),
-                                   over_ms(leases, (uint64_t)vouched_ms));
+                                   longest_run_ms(leases, (uint64_t)vouched_ms));
 }
 
 static bool may_be_vouched(const struct leases *leases, const struct lease *lease, uint64_t now_ms)
 {
-    const Brood__LeaseTerms *terms = leases->terms;
-    if (now_ms >= lease->outage_from_ms + over_ms(leases, (uint64_t)terms->longest->max_outage_ms))
+    const Brood__LeaseParameters *parameters = leases->parameters;
+    if (now_ms >= lease->outage_from_ms +
+                      longest_run_ms(leases, (uint64_t)parameters->longest->max_outage_ms))
         return false;
     bool current = set_proves_gap(leases, 0, lease, now_ms);
-    if (terms->next_witnesses == NULL) return !current;
+    if (parameters->next_witnesses == NULL) return !current;
     bool next = set_proves_gap(leases, LIMIT_WITNESSES, lease, now_ms);
     /* After a recovery it is not known whether the change of witnesses was completed. */
     if (leases->settling) return !current || !next;
@@ -415,7 +422,7 @@ bool leases_status(const struct leases *leases, const char *node, uint64_t sessi
                                     .acknowledged = is_acknowledged(leases, lease),
                                     .applied_version = lease->applied_version,
                                     .unreachable = lease->unreachable};
-    uint64_t lease_ms = (uint64_t)leases->terms->lease_ms;
+    uint64_t lease_ms = (uint64_t)leases->parameters->lease_ms;
     status->isolated = lease->isolated_ms != 0 && lease->heard_ms >= lease->isolated_ms + lease_ms;
     status->stuck =
         status->state == LEASE_UNCONFIRMED && now_ms >= end_ms(leases, lease) + lease_ms;
@@ -430,7 +437,7 @@ bool leases_status(const struct leases *leases, const char *node, uint64_t sessi
 bool leases_is_straggler(const struct leases *leases, const char *node, uint64_t now_ms)
 {
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
-        const Brood__Witness *witness = lease_terms_witness(leases->terms, slot);
+        const Brood__Witness *witness = lease_parameters_witness(leases->parameters, slot);
         const struct lease *lease = witness != NULL ? find(leases, witness->name) : NULL;
         if (lease != NULL && !is_silent(lease, now_ms) &&
             stragglers_include(&lease->stragglers, node))
@@ -441,9 +448,9 @@ bool leases_is_straggler(const struct leases *leases, const char *node, uint64_t
 
 bool leases_era_is_stuck(const struct leases *leases, uint64_t now_ms)
 {
-    if (leases->terms == NULL || !leases->settling) return false;
-    return now_ms >= leases->settling_since_ms + over_ms(leases, longest_grant_ms(leases)) +
-                         (uint64_t)leases->terms->lease_ms;
+    if (leases->parameters == NULL || !leases->settling) return false;
+    return now_ms >= leases->settling_since_ms + longest_run_ms(leases, longest_grant_ms(leases)) +
+                         (uint64_t)leases->parameters->lease_ms;
 }
 
 bool leases_all_acknowledged(const struct leases *leases)
@@ -469,7 +476,7 @@ void leases_excuse_stall(struct leases *leases, uint64_t stall_ms, uint64_t now_
     for (guint i = 0; i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
         if (lease->over) continue;
-        restart(lease, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
+        restart(lease, now_ms, (uint64_t)lease_parameters_duration_ms(leases->parameters));
         lease->assumed = true;
         watch_staleness(leases, lease);
     }
@@ -507,11 +514,12 @@ bool leases_all_run(const struct leases *leases, uint64_t now_ms)
 static bool admit(struct leases *leases, struct lease *lease, struct receipt receipt,
                   uint64_t now_ms)
 {
-    uint64_t lease_ms = (uint64_t)leases->terms->lease_ms;
-    receipts_note(&lease->receipts, receipt, lease_ms, now_ms);
+    uint64_t lease_ms = (uint64_t)leases->parameters->lease_ms;
+    receipts_record(&lease->receipts, receipt, lease_ms, now_ms);
     watch_staleness(leases, lease);
     if (receipts_are_overdue(&lease->receipts, lease_ms) && !lease->over &&
-        leases->terms->longest->maintenance_ms == 0 && now_ms < end_ms(leases, lease) + lease_ms) {
+        leases->parameters->longest->maintenance_ms == 0 &&
+        now_ms < end_ms(leases, lease) + lease_ms) {
         lease->heard_ms = lease->alive_ms = now_ms; /* it must not pass for dead or rebooted */
         return false;
     }
@@ -560,7 +568,8 @@ void leases_grant(struct leases *leases, const char *node, uint64_t session, uin
         lease->applied_version = 0;
         return;
     }
-    extend(leases, node, session, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
+    extend(leases, node, session, now_ms,
+           (uint64_t)lease_parameters_duration_ms(leases->parameters));
 }
 
 const char *leases_describe_lag(const struct leases *leases, const char *node)
@@ -582,9 +591,10 @@ Brood__Machine__Condition leases_condition(const struct leases *leases,
     Brood__Machine__Condition condition =
         node->condition < MACHINE(UNRELIABLE) ? node->condition : MACHINE(NONE);
     if (lease == NULL || lease->heard_ms == 0) return condition;
-    bool blocked = machine_is_broken(condition)
-                       ? lease->receipts.blocked_ms > 0
-                       : receipts_are_blocked(&lease->receipts, (uint64_t)leases->terms->lease_ms);
+    bool blocked =
+        machine_is_broken(condition)
+            ? lease->receipts.blocked_ms > 0
+            : receipts_are_blocked(&lease->receipts, (uint64_t)leases->parameters->lease_ms);
     if (lease->resources.base.descriptor != NULL || condition == MACHINE(EXITS_BLOCKED))
         condition = machine_condition(&lease->resources, condition);
     return blocked && condition != MACHINE(READ_ONLY) ? MACHINE(EXITS_BLOCKED) : condition;

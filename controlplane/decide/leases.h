@@ -19,8 +19,8 @@ struct leases;
 struct leases *leases_new(void);
 void leases_free(struct leases *leases);
 
-/* Takes the lease terms from the state, and notes which witnesses are gone. Call it before any of
- * the functions below whenever the state may have changed. O(1). */
+/* Takes the lease parameters from the state, and notes which witnesses are gone. Call it before any
+ * of the functions below whenever the state may have changed. O(1). */
 void leases_configure(struct leases *leases, const struct state *state, uint64_t now_ms);
 
 /* Forgets everything: for a server that has just been elected, before it adds the nodes that may
@@ -46,8 +46,8 @@ struct agent_stall {
 struct lease_renewal {
     char node[64];
     uint64_t session;
-    uint64_t terms_version;
-    bool terms_applied;
+    uint64_t parameters_version;
+    bool parameters_applied;
     bool reports_pending, records_stale;
     Brood__MachineResources resources; /* all zero if the request has none */
     /* The leader adds these two: state_node_report_sequence and bad_node_may_fail_over. */
@@ -129,8 +129,8 @@ enum lease_state {
 };
 struct lease_status {
     enum lease_state state;
-    bool acknowledged;        /* the node has applied the current terms */
-    uint64_t applied_version; /* the last terms that it has applied; 0: none in this session */
+    bool acknowledged;        /* the node has applied the current parameters */
+    uint64_t applied_version; /* the last parameters that it has applied; 0: none in this session */
     uint32_t unreachable;     /* a bit for each slot of those whose witness it cannot reach */
     /* These two have lasted for a whole lease. Shorter periods are normal: a node that has just
      * joined has not probed yet, and a witness that has just started cannot report yet. */
@@ -150,7 +150,7 @@ bool leases_status(const struct leases *leases, const char *node, uint64_t sessi
 bool leases_is_straggler(const struct leases *leases, const char *node, uint64_t now_ms);
 /* Whether the era should have settled a lease ago, and so waits for witnesses. */
 bool leases_era_is_stuck(const struct leases *leases, uint64_t now_ms);
-/* Whether every node that may hold a lease has applied the current terms. O(nodes). */
+/* Whether every node that may hold a lease has applied the current parameters. O(nodes). */
 bool leases_all_acknowledged(const struct leases *leases);
 
 typedef void (*lease_visitor)(const char *node, uint64_t session, enum lease_state state,

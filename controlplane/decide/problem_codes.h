@@ -45,7 +45,7 @@ ROW(SERVER_CLOCK_SKEW, ERROR, SERVER, "The clocks of the servers differ",
     "check the time synchronization on this server and on the leader")
 ROW(SCHEDULES_AHEAD, ERROR, CHILD, "A schedule is ahead of the leader's clock",
     "correct the servers' clocks; then run 'brood job resume {}'")
-ROW(DEPLOYMENT_PAUSED, ERROR, DEPLOYMENT, "A deployment cannot continue", "brood rollout ls")
+ROW(ROLLOUT_PAUSED, ERROR, ROLLOUT, "A rollout cannot continue", "brood rollout ls")
 ROW(SERVICE_MIXED, ERROR, SERVICE, "A service has outdated or surplus replicas", "brood show {}")
 ROW(CHILD_OUTDATED, ERROR, CHILD, "A child still runs an earlier spec", "brood show {}")
 ROW(CHILD_MISPLACED, ERROR, CHILD, "A child is on a node that it should leave", "brood show {}")
@@ -75,15 +75,15 @@ ROW(OUTDATED_CODE, WARNING, CHILD, "A child runs a replaced program or library",
 ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",
     "to spread it, move a replica with 'brood child move'")
 ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood job dismiss {}")
-ROW(PROMOTION_AWAITED, INFO, DEPLOYMENT, "A deployment awaits promotion", "brood rollout ls")
-ROW(DEPLOYMENT_WAITING, INFO, DEPLOYMENT, "An operator has paused a deployment", "brood rollout ls")
+ROW(PROMOTION_AWAITED, INFO, ROLLOUT, "A rollout awaits promotion", "brood rollout ls")
+ROW(ROLLOUT_WAITING, INFO, ROLLOUT, "An operator has paused a rollout", "brood rollout ls")
 
 /* Servers. */
 ROW(SERVER_FAILED, ERROR, SERVER, "A server's disk has failed",
     "check the server's disk; the server restarts when the disk works again")
 ROW(SERVER_UNREACHABLE, ERROR, SERVER, "A server cannot be reached",
-    "restart the server with the same options; if it is permanently lost, run 'brood cluster "
-    "replace {} NEW'")
+    "start the server, and check that its Raft port is open; if the machine is permanently lost, "
+    "run 'brood machine rm MACHINE', and then 'brood join --server' on a new one")
 ROW(DISK_LOW, ERROR, SERVER, "A server's disk is almost full",
     "free up space on the disk that holds the server's data directory")
 ROW(SERVER_CONDITION, ERROR, SERVER, "A server is read-only, or short of inodes or pids",
@@ -97,8 +97,12 @@ ROW(BLOBS_MISSING, ERROR, SERVER, "A server lacks blobs",
     "lists "
     "the missing files")
 ROW(BACKUP_FAILED, ERROR, SERVER, "A backup has failed",
-    "check the --snapshot-dir directory and its disk; if a blob is missing or damaged, push it "
+    "the directory of 'brood cluster set --snapshot-dir' must exist on every server, with free "
+    "space, and be writable (under systemd, see ReadWritePaths); push a missing or damaged blob "
     "again")
+ROW(BACKUP_OVERDUE, ERROR, CLUSTER, "The automatic backup is overdue",
+    "save one now with 'brood cluster snapshot save'; then check the leader's log, and the "
+    "snapshot directory on every server")
 ROW(LIMIT_NEAR, WARNING, CLUSTER, "A cluster-wide limit is at least 80 % used",
     "remove what is no longer needed, or shorten the retention with 'brood cluster set'")
 ROW(TWO_SERVERS, WARNING, CLUSTER, "There are only two servers", "add a third server")
@@ -110,6 +114,8 @@ ROW(FOREIGN_BACKUPS, WARNING, SERVER, "Some backups are never deleted automatica
     "if this cluster has lost its data, restore one; otherwise move or delete them when they are "
     "no longer needed")
 ROW(LEASE_OPTION_IGNORED, WARNING, SERVER, "A server's --lease-ms is ignored", "remove the option")
+ROW(SETTINGS_NOT_APPLIED, WARNING, SERVER, "A cluster setting is only in a server's configuration",
+    "set it with 'brood cluster set', and remove it from server.conf")
 ROW(SERVER_OUTDATED_CODE, WARNING, SERVER, "A server runs a replaced program or library",
     "restart the servers, one at a time")
 ROW(SERVER_UNREPORTED, INFO, SERVER, "A server's condition is unknown",
@@ -125,14 +131,16 @@ ROW(AGENT_CERTIFICATE_EXPIRES, ERROR, NODE, "A node's certificate needs renewal"
 ROW(CERTIFICATE_NOT_RENEWED, ERROR, SERVER, "A server's certificate was not renewed",
     "see the server's log; it needs the secrets key, and must be able to write to its --tls-dir")
 ROW(AGENT_CERTIFICATE_NOT_RENEWED, ERROR, NODE, "A node's certificate was not renewed",
-    "check that the agent runs and can write to its --tls-dir; after the expiry, run 'brood join' "
-    "on the node again, which keeps its data")
+    "check that the agent runs and can write to its --tls-dir")
 ROW(CREDENTIALS_REFUSED, ERROR, SERVER, "A server's new credentials are invalid",
     "correct the files named in the error; the server reloads them automatically")
 ROW(AGENT_CREDENTIALS_REFUSED, ERROR, NODE, "A node's new credentials are invalid",
     "correct the files named in the error; the agent reloads them automatically")
 ROW(CA_ROTATION_DELAYED, WARNING, CLUSTER, "The rotation of the CA is waiting for machines",
-    "start them, or give them up with 'brood node revoke NODE' or 'brood server rm ID'")
+    "start them, or give them up with 'brood machine rm MACHINE'")
+ROW(KEY_ROTATION_DELAYED, WARNING, CLUSTER,
+    "The rotation of the secrets key is waiting for a server",
+    "start the server and check its log, or remove it with 'brood machine rm NAME'")
 ROW(SECRETS_KEY_MISSING, ERROR, SERVER, "A server lacks a secrets key",
     "add the missing key to the key file (--secrets-key-file) and restart the server; if no secret "
     "needs the key any more, run 'brood secret reseal'")
@@ -141,6 +149,9 @@ ROW(SECRETS_KEYS_DIFFER, ERROR, SERVER, "The servers have different secrets keys
 ROW(FOREIGN_AGENTS, ERROR, SERVER, "An agent of another cluster is refused",
     "if this cluster was created by mistake, mount the servers' data directories and restart the "
     "servers; otherwise run 'brood agent status' on that node")
+ROW(EARLIER_ERA, ERROR, SERVER, "A node belongs to a later era than this server",
+    "if the cluster was recovered elsewhere, run 'brood leave' on these servers; otherwise delete "
+    "the file 'era' in the data directory of the node's agent, and restart the agent")
 /* Only a warning, because anybody can send such a request. */
 ROW(CLIENT_OVERLOAD, WARNING, SERVER, "A client exceeds its share of a server",
     "fix or stop the client, or revoke its token with 'brood token rm'")
@@ -160,7 +171,9 @@ ROW(LEASE_EXTENDED, ERROR, NODE, "Only witnesses extend a node's lease",
     "restore the node's access to the servers, or stop its agent")
 ROW(NODE_SILENT, ERROR, NODE, "A node is silent", "check the node's machine, network and agent")
 ROW(NODE_LOST, ERROR, NODE, "A node is lost",
-    "restart the node's agent; if the node is permanently gone, run: brood node rm {}")
+    "restart the node's agent; if the node is permanently gone, run: brood machine rm {}")
+ROW(NODE_REFUSED, WARNING, NODE, "The servers refuse a node's agent",
+    "correct the cause, or stop the agent if the machine should not return")
 ROW(AGENT_WAITS, ERROR, NODE, "An agent is blocked", "check the node's disk and its agent's log")
 ROW(NODE_CONDITION, ERROR, NODE, "A node is avoided",
     "check the agent's log, the disk of its data directory, and its limit on processes")
@@ -192,8 +205,16 @@ ROW(AGENT_OUTDATED_CODE, WARNING, NODE, "An agent runs a replaced program or lib
 ROW(WARDEN_OUTDATED_CODE, WARNING, NODE, "A warden runs a replaced program or library",
     "run 'brood node drain {}', restart the agent's service, and run 'brood node uncordon {}'")
 ROW(NODE_DEPARTED, WARNING, NODE, "A node is lost, but nothing depends on it",
-    "restart the node's agent; if the node is permanently gone, run: brood node rm {}")
+    "restart the node's agent; if the node is permanently gone, run: brood machine rm {}")
 ROW(NODE_DRAINED, INFO, NODE, "A node is draining or drained",
     "run 'brood node uncordon {}' to allow children on it again")
 ROW(NODE_LEAVING, INFO, NODE, "A node is shutting down", "wait until its children have moved")
-ROW(NODE_LEFT, INFO, NODE, "A node has left", "start its agent, or run 'brood node rm {}'")
+ROW(NODE_LEFT, INFO, NODE, "A node has left", "start its agent, or run 'brood machine rm {}'")
+
+/* Machines. */
+ROW(MACHINE_UNREGISTERED, INFO, CLUSTER, "A machine has a certificate, but no node",
+    "start its agent; if you do not know the machine, run 'brood machine rm MACHINE'")
+ROW(MACHINE_HAS_KEYS, INFO, CLUSTER, "A former server still has the cluster's keys",
+    "run 'brood machine rm MACHINE', or 'brood cluster rotate-key --ca' to keep it as a node")
+ROW(MACHINE_REMOVING, INFO, CLUSTER, "A machine is being removed",
+    "repeat 'brood machine rm MACHINE' to see what the removal is waiting for")

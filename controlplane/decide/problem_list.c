@@ -26,7 +26,7 @@ static const struct {
 
 struct entry {
     Brood__ClusterProblem *problem;
-    size_t row;      /* PROBLEM_CODE_COUNT for a code of a later release */
+    size_t row;      /* PROBLEM_CODE_COUNT for a code of a later version */
     unsigned raised; /* how many times */
 };
 
@@ -156,8 +156,10 @@ void problem_advise(Brood__ClusterProblem *problem, const char *format, ...)
 
 void problem_add_child(Brood__ClusterProblem *problem, const char *name)
 {
-    if (problem != NULL && problem->child_count++ < PROBLEMS_CHILDREN_MAX)
+    if (problem == NULL) return;
+    if (problem->child_count < PROBLEMS_CHILDREN_MAX)
         MESSAGE_APPEND(problem, children, g_strdup(name));
+    problem->child_count++;
 }
 
 /* ------------------------------------------------------------------ the result */
@@ -182,7 +184,7 @@ static bool is_in_scope(const Brood__Token *token, const Brood__ClusterProblem *
 /* Most subjects have been checked before their problems were raised. */
 static bool is_selected(const struct selection *selection, const Brood__ClusterProblem *problem)
 {
-    static const char *const checked[] = {"child", "service", "supervisor", "deployment", NULL};
+    static const char *const checked[] = {"child", "service", "supervisor", "rollout", NULL};
     if (g_str_equal(problem->subject_type, "node"))
         return problem->child_count > 0 || selection_is(selection, SELECTS(NODE), problem->subject);
     return selection == NULL || g_strv_contains(checked, problem->subject_type);

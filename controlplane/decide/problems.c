@@ -8,9 +8,9 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/selection.h"
@@ -56,14 +56,14 @@ static bool may_continue(struct problem_search *search, const char *name, size_t
 /* ------------------------------------------------------------------ all but children */
 
 /* A node should renew its lease, but once it is lost, that matters only to what depends on it. */
-static bool judge_node(const struct node_record *node, struct problem_search *search)
+static bool evaluate_node(const struct node_record *node, struct problem_search *search)
 {
-    enum difference difference = convergence_of_node(search->state, node, search->now_ms);
-    if (difference == DIFFERENCE_STOPPING)
+    enum drift difference = convergence_of_node(search->state, node, search->now_ms);
+    if (difference == DRIFT_STOPPING)
         problem_raise(search->list, PROBLEM_NODE_STUCK, node->name, "still %s, without progress",
                       state_node_state_name(search->state, node));
-    bool lost = difference == DIFFERENCE_FAILING;
-    if (!lost && difference != DIFFERENCE_UNKNOWN) return may_continue(search, node->name, 1);
+    bool lost = difference == DRIFT_FAILING;
+    if (!lost && difference != DRIFT_UNKNOWN) return may_continue(search, node->name, 1);
     const GPtrArray *children = g_hash_table_lookup(search->affected, node->name);
     bool may_run = state_node_may_run_children(search->state, node);
     g_autofree char *data = claims_describe_node(search->state, node->name);
@@ -75,19 +75,20 @@ static bool judge_node(const struct node_record *node, struct problem_search *se
                                may_run ? "whose state is unknown" : "that are down", names);
     }
     bool is_needed = may_run || children != NULL || data != NULL;
-    enum problem_code code = !lost       ? PROBLEM_NODE_SILENT
-                             : is_needed ? PROBLEM_NODE_LOST
-                                         : PROBLEM_NODE_DEPARTED;
+    enum problem_code code = PROBLEM_NODE_SILENT;
+    if (lost) code = is_needed ? PROBLEM_NODE_LOST : PROBLEM_NODE_DEPARTED;
     Brood__ClusterProblem *problem = problem_raise(search->list, code, node->name, "%s: %s",
                                                    lost ? "lost" : "silent", detail->str);
     for (guint i = 0; children != NULL && i < children->len; i++)
         problem_add_child(problem, children->pdata[i]);
-    if (lost && may_run)
-        problem_advise(problem, "bring the node back; " ADVICE_CONFIRM_DEAD, node->name);
+    if (lost && may_run) {
+        g_autofree char *advice = advice_text(ADVICE_CONFIRM_DEAD, node->name, NULL);
+        problem_advise(problem, "bring the node back; %s", advice);
+    }
     return may_continue(search, node->name, 1);
 }
 
-static void judge_strays(struct problem_search *search)
+static void evaluate_strays(struct problem_search *search)
 {
     g_autoptr(GPtrArray) strays = state_strays(search->state, NULL, NULL);
     EACH_POINTER (const Brood__Stray, stray, strays) {
@@ -107,37 +108,36 @@ static void judge_strays(struct problem_search *search)
 }
 
 /* A pause is intended if an operator has requested it, or if canaries await their promotion. */
-static bool is_stuck(const struct problem_search *search, const struct deployment *deployment)
+static bool is_stuck(const struct problem_search *search, const struct rollout *rollout)
 {
-    const Brood__Deployment *head = deployment->head;
+    const Brood__Rollout *head = rollout->head;
     return head->n_failing > 0 || head->halt != HALT(NONE) ||
            (!head->awaits_promotion &&
-            deployment_token_has_ended(search->state, deployment, search->wall_ms));
+            rollout_token_has_ended(search->state, rollout, search->wall_ms));
 }
 
-static void judge_deployment(const struct deployment *deployment, struct problem_search *search)
+static void evaluate_rollout(const struct rollout *rollout, struct problem_search *search)
 {
-    const Brood__Deployment *head = deployment->head;
-    if (head->state != DEPLOYMENT(PAUSED) ||
-        !selection_has_deployment(search->selection, deployment) ||
-        !access_deployment(search->state, search->token, READ, head->create_index, NULL))
+    const Brood__Rollout *head = rollout->head;
+    if (head->state != ROLLOUT(PAUSED) || !selection_has_rollout(search->selection, rollout) ||
+        !access_rollout(search->state, search->token, READ, head->create_index, NULL))
         return;
-    enum problem_code code = is_stuck(search, deployment) ? PROBLEM_DEPLOYMENT_PAUSED
-                             : head->awaits_promotion     ? PROBLEM_PROMOTION_AWAITED
-                                                          : PROBLEM_DEPLOYMENT_WAITING;
+    enum problem_code code = PROBLEM_ROLLOUT_WAITING;
+    if (is_stuck(search, rollout)) code = PROBLEM_ROLLOUT_PAUSED;
+    else if (head->awaits_promotion) code = PROBLEM_PROMOTION_AWAITED;
     Brood__ClusterProblem *problem =
         problem_raise(search->list, code, head->id, "%s: %s",
                       code == PROBLEM_PROMOTION_AWAITED ? "awaits promotion" : "paused",
                       reason_text(head->reason));
-    g_autofree char *advice = advice_for_paused_deployment(head->id, head->awaits_promotion);
+    g_autofree char *advice = advice_for_paused_rollout(head->id, head->awaits_promotion);
     problem_advise(problem, "%s", advice);
 }
 
 /* Only the latest are examined, because a service can have very many. */
-static void judge_sleepers(const struct service_record *service, struct problem_search *search)
+static void evaluate_sleepers(const struct service_record *service, struct problem_search *search)
 {
     unsigned examined = 0;
-    EACH_KEY (key, walk_troubled_sleepers(search->state, service->name)) {
+    EACH_KEY (key, walk_failing_sleepers(search->state, service->name)) {
         if (examined == SLEEPERS_MAX || key->used_ms + RECENT_MS <= search->now_ms) break;
         examined += 1;
         g_autoptr(child_scope) worker = key_as_child(search->state, key);
@@ -149,7 +149,8 @@ static void judge_sleepers(const struct service_record *service, struct problem_
 }
 
 /* A failing worker is a problem of its own only while it is awake. */
-static void judge_failed_keys(const struct service_record *service, struct problem_search *search)
+static void evaluate_failed_keys(const struct service_record *service,
+                                 struct problem_search *search)
 {
     if (service->count != COUNT_ON_DEMAND || service->stopped ||
         !selection_has_service(search->selection, service) ||
@@ -175,13 +176,13 @@ static void judge_failed_keys(const struct service_record *service, struct probl
                       "several workers have crashed recently, among them %s", key->name);
 }
 
-static bool judge_service(const struct service_record *record, struct problem_search *search)
+static bool evaluate_service(const struct service_record *record, struct problem_search *search)
 {
-    judge_sleepers(record, search);
-    judge_failed_keys(record, search);
+    evaluate_sleepers(record, search);
+    evaluate_failed_keys(record, search);
     /* Without a cached result, the replicas are examined. */
     size_t cost = g_atomic_int_get(&record->converged) ? 1 : PROBLEMS_STEP_RECORDS;
-    enum service_difference difference = convergence_of_service(search->state, record);
+    enum service_drift difference = convergence_of_service(search->state, record);
     if (difference == SERVICE_CONVERGED || !selection_has_service(search->selection, record) ||
         !access_service(search->token, READ, record, NULL))
         return may_continue(search, record->name, cost);
@@ -205,41 +206,40 @@ static bool judge_service(const struct service_record *record, struct problem_se
 
 /* ------------------------------------------------------------------ children */
 
-static enum problem_code code_of(const struct child_record *child, enum difference difference)
+static enum problem_code code_of(const struct child_record *child, enum drift difference)
 {
     switch (difference) {
-    case DIFFERENCE_QUEUED: return PROBLEM_CHILD_DELAYED;
-    case DIFFERENCE_STOPPING:
-    case DIFFERENCE_WORKING: return PROBLEM_CHILD_STUCK;
-    case DIFFERENCE_MISPLACED: return PROBLEM_CHILD_MISPLACED;
-    case DIFFERENCE_OUTDATED: return PROBLEM_CHILD_OUTDATED;
+    case DRIFT_QUEUED: return PROBLEM_CHILD_DELAYED;
+    case DRIFT_STOPPING:
+    case DRIFT_WORKING: return PROBLEM_CHILD_STUCK;
+    case DRIFT_MISPLACED: return PROBLEM_CHILD_MISPLACED;
+    case DRIFT_OUTDATED: return PROBLEM_CHILD_OUTDATED;
     default: return child_awaits_data(child) ? PROBLEM_DATA_UNAVAILABLE : PROBLEM_CHILD_DOWN;
     }
 }
 
 /* Describes an overdue difference, with its cause if that is known. */
 static void add_child(struct problem_search *search, const struct child_record *child,
-                      enum difference difference)
+                      enum drift difference)
 {
-    const char *cause = *child->reason != '\0'            ? child->reason
-                        : difference == DIFFERENCE_QUEUED ? "no spec limits this wait"
-                        : child_is_on_probation(child, search->now_ms)
-                            ? "failing repeatedly"
-                            : "for longer than its spec allows";
+    const char *cause = "for longer than its spec allows";
+    if (*child->reason != '\0') cause = child->reason;
+    else if (difference == DRIFT_QUEUED) cause = "no spec limits this wait";
+    else if (child_is_on_probation(child, search->now_ms)) cause = "failing repeatedly";
     Brood__ClusterProblem *problem = problem_raise_child(
         search->list, code_of(child, difference), child, "%s: %s",
         json_enum_name(&brood__child_state__descriptor, (int)child->state), cause);
-    if (difference == DIFFERENCE_ABSENT)
+    if (difference == DRIFT_ABSENT)
         problem_advise(problem, "no other replica can replace it; run: brood start %s",
                        child->name);
     else if (child->state != CHILD(LOST) && !child_is_unplaced(child) &&
-             (difference == DIFFERENCE_FAILING || child->state == CHILD(STARTING)))
+             (difference == DRIFT_FAILING || child->state == CHILD(STARTING)))
         problem_advise(problem, "brood logs %s; brood show %s", child->name, child->name);
 }
 
 /* Nobody waits for the result of a scheduled run, unlike that of a job that was started by hand.
  * A job that keeps failing is overdue too, but it remains the same problem. */
-static void judge_runs(struct problem_search *search, const struct child_record *child)
+static void evaluate_runs(struct problem_search *search, const struct child_record *child)
 {
     if (schedule_error(child) != NULL)
         problem_raise_child(search->list, PROBLEM_SCHEDULE_ERROR, child, "%s",
@@ -268,7 +268,7 @@ static const char *missing_node_of(const struct child_record *child)
     return child->failure == FAILURE(LOST) ? child->previous_node : NULL;
 }
 
-static bool judge_child(const struct child_record *child, struct problem_search *search)
+static bool evaluate_child(const struct child_record *child, struct problem_search *search)
 {
     if (!access_child(search->token, READ, child, NULL) ||
         !selection_has_child(search->selection, child))
@@ -280,14 +280,13 @@ static bool judge_child(const struct child_record *child, struct problem_search 
                                 g_ptr_array_new_with_free_func(g_free));
         g_ptr_array_add(g_hash_table_lookup(search->affected, node), g_strdup(child->name));
     }
-    enum difference difference = convergence_of_child(search->state, child, search->now_ms);
-    if (difference == DIFFERENCE_NONE &&
-        convergence_is_delayed(search->state, child, search->now_ms))
-        difference = DIFFERENCE_QUEUED;
-    bool is_listed = difference == DIFFERENCE_UNKNOWN || /* by judge_node, or by judge_runs */
-                     (difference == DIFFERENCE_UNPLACED && schedule_is_overdue(child) &&
+    enum drift difference = convergence_of_child(search->state, child, search->now_ms);
+    if (difference == DRIFT_NONE && convergence_is_delayed(search->state, child, search->now_ms))
+        difference = DRIFT_QUEUED;
+    bool is_listed = difference == DRIFT_UNKNOWN || /* by evaluate_node, or by evaluate_runs */
+                     (difference == DRIFT_UNPLACED && schedule_is_overdue(child) &&
                       child->rare->failed_run == 0);
-    if (difference != DIFFERENCE_NONE && !is_listed) add_child(search, child, difference);
+    if (difference != DRIFT_NONE && !is_listed) add_child(search, child, difference);
     const char *incident = child_recent_incident(child, search->now_ms);
     if (incident != NULL)
         problem_raise_child(search->list, PROBLEM_CHILD_INCIDENT, child, "%s", incident);
@@ -298,11 +297,11 @@ static bool judge_child(const struct child_record *child, struct problem_search 
         problem_raise_child(search->list, PROBLEM_SPEC_DIFFERS, child,
                             "runs on '%s' with a spec that differs from the recovered one",
                             child->node);
-    judge_runs(search, child);
+    evaluate_runs(search, child);
     return may_continue(search, child->name, 1);
 }
 
-static bool judge_impaired_child(const struct child_record *child, struct problem_search *search)
+static bool evaluate_impaired_child(const struct child_record *child, struct problem_search *search)
 {
     g_autofree char *limits = child_unenforced_limits(child);
     if (limits != NULL)
@@ -343,15 +342,15 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
         switch (search->phase) {
         case CHILDREN:
             EACH_CHILD (child, walk_unconverged(state, after))
-                if (!judge_child(child, search)) break;
+                if (!evaluate_child(child, search)) break;
             break;
         case IMPAIRED_CHILDREN:
             EACH_CHILD (child, walk_impaired(state, after))
-                if (!judge_impaired_child(child, search)) break;
+                if (!evaluate_impaired_child(child, search)) break;
             break;
         case NODES:
             EACH_NODE (node, state, after)
-                if (!judge_node(node, search)) break;
+                if (!evaluate_node(node, search)) break;
             break;
         case SUPERVISORS:
             EACH_SUPERVISOR (record, state, after) {
@@ -365,16 +364,16 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
             break;
         case SERVICES:
             EACH_SERVICE (service, state, after)
-                if (!judge_service(service, search)) break;
+                if (!evaluate_service(service, search)) break;
             break;
         default:
-            judge_strays(search);
+            evaluate_strays(search);
             EACH_FAILING_NOTIFIER (record, state)
                 if (access_registered(search->token, READ, record->name, NULL))
                     problem_raise(search->list, PROBLEM_NOTIFIER_FAILING, record->name, "%s",
                                   record->spec->notifier_error);
-            EACH_ACTIVE_DEPLOYMENT (deployment, state)
-                judge_deployment(deployment, search);
+            EACH_ACTIVE_ROLLOUT (rollout, state)
+                evaluate_rollout(rollout, search);
         }
         if (search->after != NULL) return true;
         search->phase++;

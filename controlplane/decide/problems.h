@@ -2,7 +2,7 @@
  * convergence.h decides what is overdue; this adds codes, causes and advice. Pure.
  *
  * A search takes several steps, so that its caller can release the state's lock between them. Each
- * subject is judged once, by the state that its step sees. */
+ * subject is evaluated once, by the state that its step sees. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_PROBLEMS_H
 #define BROOD_CONTROLPLANE_DECIDE_PROBLEMS_H
 

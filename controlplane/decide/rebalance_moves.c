@@ -4,9 +4,9 @@
 #include "controlplane/decide/spread.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
-#include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/waiting_moves.h"
 
 /* The most node checks for constrained children in one search: a few milliseconds of the loop
@@ -79,7 +79,7 @@ static bool is_movable(const struct search *search, const struct child_record *c
 
 /* A child that is examined, with what its spec says. */
 struct mover {
-    struct fit fit; /* for itself and the followers that come along */
+    struct fit fit; /* for itself and the sidecars that come along */
     Brood__Placement__Strategy strategy;
     struct spread *spread; /* of its service, without itself; NULL: it is not spread */
     bool only_fit;         /* do not move it only to even out the load */
@@ -182,7 +182,7 @@ static bool try_child(struct search *search, const struct child_record *child, s
                       bool only_fit)
 {
     if (g_hash_table_contains(search->moved, child->name)) return false;
-    struct following following = state_following(search->state, child);
+    struct sidecar_load following = state_sidecar_load(search->state, child);
     if (following.has_bound) return false;
     struct mover mover = {fit_open(search->state, child, child), .only_fit = only_fit};
     mover.fit.children += following.children;
@@ -281,7 +281,7 @@ static bool has_failed(const struct search *search, const struct child_record *c
     return false;
 }
 
-static bool has_emptier(const struct search *search, const struct place *from)
+static bool has_emptier_node(const struct search *search, const struct place *from)
 {
     EACH_POINTER (const struct place, place, search->places) {
         if (compare_load(from, 0, place, 1) > 0 &&
@@ -292,7 +292,7 @@ static bool has_emptier(const struct search *search, const struct place *from)
 }
 
 /* Moves one child off the node. Returns false if none can be moved. */
-static bool give_one(struct search *search, struct place *place)
+static bool move_one_child(struct search *search, struct place *place)
 {
     if (place->movable == NULL) {
         place->movable = g_ptr_array_new();
@@ -301,7 +301,7 @@ static bool give_one(struct search *search, struct place *place)
     }
     while (place->next < place->movable->len) {
         const struct child_record *child = g_ptr_array_index(place->movable, place->next++);
-        struct following following = state_following(search->state, child);
+        struct sidecar_load following = state_sidecar_load(search->state, child);
         bool particular = is_particular(child) || following.children > 0 ||
                           child->spec->memory_bytes + following.memory_bytes > 0;
         if (g_hash_table_contains(search->moved, child->name)) continue;
@@ -318,7 +318,7 @@ static bool give_one(struct search *search, struct place *place)
     return false;
 }
 
-static void even_out(struct search *search)
+static void balance_load(struct search *search)
 {
     for (;;) {
         struct place *place = find_fullest(search);
@@ -327,8 +327,9 @@ static void even_out(struct search *search)
             search->result->cut_short = true;
             return;
         }
-        if (!has_emptier(search, place)) return; /* then the less loaded nodes have none either */
-        place->done = !give_one(search, place);
+        if (!has_emptier_node(search, place))
+            return; /* then the less loaded nodes have none either */
+        place->done = !move_one_child(search, place);
     }
 }
 
@@ -357,7 +358,7 @@ struct rebalance_moves *rebalance_moves_new(const struct state *state, const cha
         count_moving(child, &search);
     EACH_CHILD (child, walk_children(state, after))
         if (!visit_particular(child, &search)) break;
-    if (search.result->after == NULL) even_out(&search);
+    if (search.result->after == NULL) balance_load(&search);
     g_ptr_array_unref(search.places);
     g_hash_table_unref(search.by_name);
     g_hash_table_unref(search.moved);

@@ -18,8 +18,8 @@ void lag_await(struct lag *lag, uint64_t mark)
     if (lag->awaited == 0) lag->awaited = mark;
 }
 
-void receipts_note(struct receipts *receipts, struct receipt receipt, uint64_t lease_ms,
-                   uint64_t now_ms)
+void receipts_record(struct receipts *receipts, struct receipt receipt, uint64_t lease_ms,
+                     uint64_t now_ms)
 {
     /* A long gap between requests is an interruption, which the lease deals with. It says nothing
      * about what arrives while the node is connected. */

@@ -1,6 +1,6 @@
 /* receipts.h — whether a node receives what the leader has for it. That the node's requests arrive
  * does not prove this, so each renewal cites the last grant and the last assignments that the node
- * has received. See docs/decisions/0055-receipts-and-margins.md.
+ * has received. See docs/design/leases.md#faulty-links.
  *
  * Pure; times are the leader's CLOCK_BOOTTIME in milliseconds, and `lease_ms` is the lease T. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_RECEIPTS_H
@@ -34,8 +34,8 @@ struct receipt {
 };
 
 /* Records a request that has arrived at `now_ms`. */
-void receipts_note(struct receipts *receipts, struct receipt receipt, uint64_t lease_ms,
-                   uint64_t now_ms);
+void receipts_record(struct receipts *receipts, struct receipt receipt, uint64_t lease_ms,
+                     uint64_t now_ms);
 /* Expects the node to cite `mark` or a later one, unless an earlier one is still awaited. */
 void lag_await(struct lag *lag, uint64_t mark);
 

@@ -6,8 +6,8 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
@@ -30,7 +30,7 @@ struct reconciler {
     GTree *due;           /* struct due → itself: children that wait for a time */
     GHashTable *due_of;   /* name → its struct due */
     GHashTable *unplaced; /* records that fit nowhere; retried when room may have appeared */
-    GTree *followers;     /* those of them that have a target; retried when that changes */
+    GTree *sidecars;      /* those of them that have a target; retried when that changes */
     bool freed;           /* such a retry was deferred */
     uint64_t retried_ms;  /* the last delayed retry */
     GHashTable *reasons;  /* name → Brood__Assign__Item *: why it fits nowhere, not yet proposed */
@@ -77,7 +77,7 @@ struct reconciler *reconciler_new(void)
     reconciler->due_of = g_hash_table_new(g_str_hash, g_str_equal);
     reconciler->unplaced =
         g_hash_table_new_full(hash_name, has_same_name, (GDestroyNotify)child_unref, NULL);
-    reconciler->followers = followers_new();
+    reconciler->sidecars = sidecars_new();
     reconciler->reasons = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, message_free);
     reconciler->lost = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     g_queue_init(&reconciler->list);
@@ -91,7 +91,7 @@ void reconciler_free(struct reconciler *reconciler)
     g_hash_table_unref(reconciler->listed);
     g_hash_table_unref(reconciler->due_of);
     g_tree_unref(reconciler->due);
-    g_tree_unref(reconciler->followers);
+    g_tree_unref(reconciler->sidecars);
     g_hash_table_unref(reconciler->unplaced);
     g_hash_table_unref(reconciler->reasons);
     g_hash_table_unref(reconciler->lost);
@@ -177,7 +177,7 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
 {
     g_queue_clear(&reconciler->list);
     g_hash_table_remove_all(reconciler->listed);
-    g_tree_remove_all(reconciler->followers);
+    g_tree_remove_all(reconciler->sidecars);
     g_hash_table_remove_all(reconciler->unplaced);
     g_hash_table_remove_all(reconciler->reasons);
     g_hash_table_remove_all(reconciler->due_of);
@@ -217,7 +217,7 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
         if (event->node == NULL || event->of_worker ||
             g_hash_table_contains(reconciler->due_of, event->name))
             list_child(reconciler, event->name);
-        EACH_CHILD (child, walk_followers(reconciler->followers, event->name))
+        EACH_CHILD (child, walk_sidecars(reconciler->sidecars, event->name))
             list_child(reconciler, child->name);
         guint waiting = g_hash_table_size(reconciler->unplaced);
         if (waiting == 0 || !may_free_a_place(event)) return;
@@ -292,7 +292,7 @@ static void decide_placement(struct round *round, const struct child_record *chi
     if (node == NULL) {
         g_hash_table_add(round->reconciler->unplaced, child_ref(child));
         if (child->spec->follows != NULL)
-            g_tree_insert(round->reconciler->followers, (void *)child, NULL);
+            g_tree_insert(round->reconciler->sidecars, (void *)child, NULL);
         if (child->state == BROOD__CHILD_STATE__PENDING && strcmp(child->reason, reason) == 0)
             return;
     }
@@ -332,7 +332,7 @@ static void forget_unplaced(struct reconciler *reconciler, const char *name)
     const struct child_record *child =
         g_hash_table_lookup(reconciler->unplaced, &(struct child_record){.name = (char *)name});
     if (child == NULL) return;
-    if (child->spec->follows != NULL) g_tree_remove(reconciler->followers, child);
+    if (child->spec->follows != NULL) g_tree_remove(reconciler->sidecars, child);
     g_hash_table_remove(reconciler->unplaced, child);
 }
 

@@ -6,17 +6,17 @@
 /* A longer gap between two ticks does not count: a report of a crash may be waiting unread. */
 #define GAP_MAX_MS 500
 
-/* When this leader first saw a revision. */
+/* When this leader first saw an index. */
 struct mark {
     uint64_t index, seen_ms;
 };
 
 struct timer {
-    uint64_t number, modify_index; /* of the deployment */
+    uint64_t number, modify_index; /* of the rollout */
     struct mark progress;
     uint64_t deadline_ms;
     uint64_t due_ms, stable_ms; /* when the next step passes (UINT64_MAX: none), and its period */
-    GArray *watched; /* struct mark, oldest first: steps became ready up to these revisions */
+    GArray *watched; /* struct mark, oldest first: steps became ready up to these indexes */
 };
 
 struct rollout_timers {
@@ -61,26 +61,26 @@ static struct timer *timer_of(struct rollout_timers *timers, uint64_t number)
     return timer;
 }
 
-static void note_watched(struct timer *timer, const struct deployment *deployment, uint64_t now_ms)
+static void record_watched(struct timer *timer, const struct rollout *rollout, uint64_t now_ms)
 {
     uint64_t oldest = UINT64_MAX;
     struct mark newest = {.seen_ms = now_ms};
-    EACH_STEP (step, deployment, STEPS_WATCHING) {
+    EACH_STEP (step, rollout, STEPS_WATCHING) {
         oldest = MIN(oldest, step->since_index);
         newest.index = MAX(newest.index, step->since_index);
     }
     while (timer->watched->len > 0 && g_array_index(timer->watched, struct mark, 0).index < oldest)
         g_array_remove_index(timer->watched, 0);
     if (newest.index > timer->modify_index) g_array_append_val(timer->watched, newest);
-    timer->modify_index = deployment->head->modify_index;
+    timer->modify_index = rollout->head->modify_index;
 }
 
-static void find_next_due(struct timer *timer, const struct deployment *deployment)
+static void find_next_due(struct timer *timer, const struct rollout *rollout)
 {
     uint64_t index = UINT64_MAX;
-    timer->deadline_ms = (uint64_t)deployment_deadline_ms(deployment);
+    timer->deadline_ms = (uint64_t)rollout_deadline_ms(rollout);
     timer->due_ms = UINT64_MAX;
-    EACH_STEP (step, deployment, STEPS_WATCHING) {
+    EACH_STEP (step, rollout, STEPS_WATCHING) {
         uint64_t stable_ms = (uint64_t)step->change->update->stable_ms;
         if (step->since_index >= index && stable_ms >= timer->stable_ms) continue;
         for (guint j = 0; j < timer->watched->len; j++) {
@@ -94,18 +94,18 @@ static void find_next_due(struct timer *timer, const struct deployment *deployme
     }
 }
 
-static void tick_deployment(struct rollout_timers *timers, const struct state *state,
-                            const struct deployment *deployment, GPtrArray *commands)
+static void tick_rollout(struct rollout_timers *timers, const struct state *state,
+                         const struct rollout *rollout, GPtrArray *commands)
 {
-    const Brood__Deployment *head = deployment->head;
+    const Brood__Rollout *head = rollout->head;
     struct timer *timer = timer_of(timers, head->create_index);
     uint64_t now_ms = timers->counted_ms, stable_index = 0;
     if (timer->modify_index != head->modify_index) {
-        note_watched(timer, deployment, now_ms);
-        find_next_due(timer, deployment);
+        record_watched(timer, rollout, now_ms);
+        find_next_due(timer, rollout);
     }
-    if (timer->progress.index != deployment->progress_index)
-        timer->progress = (struct mark){deployment->progress_index, now_ms};
+    if (timer->progress.index != rollout->progress_index)
+        timer->progress = (struct mark){rollout->progress_index, now_ms};
     for (guint i = 0; now_ms >= timer->due_ms && i < timer->watched->len; i++) {
         struct mark mark = g_array_index(timer->watched, struct mark, i);
         if (now_ms - mark.seen_ms < timer->stable_ms) break;
@@ -113,12 +113,12 @@ static void tick_deployment(struct rollout_timers *timers, const struct state *s
     }
     uint64_t idle_ms = now_ms - timer->progress.seen_ms;
     uint64_t deadline_ms = timer->deadline_ms;
-    bool late = head->state == DEPLOYMENT(RUNNING) && idle_ms >= deadline_ms &&
-                idle_ms - deadline_ms >= deployment_grace_ms(state, deployment);
-    if (stable_index == 0 && !late && !deployment->is_deferred) return;
-    Brood__DeploymentTimeout *timeout =
-        commands_add(commands, BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT)->deployment_timeout;
-    timeout->deployment = timer->number;
+    bool late = head->state == ROLLOUT(RUNNING) && idle_ms >= deadline_ms &&
+                idle_ms - deadline_ms >= rollout_grace_ms(state, rollout);
+    if (stable_index == 0 && !late && !rollout->is_deferred) return;
+    Brood__RolloutTimeout *timeout =
+        commands_add(commands, BROOD__COMMAND__KIND_ROLLOUT_TIMEOUT)->rollout_timeout;
+    timeout->rollout = timer->number;
     MESSAGE_SET(timeout, stable_index, stable_index);
     MESSAGE_SET(timeout, stable_ms, (int64_t)timer->stable_ms);
     if (late) MESSAGE_SET(timeout, deadline_index, timer->progress.index);
@@ -126,9 +126,9 @@ static void tick_deployment(struct rollout_timers *timers, const struct state *s
 
 static gboolean has_ended(void *number, void *timer, void *state)
 {
-    const struct deployment *deployment = state_deployment(state, *(uint64_t *)number);
+    const struct rollout *rollout = state_rollout(state, *(uint64_t *)number);
     (void)timer;
-    return deployment == NULL || !deployment_is_active(deployment);
+    return rollout == NULL || !rollout_is_active(rollout);
 }
 
 void rollout_timers_tick(struct rollout_timers *timers, const struct state *state, uint64_t now_ms,
@@ -137,6 +137,6 @@ void rollout_timers_tick(struct rollout_timers *timers, const struct state *stat
     timers->counted_ms += MIN(now_ms - timers->ticked_ms, GAP_MAX_MS);
     timers->ticked_ms = now_ms;
     g_hash_table_foreach_remove(timers->timers, has_ended, (void *)state);
-    EACH_ACTIVE_DEPLOYMENT (deployment, state)
-        tick_deployment(timers, state, deployment, commands);
+    EACH_ACTIVE_ROLLOUT (rollout, state)
+        tick_rollout(timers, state, rollout, commands);
 }

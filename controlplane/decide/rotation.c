@@ -1,6 +1,7 @@
 #include "controlplane/decide/rotation.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/tokens.h"
 
@@ -17,11 +18,20 @@ static bool has_lasted(const Brood__Authority *authority, const struct rotation_
     return facts->steady_ms > authority->rotating_since_ms + (uint64_t)duration_ms;
 }
 
+/* The fingerprint of the CA that a rotation of the secrets key waits to see replaced, or NULL. */
+static const char *find_exposed(const struct state *state)
+{
+    const Brood__KeyRotation *keys = state_key_rotation(state);
+    return keys != NULL && keys->phase == KEY_PHASE(REPLACING_CA) ? keys->exposed_authority : NULL;
+}
+
 bool rotation_is_due(const struct state *state, uint64_t wall_ms)
 {
     const Brood__Authority *authority = state_authority(state);
+    if (authority == NULL || is_rotating(authority)) return false;
+    if (g_strcmp0(find_exposed(state), authority->fingerprint) == 0) return true;
     /* A date beyond the expiry is more likely a wrong clock. */
-    return authority != NULL && !is_rotating(authority) && wall_ms < authority->expires_at &&
+    return wall_ms < authority->expires_at &&
            wall_ms + LIMIT_AUTHORITY_MS / 2 >= authority->expires_at;
 }
 
@@ -36,18 +46,11 @@ static void add_pending(GPtrArray *names, const struct state *state,
         if (facts->server_version(id, facts->data) < wanted)
             g_ptr_array_add(names, g_strdup_printf("server %" G_GUINT64_FORMAT, id));
     }
-    /* A node that was absent for the lifetime of a certificate has to join again in any case. */
-    bool awaits_absent =
-        is_rotating(authority) && !has_lasted(authority, facts, authority->lifetime_ms);
-    /* Unlike the node records, these include a machine that has joined but has not started yet. */
-    EACH_TOKEN (record, state) {
-        const char *name = record->token->name;
-        if (record->token->kind != BROOD__TOKEN__KIND__NODE || state_node_key(state, name) == NULL)
-            continue;
-        const struct node_record *node = state_node(state, name);
-        if ((awaits_absent || (node != NULL && !node_is_gone(node))) &&
-            facts->node_version(name, facts->data) < wanted)
-            g_ptr_array_add(names, g_strconcat("node ", name, NULL));
+    /* An absent node is not awaited, because its key obtains a certificate from any later CA. */
+    EACH_NODE (node, state, NULL) {
+        if (node_is_gone(node) || state_node_key(state, node->name) == NULL) continue;
+        if (facts->node_version(node->name, facts->data) < wanted)
+            g_ptr_array_add(names, g_strconcat("node ", node->name, NULL));
     }
 }
 
@@ -71,6 +74,16 @@ Brood__Authority *rotation_finish(const struct state *state, const struct rotati
     g_free(next->bundle);
     next->bundle = g_strdup(next->certificate);
     return next;
+}
+
+bool rotation_has_retired_exposed(const struct state *state, const struct rotation_facts *facts)
+{
+    const Brood__Authority *authority = state_authority(state);
+    const char *exposed = find_exposed(state);
+    if (authority == NULL || exposed == NULL || is_rotating(authority)) return false;
+    if (g_strcmp0(exposed, authority->fingerprint) == 0) return false;
+    g_auto(GStrv) pending = rotation_pending(state, facts);
+    return pending[0] == NULL;
 }
 
 void rotation_problems_find(struct problem_list *list, const struct state *state,

@@ -4,9 +4,9 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
-#include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/placement_warnings.h"
 #include <math.h>
@@ -18,7 +18,7 @@
 struct candidate {
     struct node_load load;  /* with the choices of this round */
     struct refusal refusal; /* of the present choice */
-    bool fits_followers;    /* it has memory for them too */
+    bool fits_sidecars;     /* it has memory for them too */
     unsigned preferred;
     struct peers peers;  /* of this child; none unless it is a replica that is spread */
     bool penalised;      /* some child may have a penalty there */
@@ -35,7 +35,7 @@ struct scheduler {
     GHashTable *rankings;
     const struct spread *ranked; /* whose peers the rankings are sorted by; NULL: none */
     struct node_survey survey;
-    uint64_t followers_bytes; /* the memory of those that follow the present child */
+    uint64_t sidecars_bytes; /* the memory of those that follow the present child */
 };
 
 struct scheduler *scheduler_new(const struct state *state)
@@ -214,7 +214,7 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
     if (a->preferred != b->preferred) return a->preferred > b->preferred;
     int crowding = peers_compare(a->peers, b->peers);
     if (crowding != 0) return crowding < 0;
-    if (a->fits_followers != b->fits_followers) return a->fits_followers;
+    if (a->fits_sidecars != b->fits_sidecars) return a->fits_sidecars;
     /* Candidates are visited in name order, so the first name wins a tie. */
     return compare_scores(a, b, child, strategy) < 0;
 }
@@ -226,9 +226,9 @@ static void evaluate(const struct scheduler *scheduler, struct candidate *candid
 {
     candidate->refusal = fit_refusal(fit, &candidate->load);
     uint64_t needed = fit->memory_bytes;
-    candidate->fits_followers =
-        scheduler->followers_bytes == 0 ||
-        needed + scheduler->followers_bytes <=
+    candidate->fits_sidecars =
+        scheduler->sidecars_bytes == 0 ||
+        needed + scheduler->sidecars_bytes <=
             memory_free_for(*node_load_memory(fit->state, &candidate->load), fit->child, needed);
     if (candidate->penalised)
         candidate->penalty = state_node_penalty(fit->state, candidate->load.node->name,
@@ -368,7 +368,7 @@ static struct candidate *find_first_ranked(struct scheduler *scheduler, const st
 {
     const struct child_record *child = fit->child;
     if (scheduler->choices < SORT_AFTER || child->spec->constrained ||
-        child->rare->move_to != NULL || scheduler->followers_bytes > 0)
+        child->rare->move_to != NULL || scheduler->sidecars_bytes > 0)
         return NULL;
     if (child->rare->avoid_node != NULL || child->previous_node != NULL) return NULL;
     if (scheduler->rankings == NULL) rank_all(scheduler);
@@ -441,7 +441,7 @@ static struct candidate *choose(struct scheduler *scheduler, const struct fit *f
                                 size_t size)
 {
     const struct child_record *child = fit->child;
-    if (follower_is_tied(scheduler->state, child))
+    if (sidecar_is_tied(scheduler->state, child))
         return choose_following(scheduler, fit, reason, size);
     const char *only =
         child->rare->pinned_node != NULL ? child->rare->pinned_node : child_bound_node(child);
@@ -474,7 +474,7 @@ static void add_data_advice(const struct fit *fit, char *reason, size_t size)
                   size);
 }
 
-static void release_reservation(struct scheduler *scheduler, const struct child_record *child)
+static void cancel_reservation(struct scheduler *scheduler, const struct child_record *child)
 {
     const char *node = child_reserved_node(child);
     struct candidate *expected = node != NULL ? find_named(scheduler, node) : NULL;
@@ -488,7 +488,7 @@ const struct node_record *scheduler_choose(struct scheduler *scheduler,
                                            size_t reason_size)
 {
     g_auto(fit_scope) fit = fit_open(scheduler->state, child, child);
-    scheduler->followers_bytes = state_following(scheduler->state, child).memory_bytes;
+    scheduler->sidecars_bytes = state_sidecar_load(scheduler->state, child).memory_bytes;
     struct candidate *best = choose(scheduler, &fit, reason, reason_size);
     if (best == NULL) {
         add_data_advice(&fit, reason, reason_size);
@@ -497,7 +497,7 @@ const struct node_record *scheduler_choose(struct scheduler *scheduler,
     }
     struct spread *spread = spread_of(scheduler, child, fit.rules);
     if (spread != NULL && !child->rare->surge) spread_add(spread, best->load.node, 1);
-    release_reservation(scheduler, child);
+    cancel_reservation(scheduler, child);
     fit_plan(&fit, &best->load);
     if (best->rank != NULL) g_sequence_sort_changed(best->rank, compare_ranks, scheduler);
     scheduler->choices += 1;
@@ -507,7 +507,7 @@ const struct node_record *scheduler_choose(struct scheduler *scheduler,
 Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child_record *child)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    scheduler->followers_bytes = state_following(scheduler->state, child).memory_bytes;
+    scheduler->sidecars_bytes = state_sidecar_load(scheduler->state, child).memory_bytes;
     /* A replica that has a node is no peer of itself. */
     struct spread *spread = spread_of(scheduler, child, spec);
     const struct node_record *own = spread != NULL ? spread_node_of(scheduler->state, child) : NULL;

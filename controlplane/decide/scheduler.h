@@ -15,9 +15,9 @@ void scheduler_free(struct scheduler *scheduler);
 /* Chooses in this order: the target of a move; never where the child is moved away from, unless
  * nothing else fits; a node without a condition; where it failed least recently (penalties.h);
  * where it ran last (not on a ring); most of placement.prefer; for a replica with the strategy
- * `spread`, the fewest peers (spread.h); memory for its followers; what the strategy says (see
+ * `spread`, the fewest peers (spread.h); memory for its sidecars; what the strategy says (see
  * spec.proto; counts are divided by the nodes' weights); first by name. A replica of a per-node
- * service gets its own node or none, as does a child that is bound to its data, and a follower that
+ * service gets its own node or none, as does a child that is bound to its data, and a sidecar that
  * of its target. Only nodes that fit are considered (fit.h). NULL when no node fits; `reason` (size
  * at least 256) then counts the nodes refused per reason. The child must live as long as the
  * scheduler. */

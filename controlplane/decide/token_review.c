@@ -99,7 +99,9 @@ GPtrArray *tokens_unconfirmed(const struct state *state, uint64_t now_ms)
     if (era.number == 1 || era.tokens_confirmed) return found;
     g_autoptr(GPtrArray) valid = tokens_valid(state, now_ms);
     EACH_POINTER (Brood__Token, token, valid) {
-        if (token_revision(token) < era.index) g_ptr_array_add(found, token);
+        /* A member reports its present token, which replaces one that was revoked. */
+        if (token->has_server && state_find_server(state, token->server) != NULL) continue;
+        if (token_create_index(token) < era.index) g_ptr_array_add(found, token);
     }
     return found;
 }
@@ -113,7 +115,8 @@ char *tokens_describe(const GPtrArray *tokens, const Brood__Token *viewer)
         if (!token_administers(viewer, token->rules, token->n_rules) ||
             !token_outlasts(viewer, token))
             continue;
-        g_string_append_printf(text, "%s%s (%s)", named++ > 0 ? ", " : "", token->name, token->id);
+        g_string_append_printf(text, "%s%s (%s)", named > 0 ? ", " : "", token->name, token->id);
+        named++;
     }
     if (named == 0) g_string_append_printf(text, "%u", tokens->len);
     else if (named < tokens->len) g_string_append_printf(text, " and %u more", tokens->len - named);

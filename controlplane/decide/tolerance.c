@@ -1,7 +1,7 @@
 #include "controlplane/decide/tolerance.h"
 #include "lib/base/address.h"
 #include "lib/base/message.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 #include <glib.h>
 
 #define SHORT_OUTAGE_MS 3600000 /* a lower max_outage_ms is worth a mention */
@@ -29,11 +29,11 @@ static bool is_same_machine(const char *address, char **hosts)
     return false;
 }
 
-static uint32_t witnesses_beside(const Brood__LeaseTerms *terms, char **hosts)
+static uint32_t witnesses_beside(const Brood__LeaseParameters *parameters, char **hosts)
 {
     uint32_t slots = 0;
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
-        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+        const Brood__Witness *witness = lease_parameters_witness(parameters, slot);
         if (witness != NULL && is_same_machine(witness->address, hosts)) slots |= 1u << slot;
     }
     return slots;
@@ -48,7 +48,7 @@ static bool shares_machines(const struct tolerance_input *input, uint32_t down)
         char **worst = NULL;
         uint32_t most = 0;
         EACH_IN (const struct tolerance_server, server, input->servers, input->server_count) {
-            uint32_t slots = witnesses_beside(input->terms, server->hosts) & ~down;
+            uint32_t slots = witnesses_beside(input->parameters, server->hosts) & ~down;
             if (!server->reachable || __builtin_popcount(slots) <= __builtin_popcount(most))
                 continue;
             worst = server->hosts;
@@ -57,7 +57,7 @@ static bool shares_machines(const struct tolerance_input *input, uint32_t down)
         if (worst != NULL) g_ptr_array_add(lost, worst);
         down |= most;
     }
-    if (lease_terms_have_quorum(input->terms, down)) return false;
+    if (lease_parameters_have_quorum(input->parameters, down)) return false;
     for (size_t i = 0; i < input->node_count; i++) {
         bool survives = true;
         for (guint j = 0; j < lost->len; j++)
@@ -73,7 +73,7 @@ static uint32_t witnesses_down(const struct tolerance_input *input)
 {
     uint32_t down = 0;
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
-        const Brood__Witness *witness = lease_terms_witness(input->terms, slot);
+        const Brood__Witness *witness = lease_parameters_witness(input->parameters, slot);
         bool missing = witness != NULL;
         for (size_t i = 0; missing && i < input->node_count; i++)
             missing = !g_str_equal(input->nodes[i].name, witness->name);
@@ -82,7 +82,7 @@ static uint32_t witnesses_down(const struct tolerance_input *input)
     return down;
 }
 
-static void add_node_at_risk(Brood__Tolerance *tolerance, const Brood__LeaseTerms *terms,
+static void add_node_at_risk(Brood__Tolerance *tolerance, const Brood__LeaseParameters *parameters,
                              const struct tolerance_node *node, Brood__NodeAtRisk__Cause cause,
                              uint32_t slots)
 {
@@ -92,7 +92,7 @@ static void add_node_at_risk(Brood__Tolerance *tolerance, const Brood__LeaseTerm
     risk->name = g_strdup(node->name);
     risk->witnesses = g_new0(char *, WITNESS_SLOTS + 1);
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
-        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+        const Brood__Witness *witness = lease_parameters_witness(parameters, slot);
         if (witness == NULL || (slots & 1u << slot) == 0 ||
             g_strv_contains((const char *const *)risk->witnesses, witness->name))
             continue;
@@ -106,10 +106,10 @@ static void add_node_at_risk(Brood__Tolerance *tolerance, const Brood__LeaseTerm
 static void find_nodes_at_risk(Brood__Tolerance *tolerance, const struct tolerance_input *input,
                                uint32_t down)
 {
-    const Brood__LeaseTerms *terms = input->terms;
+    const Brood__LeaseParameters *parameters = input->parameters;
     /* The first witnesses are chosen a moment after the first node has joined. */
-    bool chosen = witness_set_size(terms->witnesses) > 0;
-    bool too_few = chosen && !lease_terms_have_quorum(terms, down);
+    bool chosen = witness_set_size(parameters->witnesses) > 0;
+    bool too_few = chosen && !lease_parameters_have_quorum(parameters, down);
     tolerance->at_risk = g_new0(Brood__NodeAtRisk *, LIMIT_NODES_NAMED);
     MESSAGE_SET(tolerance, nodes_at_risk, 0);
     if (input->fences_nothing) {
@@ -117,14 +117,16 @@ static void find_nodes_at_risk(Brood__Tolerance *tolerance, const struct toleran
         return;
     }
     EACH_IN (const struct tolerance_node, node, input->nodes, input->node_count) {
-        if (terms->max_outage_ms == 0)
-            add_node_at_risk(tolerance, terms, node, CAUSE(WITNESSES_OFF), 0);
-        else if (too_few) add_node_at_risk(tolerance, terms, node, CAUSE(WITNESS_DOWN), down);
+        if (parameters->max_outage_ms == 0)
+            add_node_at_risk(tolerance, parameters, node, CAUSE(WITNESSES_OFF), 0);
+        else if (too_few) add_node_at_risk(tolerance, parameters, node, CAUSE(WITNESS_DOWN), down);
         else if (node->isolated ||
-                 (chosen && down != 0 && !lease_terms_have_quorum(terms, down | node->unreachable)))
-            add_node_at_risk(tolerance, terms, node, CAUSE(UNREACHABLE), down | node->unreachable);
+                 (chosen && down != 0 &&
+                  !lease_parameters_have_quorum(parameters, down | node->unreachable)))
+            add_node_at_risk(tolerance, parameters, node, CAUSE(UNREACHABLE),
+                             down | node->unreachable);
     }
-    if (tolerance->nodes_at_risk > 0 || terms->max_outage_ms == 0)
+    if (tolerance->nodes_at_risk > 0 || parameters->max_outage_ms == 0)
         MESSAGE_SET(tolerance, survives_outage, false);
     else if (chosen) MESSAGE_SET(tolerance, survives_outage, !too_few);
 }
@@ -209,6 +211,6 @@ Brood__Tolerance *tolerance_assess(const struct tolerance_input *input)
                 tolerance->survives_outage && !input->fences_nothing &&
                     shares_machines(input, down));
     tolerance->detail =
-        describe(tolerance, input->fences_nothing ? INT64_MAX : input->terms->max_outage_ms);
+        describe(tolerance, input->fences_nothing ? INT64_MAX : input->parameters->max_outage_ms);
     return tolerance;
 }

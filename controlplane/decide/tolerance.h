@@ -20,12 +20,12 @@ struct tolerance_node {
     const char *name;
     const char *address;  /* of its witness socket, host:port; NULL: it has none */
     bool isolated;        /* as in struct lease_status */
-    uint32_t unreachable; /* a bit for each slot of the terms whose witness it cannot reach */
+    uint32_t unreachable; /* a bit for each slot of the parameters whose witness it cannot reach */
 };
 
 /* All borrowed. A witness that is not among `nodes` is down. */
 struct tolerance_input {
-    const Brood__LeaseTerms *terms;
+    const Brood__LeaseParameters *parameters;
     const struct tolerance_server *servers;
     size_t server_count;
     const struct tolerance_node *nodes; /* sorted by name */

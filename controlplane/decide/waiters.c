@@ -23,7 +23,7 @@ static bool kind_is_named(enum waiter_kind kind)
 
 /* ------------------------------------------------------------------ matching events */
 
-static bool same(const char *a, const char *b)
+static bool is_same_name(const char *a, const char *b)
 {
     return a != NULL && b != NULL && strcmp(a, b) == 0;
 }
@@ -57,14 +57,14 @@ static bool list_matches(const struct waiter_interest *interest, const struct ev
                          const struct waiter_groups *groups)
 {
     if (event->topic != BROOD__EVENT__TOPIC__CHILD) return false;
-    if (interest->supervisor != NULL && !same(interest->supervisor, event->supervisor) &&
-        !same(interest->supervisor, event->previous_supervisor)) {
+    if (interest->supervisor != NULL && !is_same_name(interest->supervisor, event->supervisor) &&
+        !is_same_name(interest->supervisor, event->previous_supervisor)) {
         return false;
     }
     if (interest->service != NULL && !may_be_replica(event->name, interest->service)) return false;
     if (interest->prefix != NULL && !g_str_has_prefix(event->name, interest->prefix)) return false;
-    if (interest->node != NULL && !same(interest->node, event->node) &&
-        !same(interest->node, event->previous_node)) {
+    if (interest->node != NULL && !is_same_name(interest->node, event->node) &&
+        !is_same_name(interest->node, event->previous_node)) {
         return false;
     }
     if (interest->state >= 0 && interest->state != event->state &&
@@ -86,30 +86,32 @@ static bool changes_services(const struct waiter_interest *interest, const struc
 {
     switch (event->topic) {
     case BROOD__EVENT__TOPIC__SERVICE:
-        return interest->service == NULL || same(interest->service, event->name);
-    /* It can change `deployment`, `mixed` and `ran_well`, and its events do not name the services.
+        return interest->service == NULL || is_same_name(interest->service, event->name);
+    /* It can change `rollout`, `mixed` and `ran_well`, and its events do not name the services.
      */
-    case BROOD__EVENT__TOPIC__DEPLOYMENT: return true;
-    default: return same(interest->service, event->name) || list_matches(interest, event, NULL);
+    case BROOD__EVENT__TOPIC__ROLLOUT: return true;
+    default:
+        return is_same_name(interest->service, event->name) || list_matches(interest, event, NULL);
     }
 }
 
 static bool changes_node(const char *name, const struct event *event)
 {
-    if (event->topic == BROOD__EVENT__TOPIC__NODE) return same(name, event->name);
+    if (event->topic == BROOD__EVENT__TOPIC__NODE) return is_same_name(name, event->name);
     if (event->topic != BROOD__EVENT__TOPIC__CHILD) return false;
     /* Its count of children. */
-    return same(name, event->node) != same(name, event->previous_node);
+    return is_same_name(name, event->node) != is_same_name(name, event->previous_node);
 }
 
 static bool changes_supervisor(const char *name, const struct event *event)
 {
-    if (event->topic == BROOD__EVENT__TOPIC__SUPERVISOR) return same(name, event->name);
+    if (event->topic == BROOD__EVENT__TOPIC__SUPERVISOR) return is_same_name(name, event->name);
     if (event->topic != BROOD__EVENT__TOPIC__CHILD) return false;
     /* Its counts by state. */
     bool moves = event->previous_supervisor != NULL;
-    return (same(name, event->supervisor) && (moves || event->state != event->previous_state)) ||
-           same(name, event->previous_supervisor);
+    return (is_same_name(name, event->supervisor) &&
+            (moves || event->state != event->previous_state)) ||
+           is_same_name(name, event->previous_supervisor);
 }
 
 bool waiter_interest_matches(const struct waiter_interest *interest, const struct event *event,
@@ -118,17 +120,17 @@ bool waiter_interest_matches(const struct waiter_interest *interest, const struc
     switch (interest->kind) {
     case WAITER_TIME:
     case WAITER_ROUTES:
-    case WAITER_REVISION: return false;
+    case WAITER_INDEX: return false;
     case WAITER_CHILD:
         return (event->topic == BROOD__EVENT__TOPIC__CHILD ||
                 event->topic == BROOD__EVENT__TOPIC__NAME) &&
-               same(interest->name, event->name);
+               is_same_name(interest->name, event->name);
     case WAITER_NAME: return changes_name(interest->name, event);
     case WAITER_NODE: return changes_node(interest->name, event);
     case WAITER_SUPERVISOR: return changes_supervisor(interest->name, event);
     case WAITER_ASSIGNMENTS:
-        return event->assignment &&
-               (same(interest->name, event->node) || same(interest->name, event->previous_node));
+        return event->assignment && (is_same_name(interest->name, event->node) ||
+                                     is_same_name(interest->name, event->previous_node));
     case WAITER_CHILDREN: return list_matches(interest, event, groups);
     case WAITER_GROUP: return changes_group(interest, event, groups);
     case WAITER_SERVICES: return changes_services(interest, event);
@@ -143,7 +145,7 @@ bool waiter_interest_matches(const struct waiter_interest *interest, const struc
     case WAITER_CLUSTER: return event->topic == BROOD__EVENT__TOPIC__CLUSTER;
     case WAITER_EVENTS:
         return (interest->topics & (1u << event->topic)) != 0 &&
-               (interest->name == NULL || same(interest->name, event->name));
+               (interest->name == NULL || is_same_name(interest->name, event->name));
     }
     return false;
 }
@@ -300,13 +302,13 @@ void waiters_wake_event(struct waiters *waiters, const struct event *event,
     in_order(woken, from);
 }
 
-void waiters_wake_revision(struct waiters *waiters, uint64_t revision, GPtrArray *woken)
+void waiters_wake_index(struct waiters *waiters, uint64_t index, GPtrArray *woken)
 {
     guint from = woken->len;
     struct waiter *next = NULL;
-    for (struct waiter *waiter = waiters->lists[WAITER_REVISION]; waiter != NULL; waiter = next) {
+    for (struct waiter *waiter = waiters->lists[WAITER_INDEX]; waiter != NULL; waiter = next) {
         next = waiter->next;
-        if (revision >= waiter->after) wake(waiters, waiter, woken);
+        if (index >= waiter->after) wake(waiters, waiter, woken);
     }
     in_order(woken, from);
 }
@@ -320,8 +322,10 @@ static struct waiter *first_due(const struct waiters *waiters)
 void waiters_wake_due(struct waiters *waiters, uint64_t now_ms, GPtrArray *woken)
 {
     struct waiter *waiter = NULL;
-    while ((waiter = first_due(waiters)) != NULL && waiter->deadline_ms <= now_ms)
+    while ((waiter = first_due(waiters)) != NULL) {
+        if (waiter->deadline_ms > now_ms) break;
         wake(waiters, waiter, woken);
+    }
 }
 
 static void wake_kind(struct waiters *waiters, int kind, GPtrArray *woken)

@@ -1,7 +1,7 @@
 /* waiters.h — a table of blocked readers, which decides whom to wake.
  *
- * A waiter states its interest and the last revision that it has seen. The caller passes in events,
- * a new revision or the time, and gets back the waiters to wake, which are removed from the table.
+ * A waiter states its interest and the last index that it has seen. The caller passes in events,
+ * a new index or the time, and gets back the waiters to wake, which are removed from the table.
  * Pure; one thread. The cost of an event depends on the waiters for its name and for lists, not on
  * the total number of waiters. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_WAITERS_H
@@ -14,7 +14,7 @@
 
 enum waiter_kind {
     WAITER_TIME,        /* for nothing but its deadline */
-    WAITER_REVISION,    /* until the state has reached `after` */
+    WAITER_INDEX,       /* until the state has reached `after` */
     WAITER_CHILD,       /* anything about the child `name`, or what is registered under it */
     WAITER_NAME,        /* the same, and about its surge replica or a service of that name */
     WAITER_NODE,        /* about the node `name`, including its number of children */
@@ -53,8 +53,8 @@ bool waiter_interest_matches(const struct waiter_interest *interest, const struc
 
 struct waiter {
     struct waiter_interest interest;
-    uint64_t after; /* events up to this index are known already; WAITER_REVISION: the revision
-                       waited for */
+    uint64_t after;       /* events up to this index are known already; WAITER_INDEX: the index
+                             waited for */
     uint64_t deadline_ms; /* on the caller's clock; UINT64_MAX: none */
     void *data;           /* the caller's */
     /* Private to waiters.c. */
@@ -82,7 +82,7 @@ void waiters_wake_event(struct waiters *waiters, const struct event *event,
                         const struct waiter_groups *groups, GPtrArray *woken);
 /* Wakes all waiters of a kind, after a change that no event reports. */
 void waiters_wake_kind(struct waiters *waiters, enum waiter_kind kind, GPtrArray *woken);
-void waiters_wake_revision(struct waiters *waiters, uint64_t revision, GPtrArray *woken);
+void waiters_wake_index(struct waiters *waiters, uint64_t index, GPtrArray *woken);
 void waiters_wake_due(struct waiters *waiters, uint64_t now_ms, GPtrArray *woken);
 void waiters_wake_all(struct waiters *waiters, GPtrArray *woken);
 

@@ -10,7 +10,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_WITNESS_REPORTS_H
 #define BROOD_CONTROLPLANE_DECIDE_WITNESS_REPORTS_H
 
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 #include <stdbool.h>
 #include <stdint.h>
 

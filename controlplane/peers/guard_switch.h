@@ -3,7 +3,7 @@
  * BROOD_TEST_WITHOUT_GUARD disables one workaround, or "all", and the tests of that hazard must
  * then fail (tests/integration/test_guard_removed.py).
  *
- * The numbers are those of docs/decisions/0002-libraft-guarded.md. */
+ * The numbers are those of docs/design/consensus.md. */
 #ifndef BROOD_CONTROLPLANE_GUARD_SWITCH_H
 #define BROOD_CONTROLPLANE_GUARD_SWITCH_H
 

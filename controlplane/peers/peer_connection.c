@@ -10,7 +10,7 @@
 
 /* ---- handles */
 
-void peer_connection_released(struct peer_connection *connection)
+void peer_connection_unref(struct peer_connection *connection)
 {
     g_assert(connection->handles > 0);
     if (--connection->handles > 0) return;
@@ -24,12 +24,12 @@ static void on_tcp_closed(uv_handle_t *handle)
     struct peer_connection *connection = handle->data;
     raft_free(handle);
     connection->tcp = NULL;
-    peer_connection_released(connection);
+    peer_connection_unref(connection);
 }
 
 static void on_timer_closed(uv_handle_t *handle)
 {
-    peer_connection_released(handle->data);
+    peer_connection_unref(handle->data);
 }
 
 void peer_connection_close(struct peer_connection *connection)
@@ -143,17 +143,17 @@ void peer_connection_set_options(struct peer_connection *connection)
 
 /* ---- reading */
 
-static void read_on(struct peer_connection *connection);
-static void secure_on(struct peer_connection *connection);
+static void continue_reading(struct peer_connection *connection);
+static void continue_handshake(struct peer_connection *connection);
 
-static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
+static void on_allocate(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
 {
     struct peer_connection *connection = handle->data;
     (void)suggested;
     if (connection->pump != NULL && connection->reading.done == NULL) {
         *room = uv_buf_init(NULL, 0); /* gives UV_ENOBUFS */
     } else if (connection->tls != NULL) {
-        *room = uv_buf_init((char *)peer_tls_room(connection->tls), PEER_TLS_CHUNK);
+        *room = uv_buf_init((char *)peer_tls_capacity(connection->tls), PEER_TLS_CHUNK);
     } else {
         *room = uv_buf_init((char *)connection->reading.bytes + connection->reading.got,
                             (unsigned)(connection->reading.most - connection->reading.got));
@@ -181,13 +181,13 @@ static void on_bytes(uv_stream_t *tcp, ssize_t size, const uv_buf_t *room)
     if (connection->pump == NULL) uv_read_stop(tcp); /* libraft may take the stream over */
     if (connection->tls == NULL) connection->reading.got += (size_t)size;
     else peer_tls_received(connection->tls, (size_t)size);
-    if (connection->secured != NULL) secure_on(connection);
-    else read_on(connection);
+    if (connection->secured != NULL) continue_handshake(connection);
+    else continue_reading(connection);
 }
 
 static void await_bytes(struct peer_connection *connection)
 {
-    int status = uv_read_start((uv_stream_t *)connection->tcp, on_room, on_bytes);
+    int status = uv_read_start((uv_stream_t *)connection->tcp, on_allocate, on_bytes);
     if (status != 0 && status != UV_EALREADY) peer_connection_close(connection);
 }
 
@@ -207,7 +207,7 @@ static bool read_sealed(struct peer_connection *connection)
     return false;
 }
 
-static void read_on(struct peer_connection *connection)
+static void continue_reading(struct peer_connection *connection)
 {
     while (connection->reading.got < connection->reading.least) {
         if (connection->tls == NULL) {
@@ -231,7 +231,7 @@ void peer_connection_read(struct peer_connection *connection, uint8_t *bytes, si
     connection->reading.most = most;
     connection->reading.got = 0;
     connection->reading.done = done;
-    read_on(connection);
+    continue_reading(connection);
 }
 
 /* ---- writing */
@@ -284,7 +284,7 @@ static void on_secured(struct peer_connection *connection)
     done(connection);
 }
 
-static void secure_on(struct peer_connection *connection)
+static void continue_handshake(struct peer_connection *connection)
 {
     enum peer_tls_status status = peer_tls_handshake(connection->tls);
     if (status == PEER_TLS_FAILED || status == PEER_TLS_END) {
@@ -294,7 +294,7 @@ static void secure_on(struct peer_connection *connection)
     GByteArray *out = peer_tls_take_output(connection->tls);
     if (out != NULL) {
         connection->writing.sealed = out;
-        connection->writing.done = status == PEER_TLS_DONE ? on_secured : secure_on;
+        connection->writing.done = status == PEER_TLS_DONE ? on_secured : continue_handshake;
         write_bytes(connection, out->data, out->len);
     } else if (status == PEER_TLS_DONE) {
         on_secured(connection);
@@ -306,5 +306,5 @@ static void secure_on(struct peer_connection *connection)
 void peer_connection_secure(struct peer_connection *connection, peer_done done)
 {
     connection->secured = done;
-    secure_on(connection);
+    continue_handshake(connection);
 }

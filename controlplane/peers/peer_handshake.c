@@ -29,7 +29,9 @@ static enum peer_refusal check_hello(struct peer_connection *connection)
     struct peer_hello *hello = &connection->hello;
     enum peer_refusal refusal = peer_hello_decode(connection->hello_bytes, hello);
     if (refusal != PEER_ACCEPTED) return refusal;
-    const char *expected = stream->hooks.address_of(stream->hooks.data, hello->from);
+    const char *expected = NULL;
+    if (stream->candidates == NULL)
+        expected = stream->hooks.address_of(stream->hooks.data, hello->from);
     refusal = peer_hello_check(&stream->self, hello, expected);
     if (refusal != PEER_ACCEPTED && raft_guard_enabled(RAFT_GUARD_H9)) return refusal;
     if (connection->tls != NULL && !peer_tls_is_of(connection->tls, hello->from))
@@ -43,6 +45,8 @@ static void on_hello(struct peer_connection *connection, size_t size)
     (void)size;
     if (refusal == PEER_ACCEPTED) {
         connection->id = connection->hello.from;
+        peer_addresses_record(connection->stream->candidates, connection->id,
+                              PEER_ADDRESS_CONFIRMED, connection->hello.address);
         learn_cluster(&connection->stream->self, connection->hello.cluster);
     }
     send_reply(connection, refusal);
@@ -62,6 +66,8 @@ static void on_reply(struct peer_connection *connection, size_t size)
         peer_connection_close(connection);
     } else {
         learn_cluster(&connection->stream->self, reply.cluster);
+        peer_addresses_record(connection->stream->candidates, connection->id,
+                              PEER_ADDRESS_CONFIRMED, connection->dialled);
         peer_stream_hand_over(connection);
     }
 }
@@ -78,6 +84,7 @@ static void send_hello(struct peer_connection *connection)
     struct peer_hello *hello = &connection->hello;
     hello->from = stream->self.id;
     hello->to = connection->id;
+    hello->era_id = stream->self.era_id;
     memcpy(hello->cluster, stream->self.cluster, PEER_CLUSTER_SIZE);
     g_strlcpy(hello->address, stream->address, sizeof hello->address);
     peer_hello_encode(hello, connection->hello_bytes);

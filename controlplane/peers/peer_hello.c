@@ -32,6 +32,8 @@ static const char *const texts[PEER_REFUSALS] = {
     [PEER_REFUSED_EXPIRED] = "has a certificate or CA that has expired or is not valid yet",
     [PEER_REFUSED_PURPOSE] = "has a certificate that does not allow both server and client use "
                              "(extendedKeyUsage=serverAuth,clientAuth)",
+    [PEER_REFUSED_EARLIER_ERA] = "belongs to an earlier era, from before a recovery of the cluster",
+    [PEER_REFUSED_LATER_ERA] = "belongs to a later era than the server at the other end",
 };
 
 const char *peer_refusal_text(enum peer_refusal refusal)
@@ -124,6 +126,7 @@ void peer_hello_encode(const struct peer_hello *hello, uint8_t bytes[PEER_HELLO_
     g_assert(size < PEER_ADDRESS_SIZE);
     at = put_number64(at, hello->from);
     at = put_number64(at, hello->to);
+    at = put_number64(at, hello->era_id);
     at = mempcpy(at, hello->cluster, PEER_CLUSTER_SIZE);
     memset(at, 0, PEER_ADDRESS_SIZE);
     memcpy(at, hello->address, size);
@@ -148,6 +151,7 @@ enum peer_refusal peer_hello_decode(const uint8_t *bytes, struct peer_hello *hel
     const uint8_t *at = bytes + PEER_HEADER_SIZE;
     at = get_number64(at, &read.from);
     at = get_number64(at, &read.to);
+    at = get_number64(at, &read.era_id);
     at = get_bytes(at, read.cluster, PEER_CLUSTER_SIZE);
     if (read.from == 0 || read.to == 0 || !get_address(at, read.address))
         return PEER_REFUSED_PROTOCOL;
@@ -159,6 +163,8 @@ enum peer_refusal peer_hello_check(const struct peer_self *self, const struct pe
                                    const char *expected)
 {
     if (!same_cluster(self->cluster, hello->cluster)) return PEER_REFUSED_CLUSTER;
+    if (hello->era_id < self->era_id) return PEER_REFUSED_EARLIER_ERA;
+    if (hello->era_id > self->era_id) return PEER_REFUSED_LATER_ERA;
     if (hello->to != self->id) return PEER_REFUSED_OTHER_ID;
     if (hello->from == self->id) return PEER_REFUSED_SAME_ID;
     if (expected != NULL && strcmp(expected, hello->address) != 0) return PEER_REFUSED_ADDRESS;

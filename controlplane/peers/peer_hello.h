@@ -1,11 +1,11 @@
 /* peer_hello.h — the two messages that servers exchange before libraft sees a byte. Pure.
  *
  *   connector                                        acceptor
- *   HELLO  both ids, its cluster, its address  →
+ *   HELLO  both ids, era, cluster and address  →
  *                                              ←     REPLY  its cluster, or a refusal
  *
- * They keep out other protocols, other clusters and misconfigured servers. They authenticate
- * nobody: in a secured cluster, TLS has done that before (peer_tls.h).
+ * They keep out other protocols, other clusters, other eras and misconfigured servers. They
+ * authenticate nobody: in a secured cluster, TLS has done that before (peer_tls.h).
  *
  * Sizes are fixed, numbers are little-endian, and padding must be zero. */
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_HELLO_H
@@ -20,7 +20,7 @@
 #define PEER_ADDRESS_SIZE 256
 
 #define PEER_HEADER_SIZE 16
-#define PEER_HELLO_SIZE (PEER_HEADER_SIZE + 8 + 8 + PEER_CLUSTER_SIZE + PEER_ADDRESS_SIZE)
+#define PEER_HELLO_SIZE (PEER_HEADER_SIZE + 8 + 8 + 8 + PEER_CLUSTER_SIZE + PEER_ADDRESS_SIZE)
 #define PEER_REPLY_SIZE (PEER_HEADER_SIZE + 8 + PEER_CLUSTER_SIZE)
 
 enum peer_role { PEER_CONNECTOR, PEER_ACCEPTOR };
@@ -45,6 +45,8 @@ enum peer_refusal {
     PEER_REFUSED_AUTHORITY,
     PEER_REFUSED_EXPIRED,
     PEER_REFUSED_PURPOSE,
+    PEER_REFUSED_EARLIER_ERA,
+    PEER_REFUSED_LATER_ERA,
     PEER_REFUSALS
 };
 /* As the end of a sentence about the peer: "belongs to another cluster". */
@@ -55,6 +57,7 @@ const char *peer_refusal_text(enum peer_refusal refusal);
  * that joins with an empty directory. That matches any cluster. */
 struct peer_hello {
     uint64_t from, to; /* server ids */
+    uint64_t era_id;   /* see raft_fsm/store/era.h; unlike the cluster, it is always known */
     uint8_t cluster[PEER_CLUSTER_SIZE];
     char address[PEER_ADDRESS_SIZE]; /* where the connector can be dialled */
 };
@@ -79,13 +82,14 @@ void peer_reply_encode(const struct peer_reply *reply, uint8_t bytes[PEER_REPLY_
 enum peer_refusal peer_hello_decode(const uint8_t *bytes, struct peer_hello *hello);
 enum peer_refusal peer_reply_decode(const uint8_t *bytes, struct peer_reply *reply);
 
-/* What a server knows when it judges a hello. */
+/* What a server knows when it evaluates a hello. */
 struct peer_self {
     uint64_t id;
+    uint64_t era_id;
     uint8_t cluster[PEER_CLUSTER_SIZE];
 };
 /* `expected` is the address of hello->from in the cluster's configuration, or NULL if it is not
- * listed (this server may lag behind). */
+ * listed (this server may lag behind) or if its certificate identifies it. */
 enum peer_refusal peer_hello_check(const struct peer_self *self, const struct peer_hello *hello,
                                    const char *expected);
 

@@ -18,7 +18,8 @@ struct peer_stream {
     struct peer_hooks hooks;
     struct peer_self self;
     char *address;
-    struct tls_watch *credentials; /* NULL: none */
+    struct tls_watch *credentials;     /* NULL: none */
+    struct peer_addresses *candidates; /* peer_options.addresses */
     bool loopback_only;
     uv_async_t reloaded; /* open while `watching` */
     uv_tcp_t listener;
@@ -54,6 +55,7 @@ struct peer_connection {
     char place[PEER_ADDRESS_SIZE]; /* where the peer is, for the log */
 
     /* Of the connector. */
+    char dialled[PEER_ADDRESS_SIZE];
     uv_connect_t dial;
     struct raft_uv_connect *request; /* NULL: completed */
     raft_uv_connect_cb connected;
@@ -95,7 +97,7 @@ void peer_connection_refuse(struct peer_connection *connection, enum peer_refusa
 /* The same for a TLS failure. Both sides learn which of them refused, and why. */
 void peer_connection_refuse_tls(struct peer_connection *connection);
 /* One of its handles has closed; the last one frees the connection. */
-void peer_connection_released(struct peer_connection *connection);
+void peer_connection_unref(struct peer_connection *connection);
 /* libraft has taken `tcp`. */
 void peer_connection_let_go(struct peer_connection *connection);
 void peer_connection_set_options(struct peer_connection *connection);
@@ -128,7 +130,7 @@ void peer_pump_close(struct peer_connection *connection);
 /* ---- peer_probe.c */
 
 /* The connection has been dialled: a probe of its peer goes to the same address. */
-void peer_probe_note_address(struct peer_connection *connection);
+void peer_probe_record_address(struct peer_connection *connection);
 
 /* ---- peer_stream.c */
 

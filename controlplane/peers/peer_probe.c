@@ -12,7 +12,7 @@ struct socket_address {
     int size;
 };
 
-void peer_probe_note_address(struct peer_connection *connection)
+void peer_probe_record_address(struct peer_connection *connection)
 {
     struct socket_address address = {.size = sizeof address.storage};
     if (uv_tcp_getpeername(connection->tcp, (struct sockaddr *)&address.storage, &address.size) !=

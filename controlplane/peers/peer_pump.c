@@ -33,18 +33,18 @@ struct peer_pump {
     uint8_t bytes[CHUNK];
 };
 
-static void outward(struct peer_connection *connection);
-static void inward(struct peer_connection *connection);
+static void read_from_libraft(struct peer_connection *connection);
+static void read_from_peer(struct peer_connection *connection);
 
 /* ---- from libraft to the peer */
 
 static void on_sent(struct peer_connection *connection)
 {
     connection->pump->stuck = false;
-    outward(connection);
+    read_from_libraft(connection);
 }
 
-static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
+static void on_allocate(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
 {
     struct peer_connection *connection = handle->data;
     (void)suggested;
@@ -68,16 +68,16 @@ static void on_local(uv_stream_t *local, ssize_t size, const uv_buf_t *room)
     peer_connection_write(connection, pump->bytes, (size_t)size, on_sent);
 }
 
-static void on_unexpected_room(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
+static void on_allocate_unexpected(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
 {
     struct peer_connection *connection = handle->data;
     (void)suggested;
     *room = uv_buf_init((char *)&connection->pump->unexpected, 1);
 }
 
-static void outward(struct peer_connection *connection)
+static void read_from_libraft(struct peer_connection *connection)
 {
-    uv_alloc_cb room = connection->role == PEER_ACCEPTOR ? on_unexpected_room : on_room;
+    uv_alloc_cb room = connection->role == PEER_ACCEPTOR ? on_allocate_unexpected : on_allocate;
     int status = uv_read_start((uv_stream_t *)&connection->pump->local, room, on_local);
     if (status != 0 && status != UV_EALREADY) peer_connection_close(connection);
 }
@@ -93,7 +93,7 @@ static void on_delivered(uv_write_t *request, int status)
         return;
     }
     connection->pump->stuck = false;
-    inward(connection);
+    read_from_peer(connection);
 }
 
 static void on_received(struct peer_connection *connection, size_t size)
@@ -112,7 +112,7 @@ static void on_received(struct peer_connection *connection, size_t size)
     if (status != 0) peer_connection_close(connection);
 }
 
-static void inward(struct peer_connection *connection)
+static void read_from_peer(struct peer_connection *connection)
 {
     struct peer_pump *pump = connection->pump;
     if (connection->role == PEER_ACCEPTOR)
@@ -135,7 +135,9 @@ static void on_tick(uv_timer_t *timer)
         return;
     }
     peer_connection_limit_silence(connection);
-    if (pump->stuck && ++pump->ticks > PEER_STUCK_MS / TICK_MS && raft_guard_enabled(RAFT_GUARD_H8))
+    if (!pump->stuck) return;
+    pump->ticks++;
+    if (pump->ticks > PEER_STUCK_MS / TICK_MS && raft_guard_enabled(RAFT_GUARD_H8))
         peer_connection_refuse(connection, PEER_REFUSED_STUCK);
 }
 
@@ -151,8 +153,9 @@ static uv_stream_t *open_ends(struct peer_connection *connection)
     }
     uv_pipe_init(loop, far, 0);
     uv_pipe_init(loop, &connection->pump->local, 0);
-    if (uv_pipe_open(far, ends[0]) != 0 || uv_pipe_open(&connection->pump->local, ends[1]) != 0)
-        g_error("cannot add a socket pair to the event loop");
+    int status = uv_pipe_open(far, ends[0]);
+    if (status == 0) status = uv_pipe_open(&connection->pump->local, ends[1]);
+    if (status != 0) g_error("cannot add a socket pair to the event loop: %s", uv_strerror(status));
     connection->pump->local.data = connection;
     connection->handles++;
     return (uv_stream_t *)far;
@@ -170,8 +173,8 @@ uv_stream_t *peer_pump_begin(struct peer_connection *connection)
     }
     peer_frame_begin(&pump->frame);
     uv_timer_start(&connection->timer, on_tick, TICK_MS, TICK_MS);
-    outward(connection);
-    inward(connection);
+    read_from_libraft(connection);
+    read_from_peer(connection);
     return far;
 }
 
@@ -179,7 +182,7 @@ static void on_local_closed(uv_handle_t *handle)
 {
     struct peer_connection *connection = handle->data;
     g_clear_pointer(&connection->pump, g_free);
-    peer_connection_released(connection);
+    peer_connection_unref(connection);
 }
 
 void peer_pump_close(struct peer_connection *connection)

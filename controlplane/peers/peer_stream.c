@@ -90,7 +90,8 @@ static void notify_hangup(const struct peer_stream *stream, uint64_t id)
 static void on_hangups(uv_poll_t *poll, int status, int events)
 {
     const struct peer_stream *stream = poll->data;
-    (void)status, (void)events;
+    (void)status;
+    (void)events;
     for (struct epoll_event event; epoll_wait(stream->hangups, &event, 1, 0) == 1;)
         notify_hangup(stream, event.data.u64);
 }
@@ -152,7 +153,9 @@ void peer_stream_hand_over(struct peer_connection *connection)
     uv_timer_stop(&connection->timer);
     if (connection->role == PEER_CONNECTOR) g_hash_table_remove(stream->refusals, &connection->id);
     if (connection->tls != NULL) {
-        if (connection->role == PEER_ACCEPTOR && close_oldest(connection) >= PEER_PUMPS_MAX) {
+        unsigned pumps = 0;
+        if (connection->role == PEER_ACCEPTOR) pumps = close_oldest(connection);
+        if (pumps >= PEER_PUMPS_MAX) {
             peer_connection_refuse(connection, PEER_REFUSED_CROWD);
             return;
         }
@@ -176,7 +179,7 @@ void peer_stream_hand_over(struct peer_connection *connection)
 
 /* ---- accepting */
 
-static void make_room(struct peer_stream *stream)
+static void limit_handshakes(struct peer_stream *stream)
 {
     struct peer_connection *oldest = NULL;
     unsigned count = 0;
@@ -203,7 +206,7 @@ static void on_connection(uv_stream_t *listener, int status)
 {
     struct peer_stream *stream = listener->data;
     if (status != 0 || stream->closing) return;
-    make_room(stream);
+    limit_handshakes(stream);
     struct peer_connection *connection = peer_connection_new(stream, PEER_ACCEPTOR);
     if (uv_accept(listener, (uv_stream_t *)connection->tcp) != 0) {
         peer_connection_close(connection);
@@ -295,7 +298,7 @@ static void begin_handshake(struct peer_connection *connection)
 {
     connection->spare = false;
     peer_connection_set_options(connection);
-    peer_probe_note_address(connection);
+    peer_probe_record_address(connection);
     peer_handshake_begin(connection);
 }
 
@@ -322,16 +325,34 @@ static void on_dial_slow(uv_timer_t *timer)
     connection->connected(g_steal_pointer(&connection->request), NULL, RAFT_NOCONNECTION);
 }
 
+/* `given` is libraft's. For g_free; NULL if no address is known yet. */
+static char *choose_address(const struct peer_stream *stream, uint64_t id, const char *given)
+{
+    if (stream->candidates == NULL) return g_strdup(given);
+    const char *configured = stream->hooks.address_of(stream->hooks.data, id);
+    peer_addresses_record(stream->candidates, id, PEER_ADDRESS_CONFIGURED, configured);
+    return peer_addresses_next(stream->candidates, id);
+}
+
 /* A failure is reported from the loop: after a synchronous one libraft would not trim its queue. */
-static void dial(struct peer_connection *connection, const char *address)
+static void dial(struct peer_connection *connection, const char *given)
 {
     struct sockaddr_storage picked;
+    g_autofree char *address = choose_address(connection->stream, connection->id, given);
+    if (address == NULL) {
+        peer_connection_close(connection);
+        return;
+    }
+    g_strlcpy(connection->dialled, address, sizeof connection->dialled);
+    g_snprintf(connection->place, sizeof connection->place, "server %" G_GUINT64_FORMAT " at %s",
+               connection->id, address);
     connection->dial.data = connection;
     uv_timer_start(&connection->timer, on_dial_slow, PEER_DIAL_MS, 0);
-    if (resolver_pick(address, &picked) != 0 ||
-        uv_tcp_connect(&connection->dial, connection->tcp, (struct sockaddr *)&picked,
-                       on_dialled) != 0)
-        peer_connection_close(connection);
+    int status = resolver_pick(address, &picked);
+    if (status == 0)
+        status = uv_tcp_connect(&connection->dial, connection->tcp, (struct sockaddr *)&picked,
+                                on_dialled);
+    if (status != 0) peer_connection_close(connection);
 }
 
 static struct peer_connection *find_spare(const struct peer_stream *stream, raft_id id)
@@ -351,8 +372,6 @@ static int transport_connect(struct raft_uv_transport *transport, struct raft_uv
     connection->request = request;
     connection->connected = connected;
     connection->id = id;
-    g_snprintf(connection->place, sizeof connection->place, "server %" G_GUINT64_FORMAT " at %s",
-               (guint64)id, address);
     if (connection->spare) begin_handshake(connection);
     else dial(connection, address);
     return 0;
@@ -398,7 +417,8 @@ static void transport_close(struct raft_uv_transport *transport, raft_uv_transpo
 
 static const char *no_address(void *data, uint64_t id)
 {
-    (void)data, (void)id;
+    (void)data;
+    (void)id;
     return NULL;
 }
 
@@ -416,7 +436,9 @@ struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
     if (hooks != NULL) stream->hooks = *hooks;
     if (stream->hooks.address_of == NULL) stream->hooks.address_of = no_address;
     stream->credentials = options->credentials;
+    stream->candidates = options->addresses;
     stream->loopback_only = options->credentials == NULL && !options->insecure;
+    stream->self.era_id = options->era_id;
     peer_cluster_digest(options->cluster, stream->self.cluster);
     stream->transport.impl = stream;
     stream->transport.init = transport_init;

@@ -46,7 +46,7 @@ static int pull_timeout(gnutls_transport_ptr_t data, unsigned wait_ms)
     return tls->to > tls->from;
 }
 
-uint8_t *peer_tls_room(struct peer_tls *tls)
+uint8_t *peer_tls_capacity(struct peer_tls *tls)
 {
     g_assert(tls->from == tls->to);
     tls->from = tls->to = 0;
@@ -96,11 +96,11 @@ struct peer_tls *peer_tls_new(struct tls_credentials *credentials, enum peer_rol
     tls->credentials = tls_credentials_ref(credentials);
     tls->role = role;
     tls->out = g_byte_array_new();
-    if (gnutls_init(&tls->session, flags) != 0 ||
-        gnutls_priority_set(tls->session, credentials->priority) != 0 ||
-        gnutls_credentials_set(tls->session, GNUTLS_CRD_CERTIFICATE, credentials->loaded) != 0) {
-        g_error("cannot allocate memory for a TLS session");
-    }
+    int code = gnutls_init(&tls->session, flags);
+    if (code == 0) code = gnutls_priority_set(tls->session, credentials->priority);
+    if (code == 0)
+        code = gnutls_credentials_set(tls->session, GNUTLS_CRD_CERTIFICATE, credentials->loaded);
+    if (code != 0) g_error("cannot create a TLS session: %s", gnutls_strerror(code));
     if (role == PEER_ACCEPTOR) {
         gnutls_certificate_server_set_request(tls->session, GNUTLS_CERT_REQUIRE);
         /* Given the list of trusted authorities, a peer with another one would send no certificate,
@@ -235,11 +235,12 @@ bool peer_tls_is_of(const struct peer_tls *tls, uint64_t id)
     unsigned count = 0;
     gnutls_x509_crt_t certificate;
     const gnutls_datum_t *chain = gnutls_certificate_get_peers(tls->session, &count);
-    if (chain == NULL || count == 0 || gnutls_x509_crt_init(&certificate) != 0) return false;
-    bool is = gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER) == 0 &&
-              certificate_is_of(certificate, id);
+    if (chain == NULL || count == 0) return false;
+    if (gnutls_x509_crt_init(&certificate) != 0) return false;
+    bool matches = gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER) == 0;
+    if (matches) matches = certificate_is_of(certificate, id);
     gnutls_x509_crt_deinit(certificate);
-    return is;
+    return matches;
 }
 
 /* A rotation first prepends the new CA to the bundle, and later removes the previous one. */

@@ -19,7 +19,7 @@ void peer_tls_free(struct peer_tls *tls); /* Accepts NULL */
 
 /* The buffer for up to PEER_TLS_CHUNK received bytes. Call it only when all earlier input has been
  * consumed, that is, after PEER_TLS_MORE. */
-uint8_t *peer_tls_room(struct peer_tls *tls);
+uint8_t *peer_tls_capacity(struct peer_tls *tls);
 void peer_tls_received(struct peer_tls *tls, size_t size);
 
 enum peer_tls_status { PEER_TLS_DONE, PEER_TLS_MORE, PEER_TLS_END, PEER_TLS_FAILED };

@@ -15,21 +15,23 @@
 
 static bool has_sum(struct summed_file *file, const char *sum, GError **error)
 {
-    return strcmp(summed_file_sum(file), sum) == 0 ||
-           error_set(error, ERROR_INVALID, "blob %s is damaged: checksum mismatch", sum);
+    if (strcmp(summed_file_sum(file), sum) == 0) return true;
+    return error_set(error, ERROR_INVALID, "blob %s is damaged: checksum mismatch", sum);
 }
 
 static bool is_intact(const char *path, const char *sum, GError **error)
 {
     struct summed_file *file = summed_file_open(path, O_RDONLY, error);
-    bool intact = file != NULL && has_sum(file, sum, error);
+    if (file == NULL) return false;
+    bool intact = has_sum(file, sum, error);
     summed_file_close(file);
     return intact;
 }
 
 static bool may_continue(const struct blob_source *source, GError **error)
 {
-    return source->may_continue == NULL || source->may_continue(source->data, error);
+    if (source->may_continue == NULL) return true;
+    return source->may_continue(source->data, error);
 }
 
 static bool read_blob(const struct blob_source *source, const char *sum, struct summed_file *to,
@@ -41,12 +43,25 @@ static bool read_blob(const struct blob_source *source, const char *sum, struct 
     int from = open(path, O_RDONLY | O_CLOEXEC);
     if (from < 0) return fail_errno(error, "open", path);
     bool good = true;
-    for (ssize_t size; good && (size = read(from, piece, PIECE_BYTES)) != 0;) {
-        good = (size > 0 || fail_errno(error, "read", path)) && may_continue(source, error) &&
-               summed_file_append(to, piece, (size_t)size, error);
+    while (good) {
+        ssize_t size = read(from, piece, PIECE_BYTES);
+        if (size == 0) break;
+        if (size < 0) good = fail_errno(error, "read", path);
+        if (good) good = may_continue(source, error);
+        if (good) good = summed_file_append(to, piece, (size_t)size, error);
     }
     close(from);
     return good;
+}
+
+/* Verifies the temporary file `part`, and renames it to `path` once it is durable. */
+static bool keep_blob(struct summed_file *file, const char *sum, const char *part, const char *path,
+                      GError **error)
+{
+    if (!has_sum(file, sum, error)) return false;
+    if (!summed_file_sync(file, error)) return false;
+    if (rename(part, path) != 0) return fail_errno(error, "create", path);
+    return true;
 }
 
 static bool copy_blob(const char *folder, const char *sum, const struct blob_source *source,
@@ -62,9 +77,9 @@ static bool copy_blob(const char *folder, const char *sum, const struct blob_sou
     }
     g_autofree char *part = g_strdup_printf("%s" NEW_FILE_MARK "%08x", path, g_random_int());
     struct summed_file *file = summed_file_open(part, O_RDWR | O_CREAT | O_EXCL, error);
-    bool good = file != NULL && read_blob(source, sum, file, error) && has_sum(file, sum, error) &&
-                summed_file_sync(file, error) &&
-                (rename(part, path) == 0 || fail_errno(error, "create", path));
+    bool good = file != NULL;
+    if (good) good = read_blob(source, sum, file, error);
+    if (good) good = keep_blob(file, sum, part, path, error);
     summed_file_close(file);
     if (!good) unlink(part);
     return good;
@@ -101,7 +116,9 @@ bool backup_blobs_verify(const char *folder, const Brood__SnapshotDescription *s
 void backup_blobs_trim(const char *folder, const Brood__SnapshotDescription *snapshot)
 {
     g_autoptr(GDir) directory = g_dir_open(folder, 0, NULL);
-    for (const char *name; directory != NULL && (name = g_dir_read_name(directory)) != NULL;) {
+    if (directory == NULL) return;
+    const char *name;
+    while ((name = g_dir_read_name(directory)) != NULL) {
         bool unwanted = sha256_is_valid(name) || strstr(name, NEW_FILE_MARK) != NULL;
         for (size_t i = 0; unwanted && i < snapshot->n_blobs; i++)
             unwanted = strcmp(snapshot->blobs[i]->sha256, name) != 0;

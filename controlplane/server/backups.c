@@ -8,7 +8,9 @@
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/new_file.h"
+#include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
+#include "lib/model/server_settings.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
 #include "raft_fsm/store/era.h"
 
@@ -35,8 +37,10 @@ struct job {
     char *folder, *owner, *server_blobs;
     bool stores;                /* false: only survey the directory */
     struct snapshot_file *copy; /* the thread frees it: as many records as there are children */
+    unsigned keep;
     uint64_t at_ms;
     /* Results, valid once the job has finished: */
+    bool is_complete; /* a backup was stored with all its blobs */
     struct backup_survey found;
     GError *error;
     GError *prune_error; /* the backup was written, but old ones were not deleted */
@@ -46,6 +50,8 @@ struct backups {
     struct controlplane *plane;
     uint64_t server_id;
     struct backup_options options;
+    char *folder; /* NULL: backups are off */
+    uint64_t every_ms;
     uv_timer_t timer;
     struct job_pool *pool;
     struct job *job;      /* in progress, or NULL */
@@ -144,7 +150,7 @@ bool backups_prune(const char *folder, const char *owner, uint64_t at_ms, unsign
 /* ------------------------------------------------------------------ the job */
 
 /* The server's own log may be on the same disk. */
-static bool check_room(const char *folder, int64_t disk_reserve, GError **error)
+static bool check_free_capacity(const char *folder, int64_t disk_reserve, GError **error)
 {
     struct statvfs disk;
     if (statvfs(folder, &disk) != 0) return fail_errno(error, "get the free space of", folder);
@@ -161,8 +167,8 @@ static bool may_continue(void *data, GError **error)
     struct job *job = data;
     g_atomic_int_set(&job->progressed, 1);
     if (g_atomic_int_get(&job->cancelled))
-        return error_set(error, ERROR_FAILED, "the server is stopping");
-    return check_room(job->folder, job->options.disk_reserve, error);
+        return error_set(error, ERROR_FAILED, "the backup was cancelled");
+    return check_free_capacity(job->folder, job->options.disk_reserve, error);
 }
 
 /* The state is worth saving even without a blob, but such a backup must not replace older ones.
@@ -200,10 +206,12 @@ static bool store(struct job *job, GError **error)
     while (good && more) {
         g_byte_array_set_size(piece, 0);
         more = snapshot_file_write(job->copy, piece, PIECE_BYTES);
-        good = may_continue(job, error) && new_file_write(file, piece->data, piece->len, error);
+        good = may_continue(job, error);
+        if (good) good = new_file_write(file, piece->data, piece->len, error);
     }
-    good = good && store_blobs(job, blobs, error);
-    good = good && may_continue(job, error) && new_file_keep(g_steal_pointer(&file), error);
+    if (good) good = store_blobs(job, blobs, error);
+    if (good) good = may_continue(job, error);
+    if (good) good = new_file_keep(g_steal_pointer(&file), error);
     new_file_drop(file);
     if (!good) remove_if_orphaned(blobs); /* the next attempt may need the space */
     return good;
@@ -212,12 +220,14 @@ static bool store(struct job *job, GError **error)
 static void job_run(void *data)
 {
     struct job *job = data;
-    if (backups_survey(job->folder, job->owner, &job->found, &job->error) && job->stores &&
-        store(job, &job->error)) {
+    bool is_surveyed = backups_survey(job->folder, job->owner, &job->found, &job->error);
+    bool is_stored = false;
+    if (is_surveyed && job->stores) is_stored = store(job, &job->error);
+    if (is_stored) {
         job->found.newest_ms = job->at_ms;
-        if (job->prune_error == NULL)
-            backups_prune(job->folder, job->owner, job->at_ms, job->options.keep,
-                          &job->prune_error);
+        job->is_complete = job->prune_error == NULL;
+        if (job->is_complete)
+            backups_prune(job->folder, job->owner, job->at_ms, job->keep, &job->prune_error);
     }
     if (!job->stores) read_incomplete_mark(job);
     g_clear_pointer(&job->copy, snapshot_file_free);
@@ -231,10 +241,11 @@ static void job_start(struct backups *backups, bool stores)
     struct job *job = g_new0(struct job, 1);
     job->backups = backups;
     job->options = backups->options;
-    job->folder = g_strdup(backups->options.folder);
+    job->folder = g_strdup(backups->folder);
     job->owner = g_strdup_printf("%s-era%" G_GUINT64_FORMAT, state_settings(state).cluster_id,
                                  state_era(state).number);
     job->server_blobs = g_build_filename(backups->options.data_dir, "blobs", NULL);
+    job->keep = (unsigned)state_settings(state).servers->snapshot_keep;
     job->stores = stores;
     job->at_ms = clock_wall_ms();
     struct snapshot_origin origin = {
@@ -253,7 +264,7 @@ static void publish(struct backups *backups, const char *error)
     if (error[0] != '\0' && g_strcmp0(published->error, error) != 0)
         g_warning("cannot write a backup, will retry: %s", error);
     else if (error[0] == '\0' && published->error[0] != '\0')
-        g_message("backups are being written to '%s' again", backups->options.folder);
+        g_message("backups are being written to '%s' again", backups->folder);
     g_strlcpy(published->error, error, sizeof published->error);
     published->found = backups->listed ? backups->found : (struct backup_survey){0};
     server_status_set_backups(backups->plane->status, published);
@@ -269,10 +280,22 @@ static void record_prune_result(struct backups *backups, const GError *error)
               sizeof published->prune_error);
 }
 
+/* If this proposal is lost, the next backup is recorded before it counts as overdue. */
+static void record_backup(struct backups *backups, uint64_t at_ms)
+{
+    Brood__PutCluster put = BROOD__PUT_CLUSTER__INIT;
+    Brood__Command command = BROOD__COMMAND__INIT;
+    MESSAGE_SET(&put, backup_at, at_ms);
+    command.kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
+    command.put_cluster = &put;
+    proposals_submit_detached(backups->plane->proposals, &command);
+}
+
 static void job_finish(struct backups *backups)
 {
     struct job *job = backups->job;
     backups->job = NULL;
+    if (job->is_complete) record_backup(backups, job->at_ms);
     if (job->error == NULL) {
         backups->listed = true;
         backups->failed_ms = 0;
@@ -295,15 +318,33 @@ static bool is_over(uint64_t since_ms, uint64_t wait_ms)
 /* The job continues, because a thread that waits for a disk cannot be interrupted. */
 static void publish_if_slow(struct backups *backups)
 {
-    uint64_t limit_ms = MIN(SLOW_MS, backups->options.every_ms);
+    uint64_t limit_ms = MIN(SLOW_MS, backups->every_ms);
     char error[sizeof backups->published.error];
     if (g_atomic_int_compare_and_exchange(&backups->job->progressed, 1, 0))
         backups->progress_ms = uv_now(backups->timer.loop);
     if (uv_now(backups->timer.loop) - backups->progress_ms < limit_ms) return;
     g_snprintf(error, sizeof error,
                "the disk of '%s' has not responded for more than %g s; it is hung or too slow",
-               backups->options.folder, (double)limit_ms / 1000);
+               backups->folder, (double)limit_ms / 1000);
     publish(backups, error);
+}
+
+/* Starts afresh in `folder`, which may be NULL. A running job is abandoned, because the reason for
+ * the change may be that its disk hangs. */
+static void change_folder(struct backups *backups, const char *folder)
+{
+    if (backups->job != NULL) {
+        g_atomic_int_set(&backups->job->cancelled, 1);
+        backups->job = NULL;
+        job_pool_close(backups->pool);
+        backups->pool = job_pool_open(backups->timer.loop, 1);
+    }
+    g_free(backups->folder);
+    backups->folder = g_strdup(folder);
+    backups->listed = false;
+    backups->failed_ms = 0;
+    backups->published = (struct backup_status){0};
+    publish(backups, "");
 }
 
 static void on_tick(uv_timer_t *timer)
@@ -311,6 +352,12 @@ static void on_tick(uv_timer_t *timer)
     struct backups *backups = timer->data;
     struct server_status status;
     server_status_get(backups->plane->status, &status);
+    const struct state *state = shared_state_peek(backups->plane->state);
+    const Brood__ServerSettings *settings = state_settings(state).servers;
+    const char *folder = server_settings_snapshot_dir(settings);
+    if (g_strcmp0(folder, backups->folder) != 0) change_folder(backups, folder);
+    if (folder == NULL) return;
+    backups->every_ms = (uint64_t)settings->snapshot_every_ms;
     if (!status.leads) { /* another server may add backups to this directory */
         backups->listed = false;
         record_prune_result(backups, NULL);
@@ -322,10 +369,10 @@ static void on_tick(uv_timer_t *timer)
         publish_if_slow(backups);
         return;
     }
-    uint64_t retry_ms = MIN(RETRY_MS, backups->options.every_ms);
+    uint64_t retry_ms = MIN(RETRY_MS, backups->every_ms);
     if (backups->failed_ms != 0 && !is_over(backups->failed_ms, retry_ms)) return;
-    bool is_due = backups->published.error[0] != '\0' ||
-                  is_over(backups->found.newest_ms, backups->options.every_ms);
+    bool is_due =
+        backups->published.error[0] != '\0' || is_over(backups->found.newest_ms, backups->every_ms);
     if (!backups->listed || is_due) job_start(backups, backups->listed);
     else if (backups->found.foreign > 0 && uv_now(timer->loop) - backups->progress_ms >= RETRY_MS)
         job_start(backups, false); /* so that the warning ends soon after they are removed */
@@ -349,13 +396,11 @@ static void on_job_done(void *data, bool abandoned)
 struct backups *backups_open(uv_loop_t *loop, struct controlplane *plane, uint64_t server_id,
                              const struct backup_options *options)
 {
-    if (options->folder == NULL) return NULL;
-    g_assert(options->keep > 0 && options->every_ms > 0);
     struct backups *backups = g_new0(struct backups, 1);
     backups->plane = plane;
     backups->server_id = server_id;
     backups->options = *options;
-    backups->pool = job_pool_open(loop, JOB_POOL_DEDICATED);
+    backups->pool = job_pool_open(loop, 1);
     uv_timer_init(loop, &backups->timer);
     backups->timer.data = backups;
     uv_timer_start(&backups->timer, on_tick, POLL_MS, POLL_MS);
@@ -372,5 +417,7 @@ void backups_close(struct backups *backups)
 
 void backups_free(struct backups *backups)
 {
+    if (backups == NULL) return;
+    g_free(backups->folder);
     g_free(backups);
 }

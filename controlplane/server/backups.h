@@ -12,16 +12,13 @@
 #include <uv.h>
 
 struct backup_options {
-    const char *folder;   /* must exist; NULL: no backups */
     const char *data_dir; /* the server's, which has the blobs */
-    uint64_t every_ms;
-    unsigned keep;
     int64_t disk_reserve; /* space to leave free; see disk_reserve_bytes */
     const char *version;  /* of brood; a static string */
 };
 
 struct backups;
-/* Returns NULL if no directory is configured. */
+/* Follows the policy in the replicated state, and records each complete backup there. */
 struct backups *backups_open(uv_loop_t *loop, struct controlplane *plane, uint64_t server_id,
                              const struct backup_options *options);
 /* Once the loop has closed its handles, call backups_free. Accepts NULL. */

@@ -6,11 +6,10 @@
 #include "lib/base/files/small_file.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/background.h"
-#include "lib/model/auth/renewal.h"
+#include "lib/model/server_settings.h"
 #include "lib/tls/managed.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
-#include <time.h>
 
 #define ROUND_MS 500
 
@@ -18,7 +17,8 @@ struct certificate_keeper {
     const struct config *config;
     char id[DECIMAL_SIZE];
     Brood__Authority *authority; /* the newest known; NULL: the server has only just joined */
-    bool is_stored;              /* the files are those for `authority` */
+    char **api_hosts;            /* the newest known */
+    bool is_stored;              /* the files are those for `authority` and `api_hosts` */
     bool is_failing;             /* the last renewal has failed, which is logged once */
     struct controlplane *plane;
     struct tls_watch *watch;
@@ -27,22 +27,49 @@ struct certificate_keeper {
 };
 
 /* For g_strfreev. */
-static char **hosts_of(const struct config *config)
+static char **hosts_of(const struct config *config, char **api_hosts)
 {
     char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
     g_autoptr(GStrvBuilder) hosts = g_strv_builder_new();
     if (address_split(config->advertise_http, host, port)) g_strv_builder_add(hosts, host);
     g_strv_builder_add_many(hosts, "localhost", "127.0.0.1", "::1", NULL);
-    if (config->allow_hosts != NULL) g_strv_builder_addv(hosts, (const char **)config->allow_hosts);
+    g_strv_builder_addv(hosts, (const char **)api_hosts);
     return g_strv_builder_end(hosts);
+}
+
+/* For g_strfreev. A missing copy is replaced as soon as the server has caught up. */
+static char **read_api_hosts(const struct config *config)
+{
+    g_autofree char *path = g_build_filename(config->tls_dir, TLS_DIRECTORY_API_NAMES, NULL);
+    g_autofree char *text = NULL;
+    if (g_file_get_contents(path, &text, NULL, NULL)) return g_strsplit(text, "\n", -1);
+    if (config->initial_settings == NULL) return g_new0(char *, 1);
+    return server_settings_api_hosts(config->initial_settings);
+}
+
+static bool write_api_hosts(const struct certificate_keeper *keeper, GError **error)
+{
+    g_autofree char *path =
+        g_build_filename(keeper->config->tls_dir, TLS_DIRECTORY_API_NAMES, NULL);
+    g_auto(GStrv) stored = read_api_hosts(keeper->config);
+    if (g_strv_equal((const char *const *)stored, (const char *const *)keeper->api_hosts))
+        return true;
+    g_autofree char *text = g_strjoinv("\n", keeper->api_hosts);
+    return new_file_replace(path, text, strlen(text), error);
 }
 
 /* A server that was restored from a backup has no key yet. */
 static char *read_public_key(const char *path, GError **error)
 {
-    bool exists = g_file_test(path, G_FILE_TEST_EXISTS);
-    g_autofree char *key = exists ? small_file_read(path, error) : tls_key_generate(error);
-    if (key == NULL || (!exists && !new_file_replace(path, key, strlen(key), error))) return NULL;
+    g_autofree char *key = NULL;
+    if (g_file_test(path, G_FILE_TEST_EXISTS)) {
+        key = small_file_read(path, error);
+        if (key == NULL) return NULL;
+    } else {
+        key = tls_key_generate(error);
+        if (key == NULL) return NULL;
+        if (!new_file_replace(path, key, strlen(key), error)) return NULL;
+    }
     return tls_key_public(key, error);
 }
 
@@ -51,15 +78,17 @@ static char *read_public_key(const char *path, GError **error)
 static bool write_files(const struct certificate_keeper *keeper, GError **error)
 {
     const struct config *config = keeper->config;
-    g_auto(GStrv) hosts = hosts_of(config);
+    g_auto(GStrv) hosts = hosts_of(config, keeper->api_hosts);
     const struct tls_subject subject = {
         .role = TLS_SERVER, .name = keeper->id, .hosts = (const char *const *)hosts};
     g_autofree char *key = read_public_key(config->tls_key, error);
     if (key == NULL) return false;
+    if (!write_api_hosts(keeper, error)) return false;
     g_autofree char *chain =
         authority_sign(keeper->authority, config->secret_keys, &subject, key, error);
-    return chain != NULL && authority_write(keeper->authority, config->tls_dir, error) &&
-           tls_directory_store(config->tls_dir, keeper->authority->bundle, chain, error);
+    if (chain == NULL) return false;
+    if (!authority_write(keeper->authority, config->tls_dir, error)) return false;
+    return tls_directory_store(config->tls_dir, keeper->authority->bundle, chain, error);
 }
 
 static void renew(struct certificate_keeper *keeper)
@@ -89,6 +118,20 @@ static bool follow_state(struct certificate_keeper *keeper, uint64_t version_in_
     return is_current;
 }
 
+static void follow_api_names(struct certificate_keeper *keeper)
+{
+    struct server_status status;
+    server_status_get(keeper->plane->status, &status);
+    if (!server_status_is_current(&status)) return; /* the state may be older than the copy */
+    const struct state *state = shared_state_read(keeper->plane->state);
+    g_auto(GStrv) hosts = server_settings_api_hosts(state_settings(state).servers);
+    shared_state_done(keeper->plane->state);
+    if (g_strv_equal((const char *const *)hosts, (const char *const *)keeper->api_hosts)) return;
+    g_strfreev(keeper->api_hosts);
+    keeper->api_hosts = g_steal_pointer(&hosts);
+    keeper->is_stored = false;
+}
+
 static void run_round(void *data)
 {
     struct certificate_keeper *keeper = data;
@@ -96,14 +139,11 @@ static void run_round(void *data)
     g_autoptr(tls_credentials) current = tls_watch_current(keeper->watch);
     bool is_state_current = follow_state(keeper, current->identity.authority_version);
     if (keeper->authority == NULL) return;
+    follow_api_names(keeper);
     /* Only the leader accepts it. */
     if (!is_state_current) authority_propose(keeper->authority, keeper->plane->proposals);
 
-    struct validity validity = {current->identity.issued_s, current->identity.expires_s};
-    int64_t now_s = time(NULL);
-    if (!keeper->is_stored || now_s < validity.from_s ||
-        renewal_is_due(validity, keeper->id, now_s))
-        renew(keeper);
+    if (!keeper->is_stored) renew(keeper);
 }
 
 struct certificate_keeper *certificate_keeper_open(const struct config *config, uint64_t id)
@@ -111,6 +151,7 @@ struct certificate_keeper *certificate_keeper_open(const struct config *config, 
     g_autoptr(GError) error = NULL;
     struct certificate_keeper *keeper = g_new0(struct certificate_keeper, 1);
     keeper->config = config;
+    keeper->api_hosts = read_api_hosts(config);
     decimal_put(keeper->id, id);
     keeper->authority = authority_read(config->tls_dir, &error);
     if (keeper->authority != NULL) renew(keeper);
@@ -132,5 +173,6 @@ void certificate_keeper_close(struct certificate_keeper *keeper)
     if (keeper == NULL) return;
     periodic_stop(keeper->task);
     message_free(keeper->authority);
+    g_strfreev(keeper->api_hosts);
     g_free(keeper);
 }

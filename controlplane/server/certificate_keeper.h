@@ -2,7 +2,8 @@
  *
  * A server issues its own certificate from its copy of the CA, so it needs no quorum, however long
  * it was off. Of that copy and the one in the replicated state, the newer replaces the older. This
- * is also how the CA that `brood init` has created enters the state. */
+ * is also how the CA that `brood init` has created enters the state. The certificate is also issued
+ * again when the API's names change. */
 #ifndef BROOD_SERVER_CERTIFICATE_KEEPER_H
 #define BROOD_SERVER_CERTIFICATE_KEEPER_H
 

@@ -29,6 +29,7 @@ bool cluster_client_open(struct cluster_client *client, GError **error)
         return false;
     }
     client_set_tls(client->http, client->tls);
+    client_set_era(client->http, client->era_id);
     uv_timer_init(&client->loop, &client->timer);
     uv_async_init(&client->loop, &client->cancel, on_cancel);
     client->timer.data = client->cancel.data = client;
@@ -175,13 +176,22 @@ void cluster_client_add_server(struct cluster_client *client, const char *addres
     send_request(client, request, done);
 }
 
-void cluster_client_report_release(struct cluster_client *client, const char *address, uint64_t id,
-                                   const Brood__ServerRelease *release)
+void cluster_client_deliver_key(struct cluster_client *client, const char *address,
+                                const char *line, cluster_client_done done)
 {
-    g_autofree char *path =
-        g_strdup_printf("/v1/cluster/servers/%" G_GUINT64_FORMAT "/release", id);
+    Brood__SecretsKeyDelivery body = BROOD__SECRETS_KEY_DELIVERY__INIT;
+    body.key = (char *)line;
     const struct call_request request = {
-        .method = "PUT", .server = address, .path = path, .message = &release->base};
+        .method = "PUT", .server = address, .path = "/v1/cluster/key", .message = &body.base};
+    send_request(client, request, done);
+}
+
+void cluster_client_send_report(struct cluster_client *client, const char *address, uint64_t id,
+                                const Brood__ServerReport *report)
+{
+    g_autofree char *path = g_strdup_printf("/v1/cluster/servers/%" G_GUINT64_FORMAT "/report", id);
+    const struct call_request request = {
+        .method = "PUT", .server = address, .path = path, .message = &report->base};
     send_request(client, request, NULL);
 }
 

@@ -13,6 +13,7 @@ struct cluster_client {
     void *data;                     /* for `tick` and for each cluster_client_done */
     uint64_t delay_ms, interval_ms; /* before the first tick, and between ticks */
     uint64_t timeout_ms;            /* of a request */
+    uint64_t era_id;                /* see client_set_era */
     struct tls_watch *tls;          /* NULL: plain HTTP */
 
     unsigned pending; /* requests whose callback has not been called yet */
@@ -53,9 +54,12 @@ void cluster_client_get_own_view(struct cluster_client *client, const char *addr
 void cluster_client_add_server(struct cluster_client *client, const char *address,
                                const Brood__ServerSelf *self, uint64_t replaces,
                                cluster_client_done done);
-/* Reports the release that server `id` runs. No callback: the state shows whether it arrived. */
-void cluster_client_report_release(struct cluster_client *client, const char *address, uint64_t id,
-                                   const Brood__ServerRelease *release);
+/* Reports the version that server `id` runs. No callback: the state shows whether it arrived. */
+void cluster_client_send_report(struct cluster_client *client, const char *address, uint64_t id,
+                                const Brood__ServerReport *report);
+/* Sends the new secrets key of a rotation, as a line of a key file. */
+void cluster_client_deliver_key(struct cluster_client *client, const char *address,
+                                const char *line, cluster_client_done done);
 /* Requests that the token with this hash become the first admin token. No callback either. */
 void cluster_client_bootstrap_token(struct cluster_client *client, const char *address,
                                     const char *hash);

@@ -29,9 +29,12 @@ static bool refuse_address(GError **error, const char *flag, const char *address
 static bool check_tls(struct config *config, GError **error)
 {
     if (config->tls_dir != NULL) {
-        if (config->tls_cert != NULL || config->tls_key != NULL || config->tls_ca != NULL)
-            return refuse(error, "tls-dir",
-                          "cannot be combined with --tls-cert, --tls-key or --tls-ca");
+        if (config->tls_cert != NULL)
+            return refuse(error, "tls-dir", "cannot be combined with --tls-cert");
+        if (config->tls_key != NULL)
+            return refuse(error, "tls-dir", "cannot be combined with --tls-key");
+        if (config->tls_ca != NULL)
+            return refuse(error, "tls-dir", "cannot be combined with --tls-ca");
         config->tls_cert = g_build_filename(config->tls_dir, TLS_DIRECTORY_CERTIFICATE, NULL);
         config->tls_key = g_build_filename(config->tls_dir, TLS_DIRECTORY_KEY, NULL);
         config->tls_ca = g_build_filename(config->tls_dir, TLS_DIRECTORY_BUNDLE, NULL);
@@ -69,8 +72,8 @@ bool config_check_advertised(const char *flag, char **address, GError **error)
         g_free(*address);
         *address = quad;
     }
-    return !address_is_wildcard(*address) ||
-           refuse_address(error, flag, *address,
+    if (!address_is_wildcard(*address)) return true;
+    return refuse_address(error, flag, *address,
                           "is a wildcard address, which other servers cannot connect to");
 }
 
@@ -89,8 +92,8 @@ bool config_is_closed(const struct config *config)
 
 static bool check_loopback(const char *flag, const char *address, GError **error)
 {
-    return address_is_loopback(address) ||
-           refuse_address(error, flag, address,
+    if (address_is_loopback(address)) return true;
+    return refuse_address(error, flag, address,
                           "is not a loopback address, so anyone who can reach it could run any "
                           "program on the nodes; set up a secured cluster with 'brood init', or "
                           "use --tls-cert, --tls-key and --tls-ca, or --insecure");
@@ -98,17 +101,13 @@ static bool check_loopback(const char *flag, const char *address, GError **error
 
 static bool check_exposure(const struct config *config, GError **error)
 {
-    for (char **host = config->allow_hosts; host != NULL && *host != NULL; host++) {
-        const char *name = g_str_has_prefix(*host, "*.") ? *host + 2 : *host;
-        if (!address_is_host(name, strlen(name)))
-            return refuse_address(error, "allow-host", *host, "is not a DNS name");
-    }
     if (config_is_closed(config))
         return !config->insecure || refuse(error, "insecure", "cannot be combined with TLS");
     if (config->admin_token_file != NULL)
         return refuse(error, "admin-token-file", "requires TLS; an open server needs no token");
-    return config->insecure || (check_loopback("http", config->http, error) &&
-                                check_loopback("raft", config->raft, error));
+    if (config->insecure) return true;
+    if (!check_loopback("http", config->http, error)) return false;
+    return check_loopback("raft", config->raft, error);
 }
 
 static bool normalise_proxies(struct config *config, GError **error)
@@ -175,12 +174,11 @@ bool config_check(struct config *config, GError **error)
     if (config->data_dir == NULL || config->data_dir[0] == '\0')
         return refuse(error, "data-dir", "is required");
     if (!check_range("id", config->id, 1, G_MAXINT32, error)) return false;
-    if (!check_address("http", config->http, error) || !check_tls(config, error) ||
-        !check_raft(config, error) ||
-        !check_range("bootstrap-expect", config->bootstrap_expect, 0, 9, error) ||
-        !check_join(config, error)) {
-        return false;
-    }
+    if (!check_address("http", config->http, error)) return false;
+    if (!check_tls(config, error)) return false;
+    if (!check_raft(config, error)) return false;
+    if (!check_range("bootstrap-expect", config->bootstrap_expect, 0, 9, error)) return false;
+    if (!check_join(config, error)) return false;
     if (config->advertise_http == NULL) config->advertise_http = g_strdup(config->http);
     if (!check_address("advertise-http", config->advertise_http, error)) return false;
     if (address_is_wildcard(config->advertise_http)) {
@@ -191,14 +189,18 @@ bool config_check(struct config *config, GError **error)
     if (!normalise_proxies(config, error)) return false;
     if (!check_exposure(config, error)) return false;
     struct fault fault;
+    if (config->name != NULL && !name_check(config->name, "", &fault))
+        return error_set(error, ERROR_INVALID, "--name: %s", fault.detail);
     if (config->cluster_name != NULL && !name_check(config->cluster_name, "", &fault))
         return error_set(error, ERROR_INVALID, "--cluster-name: %s", fault.detail);
-    return check_range("lease-ms", config->lease_ms, LIMIT_LEASE_MIN_MS, LIMIT_LEASE_MAX_MS,
-                       error) &&
-           check_range("election-ms", config->election_ms, 100, 60000, error) &&
-           check_range("heartbeat-ms", config->heartbeat_ms, 10, config->election_ms / 3, error) &&
-           check_range("snapshot-threshold", config->snapshot_threshold, 64, 1000000, error) &&
-           check_range("snapshot-trailing", config->snapshot_trailing, 16, 1000000, error) &&
-           check_range("keep", config->keep, 1, 100000, error) &&
-           check_range("http-threads", config->http_threads, 1, HTTP_THREADS_MAX, error);
+    if (!check_range("lease-ms", config->lease_ms, LIMIT_LEASE_MIN_MS, LIMIT_LEASE_MAX_MS, error))
+        return false;
+    if (!check_range("election-ms", config->election_ms, 100, 60000, error)) return false;
+    if (!check_range("heartbeat-ms", config->heartbeat_ms, 10, config->election_ms / 3, error))
+        return false;
+    if (!check_range("snapshot-threshold", config->snapshot_threshold, 64, 1000000, error))
+        return false;
+    if (!check_range("snapshot-trailing", config->snapshot_trailing, 16, 1000000, error))
+        return false;
+    return check_range("http-threads", config->http_threads, 1, HTTP_THREADS_MAX, error);
 }

@@ -4,6 +4,7 @@
 
 #include "controlplane/decide/disk_reserve.h"
 #include "lib/model/limits.h"
+#include "lib/model/server_settings.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -18,25 +19,24 @@ struct config {
     char *join;           /* host:port,host:port: HTTP addresses of the first servers, or of those
                            * that run */
     bool joins;           /* not an initial server (set by config_check) */
+    char *name;           /* of the machine; may be NULL */
     char *cluster_name;   /* for a cluster that has none; may be NULL */
-    gint64 lease_ms;      /* of a new cluster */
-    bool lease_given;     /* it is not merely the default */
+    const Brood__ServerSettings *initial_settings; /* likewise */
+    gint64 lease_ms;                               /* of a new cluster */
+    bool lease_given;                              /* it is not merely the default */
     int election_ms, heartbeat_ms;
     int snapshot_threshold, snapshot_trailing; /* log entries */
     int64_t disk_reserve;                      /* bytes; see disk_reserve_bytes */
-    char *snapshot_dir;                        /* NULL: no backups */
-    int64_t snapshot_every_ms;
-    int keep; /* number of backups */
     uint64_t blob_store_bytes;
     int64_t blob_grace_ms;
     int http_threads;
     char *admin_token_file;
     char *pid_file;
     struct secret_keys *secret_keys;   /* of --secrets-key-file */
+    struct key_file *key_file;         /* changes `secret_keys`; NULL if they are */
     char *tls_cert, *tls_key, *tls_ca; /* all three or none */
     char *tls_dir;                     /* instead of those, which config_check then sets */
     bool insecure;                     /* allows non-loopback addresses without TLS */
-    char **allow_hosts;                /* further DNS names of the API */
     char **trusted_proxies;            /* IP addresses whose X-Forwarded-For is believed */
 };
 
@@ -52,8 +52,6 @@ struct config {
      .snapshot_threshold = 4096,                                                                   \
      .snapshot_trailing = 4096,                                                                    \
      .disk_reserve = DISK_RESERVE_DEFAULT,                                                         \
-     .snapshot_every_ms = 3600 * 1000,                                                             \
-     .keep = 24,                                                                                   \
      .blob_store_bytes = UINT64_C(20) << 30,                                                       \
      .blob_grace_ms = 24 * 3600 * 1000,                                                            \
      .http_threads = 1}

@@ -52,16 +52,36 @@ static bool prepare_to_join(struct first_start *start)
         if (g_strcmp0(other->phase, BOOTSTRAP_INITIALISED) == 0)
             self->cluster = bootstrap_cluster_name(other);
     }
+    uint64_t latest_id = self->era_id;
+    EACH_POINTER (const Brood__ServerSelf, other, start->responses)
+        latest_id = MAX(latest_id, other->era_id);
+    client_set_era(start->client.http, latest_id);
     if (self->token == NULL) self->token = random_id_new(&start->error);
-    return self->token != NULL && server_identity_store(start->identity, &start->error);
+    if (self->token == NULL) return false;
+    return server_identity_store(start->identity, &start->error);
+}
+
+/* The era is that of the server that has accepted this one, because a recovery may have happened
+ * since the first round. Without a response, the next tick repeats the request to be added. */
+static void on_accepting_server(const struct call_response *response, void *data)
+{
+    struct first_start *start = data;
+    const Brood__ServerSelf *other = response->message;
+    if (other == NULL) return;
+    Brood__ServerSelf *self = start->identity->self;
+    MESSAGE_SET(self, era_id, other->era_id);
+    g_free(self->cluster);
+    self->cluster = bootstrap_cluster_name(other);
+    g_message("the cluster has accepted this server");
+    server_identity_store(start->identity, &start->error);
+    cluster_client_stop(&start->client);
 }
 
 static void on_added(const struct call_response *response, void *data)
 {
     struct first_start *start = data;
     if (response->error == NULL) {
-        g_message("the cluster has accepted this server");
-        cluster_client_stop(&start->client);
+        cluster_client_get_self(&start->client, response->server, on_accepting_server);
     } else if (cluster_client_is_rejection(response)) {
         error_set(&start->error, ERROR_FAILED, "cannot join the cluster: %s", response->error);
         cluster_client_stop(&start->client);
@@ -99,7 +119,8 @@ static void on_self(const struct call_response *response, void *data)
         g_string_append_printf(start->silent, "%s%s (%s)", start->silent->len > 0 ? ", " : "",
                                response->server, response->error);
     }
-    if (start->client.pending == 0 && !decide(start)) cluster_client_stop(&start->client);
+    if (start->client.pending > 0) return;
+    if (!decide(start)) cluster_client_stop(&start->client);
 }
 
 static void on_tick(void *data)

@@ -46,6 +46,7 @@ static void apply_options(Brood__ServerSelf *self, const struct server_identity_
 {
     self->has_id = true;
     self->id = options->id;
+    if (options->initialised) MESSAGE_SET(self, era_id, options->era_id);
     replace(&self->raft, options->raft);
     replace(&self->http, options->http);
     replace(&self->phase, options->initialised ? BOOTSTRAP_INITIALISED : BOOTSTRAP_PREPARED);
@@ -76,7 +77,8 @@ static bool follow_addresses(Brood__ServerSelf *kept, const struct server_identi
     bool is_alone = kept->token == NULL && kept->n_members == 1;
     bool is_agreed = kept->token != NULL || kept->n_members > 0;
     bool allowed = true;
-    if (options->initialised) allowed = raft_node_check_move(options->data_dir, error);
+    if (options->initialised)
+        allowed = raft_node_check_move(options->data_dir, options->https != NULL, error);
     else if (!is_alone && (is_agreed || g_strcmp0(kept->raft, options->raft) != 0))
         allowed =
             error_set(error, ERROR_INVALID,
@@ -130,7 +132,9 @@ struct server_identity *server_identity_open(const struct server_identity_option
         error_set(error, ERROR_INVALID, "'%s/" IDENTITY_FILE "' %s", options->data_dir,
                   contradiction);
     }
-    if (contradiction != NULL || (kept != NULL && !follow_addresses(kept, options, error))) {
+    bool is_usable = contradiction == NULL;
+    if (is_usable && kept != NULL) is_usable = follow_addresses(kept, options, error);
+    if (!is_usable) {
         message_free(kept);
         return NULL;
     }
@@ -142,8 +146,9 @@ struct server_identity *server_identity_open(const struct server_identity_option
     pthread_mutex_init(&identity->mutex, NULL);
     apply_options(identity->self, options);
     show(identity);
+    if (kept == NULL) return identity;
     /* Stored again: an address may have changed. */
-    if (kept == NULL || server_identity_store(identity, error)) return identity;
+    if (server_identity_store(identity, error)) return identity;
     server_identity_close(identity);
     return NULL;
 }
@@ -205,8 +210,8 @@ static bool is_known(const Brood__ServerSelf *self, char *const *addresses)
     return true;
 }
 
-void server_identity_note_servers(struct server_identity *identity, const char *cluster_id,
-                                  char **addresses)
+void server_identity_record_servers(struct server_identity *identity, const char *cluster_id,
+                                    char **addresses)
 {
     Brood__ServerSelf *self = identity->self;
     if (is_known(self, addresses) && g_strcmp0(self->cluster_id, cluster_id) == 0) return;
@@ -256,7 +261,7 @@ bool identity_file_begin(const struct server_identity_options *options, GError *
 {
     message_autofree Brood__ServerSelf *self = message_new(&brood__server_self__descriptor);
     apply_options(self, options);
-    /* A new name, so that former servers, which may still run somewhere, are refused. */
+    /* It has no first members from which a name could be derived. */
     g_autofree char *random = g_uuid_string_random();
     self->cluster = g_strconcat("restored ", random, NULL);
     return json_file_write(options->data_dir, IDENTITY_FILE, &self->base, error);

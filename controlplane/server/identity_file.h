@@ -15,6 +15,7 @@ struct server_identity_options {
     const char *raft, *http; /* the advertised addresses */
     const char *join;        /* host:port,…; NULL: none */
     bool initialised;        /* Raft has run in this directory */
+    uint64_t era_id;         /* of its log; only with `initialised` */
     struct tls_watch *https; /* for requests to the other servers; borrowed; NULL: plain HTTP */
 };
 
@@ -44,8 +45,8 @@ bool server_identity_set_initialised(struct server_identity *identity, GError **
  * and those last seen. For g_strfreev. */
 char **server_identity_other_addresses(const struct server_identity *identity);
 /* Stores the cluster's id and its servers' addresses, if they changed, in case the log is lost. */
-void server_identity_note_servers(struct server_identity *identity, const char *cluster_id,
-                                  char **addresses);
+void server_identity_record_servers(struct server_identity *identity, const char *cluster_id,
+                                    char **addresses);
 
 /* ---- the file of a server that does not run */
 

@@ -213,6 +213,7 @@ enum readmission_outcome readmission_wait(const struct server_identity *identity
                                                  .data = &readmission,
                                                  .interval_ms = POLL_MS,
                                                  .timeout_ms = REQUEST_TIMEOUT_MS,
+                                                 .era_id = identity->self->era_id,
                                                  .tls = identity->https};
     bool done = cluster_client_wait(&readmission.client, &readmission.error);
     g_free(readmission.reason);

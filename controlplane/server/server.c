@@ -128,6 +128,7 @@ struct server *server_open(const struct server_options *options, GError **error)
     const struct controlplane_options plane = {.server_id = options->id,
                                                .http = options->http,
                                                .cluster_name = options->cluster_name,
+                                               .initial_settings = options->initial_settings,
                                                .lease_ms = options->lease_ms,
                                                .lease_given = options->lease_given,
                                                .watch = server->watch,
@@ -160,6 +161,11 @@ fail:
     return NULL;
 }
 
+struct peer_addresses *server_peer_addresses(const struct server *server)
+{
+    return server->options->peers.addresses;
+}
+
 struct controlplane *server_controlplane(struct server *server)
 {
     return server->plane;
@@ -189,7 +195,7 @@ static bool on_disk(void *data, const struct disk_state *disk)
     if (server->node == NULL) return false;
     if (disk->probe_ms >= 0) {
         server->probe_ms = (unsigned)disk->probe_ms;
-        raft_node_note_flush(server->node, server->probe_ms);
+        raft_node_record_flush(server->node, server->probe_ms);
     }
     return MAX(server->probe_ms, raft_node_flush_ms(server->node)) >= SLOW_FLUSH_MS;
 }
@@ -269,7 +275,7 @@ static void stop(struct server *server)
 {
     if (server->stopping) return;
     server->stopping = true;
-    trace_note(TRACE_SERVER, "stopping exit_code=%d", server->exit_code);
+    trace_record(TRACE_SERVER, "stopping exit_code=%d", server->exit_code);
     server->stopped_ms = uv_now(&server->loop);
     proposals_stop(server->plane->proposals);
     uv_timer_start(&server->quiesce, on_quiesce, 0, POLL_MS);

@@ -23,8 +23,9 @@ struct server_options {
     unsigned snapshot_threshold, snapshot_trailing;
     int64_t disk_reserve;     /* bytes that are kept free; see disk_reserve_bytes */
     const char *cluster_name; /* for a cluster that has none; borrowed; may be NULL */
-    int64_t lease_ms;         /* of a new cluster */
-    bool lease_given;         /* by the operator: report it if the cluster has another */
+    const Brood__ServerSettings *initial_settings; /* likewise */
+    int64_t lease_ms;                              /* of a new cluster */
+    bool lease_given; /* by the operator: report it if the cluster has another */
     struct backup_options backups;
     const char *pid_file;
 };
@@ -33,6 +34,8 @@ struct server;
 /* Options must stay until server_close. */
 struct server *server_open(const struct server_options *options, GError **error);
 struct controlplane *server_controlplane(struct server *server);
+/* Those of its options; NULL without TLS. Any thread. */
+struct peer_addresses *server_peer_addresses(const struct server *server);
 /* Starts Raft. `members`: the first servers, sorted by id, the same on each of them; only used when
  * the data directory has not been initialised, and for naming the servers in a new cluster.
  * `cluster`: see peer_options; used at once. */

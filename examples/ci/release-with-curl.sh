@@ -30,11 +30,11 @@ ask "blobs/$build" --upload-file shop.tar.gz
 # The idempotency key ensures that a request is applied only once if curl retries it.
 ask apply --json "$manifest" -H "Idempotency-Key: $(cat /proc/sys/kernel/random/uuid)"
 jq -r '.plan[] | "\(.name): \(.action)"' "$answer"
-id=$(jq -r .deployment "$answer")
+id=$(jq -r .rollout "$answer")
 
-ask "deployments/$id"
+ask "rollouts/$id"
 while [ "$(jq -r .state "$answer")" = running ]; do
-    ask "deployments/$id?index=$(jq .modify_index "$answer")&wait_ms=30000"
+    ask "rollouts/$id?index=$(jq .modify_index "$answer")&wait_ms=30000"
     jq -r '"\(.id): \(.state), \(.done) of \(.total)"' "$answer"
 done
 jq -r '.failing[] | "\(.name): \(.reason)\n\(.log_tail)"' "$answer" >&2

@@ -4,9 +4,13 @@
 #include "http/api/handlers.h"
 #include "http/api/messages.h"
 #include "http/api/workers.h"
+#include "http/auth/sender.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
@@ -14,18 +18,20 @@
 #include "lib/model/auth/child_token.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/json/json.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
 #include "lib/model/message_check.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
 
-#define UNENFORCED_LIMITS_MAX 16 /* a later release may know more limits */
+#define UNENFORCED_LIMITS_MAX 16 /* a later version may know more limits */
 #define KEY_DIGEST_SIZE 44
 #define SWEEP_SKEW_MAX_MS 3600000
 #define HELD_MAX_MS 1000
@@ -53,8 +59,9 @@ static void register_done(struct request *request, struct apply_result *result)
     struct cluster_settings settings = state_settings(state);
     g_auto(GStrv) servers = state_server_addresses(state);
     g_autofree char *cluster_id = g_strdup(settings.cluster_id);
+    MESSAGE_SET(&response, era_id, state_era(state).id);
     shared_state_done(request->thread->plane->state);
-    MESSAGE_SET(&response, index, result->revision);
+    MESSAGE_SET(&response, index, result->index);
     MESSAGE_SET(&response, lease_ms, settings.lease_ms);
     MESSAGE_SET(&response, kill_budget_ms, settings.kill_budget_ms);
     response.cluster_id = cluster_id;
@@ -120,8 +127,8 @@ static bool check_registration(const char *node, const Brood__AgentRegistration 
         return fault_set(fault, FAULT_INVALID, "/default_user",
                          "'default_user' must not exceed %d bytes", LIMIT_USER_BYTES);
     if (!check_platform(registration, fault)) return false;
-    return weight_check(registration->weight, fault) &&
-           labels_check(node, registration->labels, registration->n_labels, fault);
+    if (!weight_check(registration->weight, fault)) return false;
+    return labels_check(node, registration->labels, registration->n_labels, fault);
 }
 
 void agents_register(struct request *request)
@@ -159,8 +166,9 @@ static void lease_done(struct request *request, struct operation *operation)
     response.leader = (char *)http_thread_status(request->thread)->leader_http;
     const Brood__Authority *authority =
         state_authority(shared_state_read(request->thread->plane->state));
-    if (authority != NULL && agent_facts_ask_renewal(request->thread->server->agent_facts,
-                                                     request->arguments[0], authority->version))
+    if (authority != NULL &&
+        agent_facts_ask_renewal(request->thread->server->agent_facts, request->arguments[0],
+                                authority->version, sender_date_ms(request)))
         MESSAGE_SET(&response, renew_certificate, true);
     shared_state_done(request->thread->plane->state);
     response_message(request, MHD_HTTP_OK, &response.base);
@@ -172,8 +180,8 @@ void agents_lease(struct request *request)
     message_autofree Brood__LeaseRequest *body =
         request_decode_tolerant(request, &brood__lease_request__descriptor);
     if (body == NULL) return;
-    agent_facts_note(request->thread->server->agent_facts, request->arguments[0],
-                     &request->certificate, body);
+    agent_facts_record(request->thread->server->agent_facts, request->arguments[0],
+                       &request->certificate, body);
     if (!body->has_session)
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     else request_renew(request, request->arguments[0], body, lease_done);
@@ -201,12 +209,16 @@ static bool leader_opens_more(struct request *request, const Brood__Assignments 
 }
 
 /* The only response of the API that has the values of secrets. */
-static void respond_with_secrets(struct request *request, Brood__Assignments *response)
+static void respond_with_secrets(struct request *request, Brood__Assignments *response,
+                                 const char *route_secrets_key)
 {
     const struct secret_keys *keys = request->thread->server->options.secret_keys;
-    for (size_t i = 0; i < response->n_assignments; i++)
-        secret_keys_open(keys, response->assignments[i]->spec);
-    if (leader_opens_more(request, response)) {
+    bool lacks_key = false;
+    EACH_REPEATED (Brood__Assignment, assignment, response, assignments) {
+        secret_keys_open(keys, assignment->spec);
+        if (!secret_keys_mix(keys, route_secrets_key, &assignment->route_secret)) lacks_key = true;
+    }
+    if ((lacks_key && !request->forwarded) || leader_opens_more(request, response)) {
         request_clear_data(request); /* set by hold_assignments */
         if (forward_unless_leader(request)) return;
     }
@@ -219,11 +231,11 @@ static void respond_assignments(struct request *request, enum wake_reason reason
     (void)reason;
 
     agent_assignments_collect(&collected, request_read_lock(request), request->arguments[0],
-                              request->index);
+                              request->read.index);
     request_read_unlock(request);
     if (collected.known) {
         Brood__Assignments *response = agent_assignments_response(&collected);
-        respond_with_secrets(request, response);
+        respond_with_secrets(request, response, collected.route_secrets_key);
         message_free(response);
     } else {
         response_problem(request, FAULT_NOT_FOUND, "", "node '%s' not found on this server",
@@ -238,7 +250,7 @@ static bool has_only_new_children(struct request *request)
 {
     bool only_new = false;
     const struct state *state = request_read_lock(request);
-    EACH_CHILD (child, walk_assigned(state, request->arguments[0], request->index)) {
+    EACH_CHILD (child, walk_assigned(state, request->arguments[0], request->read.index)) {
         only_new = child->generation == 1 && child->previous_node == NULL &&
                    child->wanted_index == child->epoch;
         if (!only_new) break;
@@ -262,10 +274,10 @@ static void hold_assignments(struct request *request, enum wake_reason reason)
  * agent times out at 130% of that wait. */
 static uint64_t hold_ms_of(struct request *request)
 {
-    if (request->index == 0 || !has_only_new_children(request)) return 0;
+    if (request->read.index == 0 || !has_only_new_children(request)) return 0;
     return response_budget_spend(&request->thread->assignment_budget,
                                  http_thread_now_ms(request->thread),
-                                 MIN(request->wait_ms / 5, HELD_MAX_MS));
+                                 MIN(request->read.wait_ms / 5, HELD_MAX_MS));
 }
 
 void agents_assignments(struct request *request)
@@ -299,7 +311,7 @@ static void report_done(struct request *request, struct apply_result *result)
 {
     if (result->states != NULL) count_refused_states(request, result->states);
     Brood__ReportResponse response = BROOD__REPORT_RESPONSE__INIT;
-    response.index = result->revision;
+    response.index = result->index;
     if (result->awaits_surge) MESSAGE_SET(&response, awaits_surge, true);
     if (result->states != NULL) MESSAGE_BORROW_ARRAY(&response, states, result->states);
     response_message(request, MHD_HTTP_OK, &response.base);
@@ -377,18 +389,19 @@ void agents_call(struct request *request)
     const char *key = request_parameter(request, "key");
     struct fault fault = {.code = FAULT_NONE};
     uint64_t epoch = 0;
-    if (!check_name(request) || !request_number(request, "epoch", 1, INT64_MAX, &epoch)) return;
-    const char *missing = from == NULL ? "/from"
-                          : to == NULL ? "/to"
-                          : epoch == 0 ? "/epoch"
-                                       : NULL;
+    if (!check_name(request)) return;
+    if (!request_number(request, "epoch", 1, INT64_MAX, &epoch)) return;
+    const char *missing = NULL;
+    if (from == NULL) missing = "/from";
+    else if (to == NULL) missing = "/to";
+    else if (epoch == 0) missing = "/epoch";
     if (missing != NULL) {
         response_problem(request, FAULT_INVALID, missing, "'%s' is required", missing + 1);
         return;
     }
     const struct state *state = request_read_lock(request);
     const struct child_record *caller = state_child(state, from);
-    if (epoch > state_revision(state))
+    if (epoch > state_index(state))
         fault_set(&fault, FAULT_UNAVAILABLE, "", "this server does not know the caller yet");
     else if (caller == NULL || caller->epoch != epoch ||
              g_strcmp0(caller->node, request->arguments[0]) != 0)

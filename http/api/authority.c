@@ -1,9 +1,12 @@
 #include "http/api/authority.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 #define NOT_STORED "the leader has not stored the cluster's CA yet"
@@ -33,17 +36,34 @@ bool authority_check_stored(struct request *request)
 {
     bool is_stored = state_authority(request_read_lock(request)) != NULL;
     request_read_unlock(request);
-    return is_stored || own_version(request->thread) == 0 ||
-           response_problem(request, FAULT_UNAVAILABLE, "", NOT_STORED);
+    if (is_stored || own_version(request->thread) == 0) return true;
+    return response_problem(request, FAULT_UNAVAILABLE, "", NOT_STORED);
+}
+
+/* The format is that of tls_follow_lineage. */
+static void respond_lineage(struct request *request)
+{
+    message_autofree Brood__Authority *authority = authority_for_request(request);
+    if (authority == NULL) return;
+    GString *text = g_string_new(NULL);
+    EACH_REPEATED (const char, certificate, authority, lineage)
+        g_string_append(text, certificate);
+    g_string_append(text, authority->certificate);
+    response_text(request, MHD_HTTP_OK, "text/plain; charset=utf-8", g_string_free(text, FALSE));
 }
 
 /* Sends the CAs that this server has loaded, which always match the certificate that it shows. */
 void authority_get(struct request *request)
 {
-    bool retired = false;
+    bool retired = false, lineage = false;
+    if (!request_flag(request, "lineage", &lineage)) return;
     if (!request_flag(request, "retired", &retired)) return;
     if (own_version(request->thread) == 0) {
         response_problem(request, FAULT_NOT_FOUND, "", NO_AUTHORITY);
+        return;
+    }
+    if (lineage) {
+        respond_lineage(request);
         return;
     }
     g_autoptr(tls_credentials) own = tls_watch_current(request->thread->server->options.tls);
@@ -80,11 +100,23 @@ struct rotation_facts authority_facts(struct http_thread *thread)
                                    node_version, thread};
 }
 
+static Brood__ClusterKeyRotation *describe_key_rotation(const struct state *state)
+{
+    const Brood__KeyRotation *rotation = state_key_rotation(state);
+    if (rotation == NULL) return NULL;
+    Brood__ClusterKeyRotation *shown = message_new(&brood__cluster_key_rotation__descriptor);
+    shown->rotating = state_is_rotating_keys(state);
+    shown->key = g_strdup(rotation->key);
+    shown->waiting_for = key_rotation_describe(state);
+    return shown;
+}
+
 void authority_describe(Brood__Cluster *cluster, struct http_thread *thread,
                         const struct state *state)
 {
     const Brood__Authority *stored = state_authority(state);
     const struct rotation_facts facts = authority_facts(thread);
+    cluster->key_rotation = describe_key_rotation(state);
     MESSAGE_SET(cluster, certificate_version, own_version(thread));
     if (stored == NULL) return;
     cluster->ca = message_new(&brood__cluster_authority__descriptor);
@@ -106,6 +138,18 @@ static Brood__Authority *successor_new(struct http_thread *thread, const Brood__
     return next;
 }
 
+static void complete_key_rotation(struct http_thread *thread, const struct rotation_facts *facts)
+{
+    Brood__AdvanceKeyRotation advance = BROOD__ADVANCE_KEY_ROTATION__INIT;
+    const struct state *state = shared_state_read(thread->plane->state);
+    if (rotation_has_retired_exposed(state, facts))
+        advance.index = state_key_rotation(state)->index;
+    shared_state_done(thread->plane->state);
+    if (advance.index == 0) return;
+    proposals_submit_detached(thread->plane->proposals,
+                              COMMAND(ADVANCE_KEY_ROTATION, .advance_key_rotation = &advance));
+}
+
 void authority_tick(struct http_thread *thread)
 {
     if (!http_thread_status(thread)->leads) return;
@@ -118,6 +162,7 @@ void authority_tick(struct http_thread *thread)
             : rotation_finish(state, &facts);
     shared_state_done(thread->plane->state);
     if (next != NULL) authority_propose(next, thread->plane->proposals);
+    complete_key_rotation(thread, &facts);
 }
 
 static void rotate_done(struct request *request, struct apply_result *result)
@@ -139,7 +184,7 @@ void authority_rotate(struct request *request)
     Brood__PutAuthority put = BROOD__PUT_AUTHORITY__INIT;
     put.authority = successor_new(request->thread, current, &error);
     /* A repetition has another CA, so it would count as a misuse of the idempotency key. */
-    request->idempotency_key = NULL;
+    request->write.idempotency_key = NULL;
     if (put.authority == NULL) response_problem(request, FAULT_CONFLICT, "", "%s", error->message);
     else request_write(request, COMMAND(PUT_AUTHORITY, .put_authority = &put), rotate_done);
     message_free(put.authority);

@@ -4,6 +4,8 @@
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/list.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
@@ -19,10 +21,11 @@ void blobs_list(struct request *request)
 {
     struct list list;
     bool missing = false;
-    if (!request_flag(request, "missing", &missing) || !list_open(&list, request)) return;
+    if (!request_flag(request, "missing", &missing)) return;
+    if (!list_open(&list, request)) return;
     const struct state *state = request_read_lock(request);
     for (const Brood__Blob *blob = state_next_blob(state, list.after);
-         blob != NULL && list_has_room(&list); blob = state_next_blob(state, blob->sha256)) {
+         blob != NULL && list_has_capacity(&list); blob = state_next_blob(state, blob->sha256)) {
         if (missing && blob_store_has(request->thread->server->blobs, blob->sha256)) continue;
         list_add(&list, blob->sha256, render(state, blob));
     }
@@ -35,7 +38,7 @@ void blobs_respond(struct request *request, unsigned status)
     const struct state *state = request_read_lock(request);
     const Brood__Blob *blob = state_blob(state, request->arguments[0]);
     char *text = blob != NULL ? render(state, blob) : NULL;
-    request->etag = blob != NULL ? blob->modify_index : 0;
+    request->response.etag = blob != NULL ? blob->modify_index : 0;
     request_read_unlock(request);
     if (text != NULL) response_json(request, status, text);
     else response_problem(request, FAULT_NOT_FOUND, "", "blob %s not found", request->arguments[0]);
@@ -49,7 +52,8 @@ void blobs_get(struct request *request)
 void blobs_delete(struct request *request)
 {
     Brood__DeleteBlob command = BROOD__DELETE_BLOB__INIT;
-    if (!request_check_empty(request) || !request_condition(request, &command.condition)) return;
+    if (!request_check_empty(request)) return;
+    if (!request_condition(request, &command.condition)) return;
     command.sha256 = (char *)request->arguments[0];
     request_write(request, COMMAND(DELETE_BLOB, .delete_blob = &command), response_deleted);
 }

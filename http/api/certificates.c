@@ -2,20 +2,26 @@
  * agents' metrics. Neither changes the state. */
 #include "http/api/authority.h"
 #include "http/api/handlers.h"
+#include "http/auth/sender.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
 #include "http/response.h"
-#include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 
-/* Without this check, a machine could renew its certificate forever and appear in no list. Returns
- * false after responding with a problem. */
-static bool check_registered(struct request *request, const char *node)
+#define REGISTRATION_S 600
+
+/* The record of a machine that never registers is removed, and its certificate should end by then.
+ * So it can renew only an unusable one, and for long enough to register. Returns false after
+ * responding with a problem. */
+static bool limit_unregistered(struct request *request, struct tls_subject *subject)
 {
-    bool is_registered = state_node(request_read_lock(request), node) != NULL;
+    bool is_registered = state_node(request_read_lock(request), subject->name) != NULL;
     request_read_unlock(request);
-    return is_registered ||
-           response_problem(request, FAULT_CONFLICT, "",
+    if (is_registered) return true;
+    subject->lifetime_s = REGISTRATION_S;
+    if (request->certificate.expires_s < subject->now_s) return true;
+    return response_problem(request, FAULT_CONFLICT, "",
                             "a node must register before it can renew its certificate");
 }
 
@@ -34,7 +40,8 @@ static void issue(struct request *request, struct tls_subject subject, const cha
     }
     message_autofree Brood__Authority *authority = authority_for_request(request);
     if (authority == NULL) return;
-    if (subject.role == TLS_AGENT && !check_registered(request, subject.name)) return;
+    subject.now_s = (int64_t)(sender_date_ms(request) / 1000);
+    if (subject.role == TLS_AGENT && !limit_unregistered(request, &subject)) return;
     char requested_id[TLS_KEY_ID_SIZE];
     tls_key_id(key, requested_id);
     if (key_id != NULL && !g_str_equal(requested_id, key_id)) {
@@ -69,12 +76,12 @@ void certificates_issue_metrics(struct request *request)
         struct fault fault;
         fault_set(&fault, FAULT_FORBIDDEN, "",
                   "permission denied: a child's token cannot obtain a certificate");
-        gate_refuse(request, &fault);
+        auth_refuse(request, &fault);
         return;
     }
     const struct token_record *record = request->caller.record;
     if (record != NULL && record->token->has_expires_at)
         subject.lifetime_s =
-            MAX(((int64_t)record->token->expires_at - (int64_t)clock_wall_ms()) / 1000, 1);
+            MAX(((int64_t)record->token->expires_at - (int64_t)sender_date_ms(request)) / 1000, 1);
     issue(request, subject, NULL);
 }

@@ -1,11 +1,13 @@
 /* children.c — children: read, list, write, remove; start, stop, restart, move, signal. */
 #include "http/api/children.h"
 #include "controlplane/decide/scheduler.h"
-#include "http/api/about.h"
 #include "http/api/handlers.h"
+#include "http/api/name_filter.h"
 #include "http/http_thread.h"
 #include "http/list.h"
 #include "http/render.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
@@ -105,8 +107,9 @@ bool children_check_supervisor(struct request *request)
     if (supervisor == NULL) return true;
     bool known = state_supervisor(request_read_lock(request), supervisor) != NULL;
     request_read_unlock(request);
-    return known || response_problem(request, FAULT_NOT_FOUND, "/supervisor",
-                                     "supervisor '%s' not found", supervisor);
+    if (known) return true;
+    return response_problem(request, FAULT_NOT_FOUND, "/supervisor", "supervisor '%s' not found",
+                            supervisor);
 }
 
 /* Sleepers are listed only if all of them match, so that no request searches through them. */
@@ -156,7 +159,7 @@ static void find_next_batch(struct request *request, struct listing *listing)
     g_array_set_size(listing->found, 0);
     listing->rendered = 0;
     const struct state *state = request_read_lock_again(request);
-    if (request->shown_index == 0) request->shown_index = state_revision(state);
+    if (request->response.shown_index == 0) request->response.shown_index = state_index(state);
     g_autoptr(GPtrArray) batch =
         read_batch(state, request, filter->service, listing->list.after, listing->with_sleepers);
     listing->is_last_batch = batch->len < SLICES_STEP_RECORDS;
@@ -170,7 +173,7 @@ static void find_next_batch(struct request *request, struct listing *listing)
         if (passes_filter(filter, child) && selection_has_child(request->about, child) &&
             (!listing->failed_run || child->rare->failed_run != 0) &&
             access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) {
-            struct child_view view = child_view_acquire(state, child);
+            struct child_view view = child_view_acquire_listed(state, child);
             g_array_append_val(listing->found, view);
         }
     }
@@ -188,7 +191,7 @@ static bool list_step(struct request *request)
         find_next_batch(request, listing);
         return true;
     }
-    if (!list_has_room(&listing->list)) return false;
+    if (!list_has_capacity(&listing->list)) return false;
     const struct child_view *view =
         &g_array_index(listing->found, struct child_view, listing->rendered);
     list_add(&listing->list, view->child->name, render_listed_child(view, listing->with_specs));
@@ -210,7 +213,7 @@ void children_list(struct request *request)
     request_set_data(request, listing, listing_free);
     if (!children_interest(request, filter)) return;
     if (!children_check_supervisor(request)) return;
-    if (!about_read(request, ABOUT_OPTIONAL)) return;
+    if (!name_filter_read(request, ABOUT_OPTIONAL)) return;
     if (!request_flag(request, "failed_run", &listing->failed_run)) return;
     if (!request_flag(request, "specs", &listing->with_specs)) return;
     if (!list_open(&listing->list, request)) return;
@@ -219,7 +222,7 @@ void children_list(struct request *request)
     if (request->about != NULL && request->about->kind == SELECTS(SERVICE) &&
         filter->service == NULL)
         filter->service = request->about->name; /* uses the index */
-    request->shown_index = 0;                   /* the first batch sets it */
+    request->response.shown_index = 0;          /* the first batch sets it */
     slices_run(request, list_step, respond_listing);
 }
 
@@ -237,8 +240,8 @@ static void respond_written(struct request *request, unsigned status,
     } else {
         struct child_view view = child_view_acquire(request_read_lock(request), result->child);
         request_read_unlock(request);
-        request->shown_index = result->revision;
-        request->etag = view.child->modify_index;
+        request->response.shown_index = result->index;
+        request->response.etag = view.child->modify_index;
         /* Not cached in the record, which a placement or a report is about to replace. */
         response_json(request, status, render_child_text(view.child, view.node));
         child_view_clear(&view);
@@ -293,12 +296,14 @@ static bool read_spec(const cJSON *body, void *data, struct fault *fault)
         return fault_set(fault, FAULT_INVALID, "/name",
                          "the name in the body must match '%s' in the path", name);
     /* It may refer to what it inherits, so the state machine validates the rest. */
-    if (reading->like != NULL)
-        return name_check(spec->name, "/name", fault) &&
-               name_check(reading->like, "/like", fault) && spec_check_secrets(spec, fault);
-    if (!spec_check(spec, "", fault) || !children_check_time_zone(spec, "", fault) ||
-        !check_supervisor(spec, supervisor, fault))
-        return false;
+    if (reading->like != NULL) {
+        if (!name_check(spec->name, "/name", fault)) return false;
+        if (!name_check(reading->like, "/like", fault)) return false;
+        return spec_check_secrets(spec, fault);
+    }
+    if (!spec_check(spec, "", fault)) return false;
+    if (!children_check_time_zone(spec, "", fault)) return false;
+    if (!check_supervisor(spec, supervisor, fault)) return false;
     /* protobuf-c marks an unset string by the pointer to its default, which is not on the heap. */
     if (supervisor != NULL && spec->supervisor == brood__child_spec__supervisor__default_value)
         spec->supervisor = g_strdup(supervisor);
@@ -326,8 +331,8 @@ void children_put(struct request *request)
     put.has_begins_run = put.begins_run = begins_run;
     if (!request_condition(request, &put.condition)) return;
     bool replaces = !begins_run, adopts = false;
-    if (!request_flag(request, "replace", &replaces) || !request_flag(request, "adopt", &adopts))
-        return;
+    if (!request_flag(request, "replace", &replaces)) return;
+    if (!request_flag(request, "adopt", &adopts)) return;
     put.has_keeps_spec = put.keeps_spec = !replaces;
     put.has_adopt = put.adopt = adopts;
     put.like = (char *)request_parameter(request, "like");
@@ -374,8 +379,8 @@ static void act(struct request *request, Brood__ChildRequest__Kind kind,
 {
     Brood__ChildRequest command = BROOD__CHILD_REQUEST__INIT;
     bool force = false;
-    if (!request_flag(request, "force", &force) || !request_condition(request, &command.condition))
-        return;
+    if (!request_flag(request, "force", &force)) return;
+    if (!request_condition(request, &command.condition)) return;
     command.name = (char *)request->arguments[0];
     command.kind = kind;
     command.has_force = command.force = force;

@@ -8,6 +8,8 @@
 #include "http/api/peer_limits.h"
 #include "http/api/problems.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/address.h"
@@ -15,8 +17,10 @@
 #include "lib/base/log/trace.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/server_settings.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/format.h"
+#include "raft_fsm/store/machines.h"
 
 #include <string.h>
 
@@ -44,6 +48,7 @@ static void describe_servers(Brood__Cluster *cluster, struct http_thread *thread
         const struct server_peer *peer = find_peer(peers, count, record->id);
         Brood__ClusterServer *server = message_new(&brood__cluster_server__descriptor);
         MESSAGE_SET(server, id, record->id);
+        server->machine = g_strdup(record->machine);
         server->raft = g_strdup(record->raft);
         server->http = g_strdup(record->http);
         server->version = g_strdup(record->version);
@@ -54,6 +59,17 @@ static void describe_servers(Brood__Cluster *cluster, struct http_thread *thread
         if (peer != NULL && thread->status.leads) MESSAGE_SET(server, reachable, peer->reachable);
         cluster->servers[i] = server;
     }
+}
+
+static void describe_server_settings(Brood__Cluster *cluster,
+                                     const struct cluster_settings *settings)
+{
+    cluster->snapshot_dir = g_strdup(server_settings_snapshot_dir(settings->servers));
+    MESSAGE_SET(cluster, snapshot_every_ms, settings->servers->snapshot_every_ms);
+    MESSAGE_SET(cluster, snapshot_keep, settings->servers->snapshot_keep);
+    if (settings->backup_at != 0) MESSAGE_SET(cluster, backup_at, settings->backup_at);
+    EACH_REPEATED (const char, name, settings->servers, api_names)
+        MESSAGE_APPEND(cluster, api_names, g_strdup(name));
 }
 
 void cluster_get(struct request *request)
@@ -78,8 +94,9 @@ void cluster_get(struct request *request)
     cluster->cluster_id = g_strdup(settings.cluster_id);
     cluster->name = g_strdup(settings.name);
     MESSAGE_SET(cluster, era, state_era(state).number);
+    MESSAGE_SET(cluster, era_id, state_era(state).id);
     MESSAGE_SET(cluster, settling, state_era(state).settling);
-    MESSAGE_SET(cluster, index, request->shown_index);
+    MESSAGE_SET(cluster, index, request->response.shown_index);
     MESSAGE_SET(cluster, next_server_id, state_next_server_id(state));
     MESSAGE_SET(cluster, retention_ms, settings.retention_ms);
     MESSAGE_SET(cluster, node_retention_ms, settings.node_retention_ms);
@@ -88,6 +105,7 @@ void cluster_get(struct request *request)
     MESSAGE_SET(cluster, format, settings.format);
     MESSAGE_SET(cluster, known_format, state_known_format(state));
     MESSAGE_SET(cluster, flush_ms, thread->status.flush_ms);
+    describe_server_settings(cluster, &settings);
     describe_servers(cluster, thread, state);
     cluster_leases_describe(cluster, thread, state);
     authority_describe(cluster, thread, state);
@@ -119,8 +137,10 @@ static bool check_confirmation(struct request *request, bool is_given, bool valu
 void cluster_patch(struct request *request)
 {
     Brood__PutCluster put = BROOD__PUT_CLUSTER__INIT;
+    Brood__ServerSettings settings = BROOD__SERVER_SETTINGS__INIT;
+    g_autoptr(cJSON) fields = NULL;
     message_autofree Brood__ClusterPatch *patch =
-        request_decode_patch(request, &brood__cluster_patch__descriptor, NULL);
+        request_decode_patch(request, &brood__cluster_patch__descriptor, &fields);
 
     if (patch == NULL) return;
     if (!check_confirmation(request, patch->has_confirm_tokens, patch->confirm_tokens,
@@ -129,13 +149,16 @@ void cluster_patch(struct request *request)
     if (!check_confirmation(request, patch->has_confirm_nodes, patch->confirm_nodes,
                             "/confirm_nodes"))
         return;
-    if (patch->format > STATE_FORMAT) { /* regardless of the reported releases */
+    if (patch->format > STATE_FORMAT) { /* regardless of the reported versions */
         response_problem(request, FAULT_CONFLICT, "/format",
                          "the leader supports only state formats up to %d", STATE_FORMAT);
         return;
     }
     message_borrow_fields(&put.base, &patch->base);
     put.cluster_name = patch->name;
+    message_borrow_fields(&settings.base, &patch->base);
+    MESSAGE_SET(&settings, sets_api_names, cJSON_HasObjectItem(fields, "api_names"));
+    put.settings = &settings;
     request_write(request, COMMAND(PUT_CLUSTER, .put_cluster = &put), patch_done);
 }
 
@@ -195,7 +218,7 @@ char *cluster_render_server(struct http_thread *thread, const struct state *stat
 static void respond_server(struct request *request, unsigned status)
 {
     char *text =
-        cluster_render_server(request->thread, request_read_lock(request), request->number);
+        cluster_render_server(request->thread, request_read_lock(request), request->server_id);
     request_read_unlock(request);
     response_json(request, status, text);
 }
@@ -228,7 +251,7 @@ static void add_done(struct request *request, struct apply_result *result)
     else if (!wait_begin(request, result, status, NULL)) respond_server(request, status);
 }
 
-/* A joining server sends its directory token and may run a later release, so its request is decoded
+/* A joining server sends its directory token and may run a later version, so its request is decoded
  * tolerantly; an operator's is decoded strictly. */
 static Brood__ServerRequest *decode_server_request(struct request *request)
 {
@@ -244,8 +267,9 @@ void cluster_add_server(struct request *request)
     Brood__AddServer add = BROOD__ADD_SERVER__INIT;
     message_autofree Brood__ServerRequest *body = decode_server_request(request);
 
-    if (body == NULL || !check_server(request, body)) return;
-    request->number = add.id = body->id;
+    if (body == NULL) return;
+    if (!check_server(request, body)) return;
+    request->server_id = add.id = body->id;
     add.raft = body->raft;
     add.http = body->http;
     add.token = body->token;
@@ -256,10 +280,15 @@ void cluster_add_server(struct request *request)
 
 bool cluster_read_server_id(struct request *request)
 {
-    if (g_ascii_string_to_unsigned(request->arguments[0], 10, 1, G_MAXINT32, &request->number,
+    if (g_ascii_string_to_unsigned(request->arguments[0], 10, 1, G_MAXINT32, &request->server_id,
                                    NULL)) {
         return true;
     }
+    const struct state *state = request_read_lock(request);
+    const Brood__ServerRecord *server = state_machine_server(state, request->arguments[0]);
+    request->server_id = server != NULL ? server->id : 0;
+    request_read_unlock(request);
+    if (request->server_id != 0) return true;
     return response_problem(request, FAULT_NOT_FOUND, "", "server '%s' not found",
                             request->arguments[0]);
 }
@@ -272,23 +301,23 @@ static bool is_version(const char *text)
            strspn(text, allowed) == strlen(text);
 }
 
-void cluster_put_release(struct request *request)
+void cluster_put_report(struct request *request)
 {
-    Brood__PutServerRelease put = BROOD__PUT_SERVER_RELEASE__INIT;
+    Brood__PutServerReport put = BROOD__PUT_SERVER_REPORT__INIT;
 
     if (!cluster_read_server_id(request)) return;
-    put.id = request->number;
-    put.release = request_decode_tolerant(request, &brood__server_release__descriptor);
-    if (put.release == NULL) return;
-    if (!is_version(put.release->version)) {
+    put.id = request->server_id;
+    put.report = request_decode_tolerant(request, &brood__server_report__descriptor);
+    if (put.report == NULL) return;
+    if (!is_version(put.report->version)) {
         response_problem(request, FAULT_INVALID, "/version",
-                         "'version' must be a release number such as 0.1.0, of at most %d bytes",
+                         "'version' must be a version number such as 0.1.0, of at most %d bytes",
                          VERSION_MAX);
     } else {
-        request_write(request, COMMAND(PUT_SERVER_RELEASE, .put_server_release = &put),
+        request_write(request, COMMAND(PUT_SERVER_REPORT, .put_server_report = &put),
                       response_written);
     }
-    message_free(put.release);
+    message_free(put.report);
 }
 
 static void remove_done(struct request *request, struct apply_result *result)
@@ -301,14 +330,15 @@ static void remove_done(struct request *request, struct apply_result *result)
 static void propose_removal(struct request *request)
 {
     Brood__RemoveServer remove = BROOD__REMOVE_SERVER__INIT;
-    remove.id = request->number;
+    remove.id = request->server_id;
     request_write(request, COMMAND(REMOVE_SERVER, .remove_server = &remove), remove_done);
 }
 
 void cluster_remove_server(struct request *request)
 {
-    if (request_check_empty(request) && cluster_read_server_id(request))
-        blobs_check_server_removal(request, request->number, propose_removal);
+    if (!request_check_empty(request)) return;
+    if (!cluster_read_server_id(request)) return;
+    blobs_check_server_removal(request, request->server_id, propose_removal);
 }
 
 /* Is another voter reachable? Only the leader knows. */

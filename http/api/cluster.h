@@ -4,7 +4,7 @@
 
 #include "http/request.h"
 
-/* Parses the id in the path into request->number. Returns false after responding with a problem. */
+/* Sets request->server_id from the path. Returns false after responding with a problem. */
 bool cluster_read_server_id(struct request *request);
 /* Whether the server is a voter in the Raft configuration that this server has. */
 bool cluster_server_votes(struct http_thread *thread, uint64_t id);

@@ -1,5 +1,5 @@
 #include "http/api/cluster_leases.h"
-#include "controlplane/decide/terms_planner.h"
+#include "controlplane/decide/lease_planner.h"
 #include "controlplane/decide/tolerance.h"
 #include "http/api/peer_limits.h"
 #include "http/http_thread.h"
@@ -7,7 +7,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/resolver.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 
 struct lease_status cluster_leases_status(struct http_thread *thread,
                                           const struct node_record *node)
@@ -25,9 +25,9 @@ static bool fences_nothing(const struct state *state, const struct node_record *
     EACH_CHILD (child, walk_assigned(state, node->name, 0))
         if (child->spec->partition == BROOD__PARTITION_POLICY__FENCE) return false;
     /* Without witnesses, the fence is suspended as soon as the node has a child. */
-    const Brood__LeaseTerms *terms = state_lease_terms(state);
-    return terms->fence_suspended ||
-           (terms->max_outage_ms == 0 && state_node_child_count(state, node->name) == 0);
+    const Brood__LeaseParameters *parameters = state_lease_parameters(state);
+    return parameters->fence_suspended ||
+           (parameters->max_outage_ms == 0 && state_node_child_count(state, node->name) == 0);
 }
 
 Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const struct state *state)
@@ -38,7 +38,7 @@ Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const str
     g_autoptr(GPtrArray) resolved = g_ptr_array_new_with_free_func((GDestroyNotify)g_strfreev);
     g_autofree struct tolerance_node *nodes = g_new(struct tolerance_node, state_node_count(state));
     struct tolerance_input input = {
-        .terms = state_lease_terms(state), .servers = servers, .nodes = nodes};
+        .parameters = state_lease_parameters(state), .servers = servers, .nodes = nodes};
 
     size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
     for (size_t i = 0; i < count; i++) {
@@ -58,7 +58,8 @@ Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const str
             .name = at.node->name,
             .address = witness != NULL ? witness->address : NULL,
             .isolated = status.isolated,
-            .unreachable = status.applied_version == input.terms->version ? status.unreachable : 0};
+            .unreachable =
+                status.applied_version == input.parameters->version ? status.unreachable : 0};
     }
     return tolerance_assess(&input);
 }
@@ -66,8 +67,8 @@ Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const str
 static void describe_progress(Brood__Cluster *cluster, struct http_thread *thread,
                               const struct state *state, uint64_t steady_ms)
 {
-    uint64_t version = state_lease_terms(state)->version;
-    bool published = version != 0 && terms_follow_settings(state, steady_ms);
+    uint64_t version = state_lease_parameters(state)->version;
+    bool published = version != 0 && parameters_follow_settings(state, steady_ms);
     cluster->lease_pending = g_new(char *, LIMIT_NODES_NAMED);
     for (struct node_cursor at = {0};
          cluster->n_lease_pending < LIMIT_NODES_NAMED && state_next_node(state, &at);) {
@@ -76,14 +77,14 @@ static void describe_progress(Brood__Cluster *cluster, struct http_thread *threa
             cluster->lease_pending[cluster->n_lease_pending++] = g_strdup(at.node->name);
     }
     MESSAGE_SET(cluster, lease_settled,
-                cluster->n_lease_pending == 0 && terms_are_final(state, steady_ms));
+                cluster->n_lease_pending == 0 && parameters_are_final(state, steady_ms));
 }
 
 void cluster_leases_describe(Brood__Cluster *cluster, struct http_thread *thread,
                              const struct state *state)
 {
     struct cluster_settings settings = state_settings(state);
-    const Brood__WitnessSet *witnesses = state_lease_terms(state)->witnesses;
+    const Brood__WitnessSet *witnesses = state_lease_parameters(state)->witnesses;
     uint64_t steady_ms = shared_state_steady_ms(thread->plane->state);
 
     MESSAGE_SET(cluster, lease_ms, settings.lease_ms);

@@ -1,5 +1,6 @@
 /* dashboard.c — the dashboard's files and the API's description, both compiled in. */
 #include "http/api/handlers.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "web/web_files.h"
 

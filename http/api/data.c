@@ -2,6 +2,9 @@
  * servers decide which are in use. */
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/client/call.h"
@@ -64,7 +67,7 @@ static int compare_entries(const void *a, const void *b)
 static void on_listed(const struct client_response *response, void *data)
 {
     struct request *request = data;
-    if (g_steal_pointer(&request->call) == NULL) return; /* cancelled */
+    if (g_steal_pointer(&request->wait.call) == NULL) return; /* cancelled */
     message_autofree Brood__NodeData *list = NULL;
     if (response->status == MHD_HTTP_OK)
         list = (void *)json_decode_tolerant(&brood__node_data__descriptor, response->body,
@@ -88,7 +91,7 @@ void data_list(struct request *request)
 static void on_deleted(const struct client_response *response, void *data)
 {
     struct request *request = data;
-    if (g_steal_pointer(&request->call) == NULL) return; /* cancelled */
+    if (g_steal_pointer(&request->wait.call) == NULL) return; /* cancelled */
     Brood__ForgetData *forget = request->data;
     bool is_bound = data_retained(request_read_lock(request), forget->name, forget->node) != NULL;
     request_read_unlock(request);
@@ -119,7 +122,8 @@ static void delete_if_unused(struct request *request, struct operation *barrier)
 void data_delete(struct request *request)
 {
     bool force = false;
-    if (!request_flag(request, "force", &force) || !request_check_empty(request)) return;
+    if (!request_flag(request, "force", &force)) return;
+    if (!request_check_empty(request)) return;
     Brood__ForgetData *forget = message_new(&brood__forget_data__descriptor);
     forget->node = g_strdup(request->arguments[0]);
     forget->name = g_strdup(request->arguments[1]);

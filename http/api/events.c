@@ -3,13 +3,15 @@
  *
  * Each client reads from the event ring at its own pace, and is disconnected if its next event has
  * left the ring. */
-#include "http/api/about.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
+#include "http/api/name_filter.h"
 #include "http/http_thread.h"
 #include "http/list.h"
 #include "http/reading.h"
 #include "http/render.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
@@ -60,7 +62,7 @@ static bool collect_events(struct request *request, struct stream *stream, GPtrA
 {
     const struct state *state = shared_state_read(request->thread->plane->state);
     const struct events *ring = state_events(state);
-    gate_watch(request, state);
+    auth_watch(request, state);
     bool whole = request->caller.denial == NULL && events_reach_back_to(ring, stream->index);
     uint64_t end = events_end_position(ring);
 
@@ -141,11 +143,11 @@ static void stream_woken(struct request *request, enum wake_reason reason)
 
 static void wait_for_events(struct request *request, struct stream *stream)
 {
-    request->waiter.interest =
+    request->wait.waiter.interest =
         (struct waiter_interest){WAITER_EVENTS, .name = stream->name, .topics = stream->topics};
-    request->waiter.after = stream->index;
+    request->wait.waiter.after = stream->index;
     /* Wakes even without a match, to move past other events before they leave the ring. */
-    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + HEARTBEAT_MS;
+    request->wait.waiter.deadline_ms = http_thread_now_ms(request->thread) + HEARTBEAT_MS;
     request_wait(request, stream_woken);
     request_suspend(request);
 }
@@ -187,7 +189,7 @@ static bool parse_topics(const char *text, unsigned *topics, struct fault *fault
         if (topic < 0) {
             return fault_set(fault, FAULT_INVALID, "/topic",
                              "query parameter 'topic' accepts child, service, node, cluster, "
-                             "supervisor, deployment, name, token and blob, not '%s'",
+                             "supervisor, rollout, name, token and blob, not '%s'",
                              *word);
         }
         *topics |= 1u << topic;
@@ -204,11 +206,10 @@ static bool parse(struct request *request, struct stream *stream, struct fault *
     stream->follow = true;
     stream->name = request_parameter(request, "name");
     stream->resumes = request_parameter(request, "after") != NULL;
-    if (!target_number(&request->target, "after", 0, UINT64_MAX, &stream->index, fault) ||
-        !target_flag(&request->target, "follow", &stream->follow, fault) ||
-        !parse_topics(request_parameter(request, "topic"), &stream->topics, fault)) {
+    if (!target_number(&request->target, "after", 0, UINT64_MAX, &stream->index, fault))
         return false;
-    }
+    if (!target_flag(&request->target, "follow", &stream->follow, fault)) return false;
+    if (!parse_topics(request_parameter(request, "topic"), &stream->topics, fault)) return false;
     if (last != NULL && *last != '\0') { /* a browser that reconnects */
         if (!g_ascii_string_to_unsigned(last, 10, 0, UINT64_MAX, &stream->index, NULL))
             return fault_set(fault, FAULT_INVALID, "", "Last-Event-ID must be an event's index");
@@ -247,9 +248,8 @@ static void open_stream(struct request *request)
     struct stream stream = {.topics = 0};
 
     parse(request, &stream, &fault); /* events_get has validated it */
-    if (!request_time(request, "since_time", &stream.since_ms) ||
-        !about_read(request, ABOUT_HISTORY))
-        return;
+    if (!request_time(request, "since_time", &stream.since_ms)) return;
+    if (!name_filter_read(request, ABOUT_HISTORY)) return;
     const struct events *ring = state_events(request_read_lock(request));
     uint64_t oldest = events_oldest_index(ring);
     if (stream.resumes && !events_reach_back_to(ring, stream.index)) {
@@ -289,9 +289,8 @@ void children_events(struct request *request)
     g_autoptr(GPtrArray) events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
     uint64_t after = 0, limit = LIMIT_LIST_DEFAULT;
 
-    if (!request_number(request, "after", 0, UINT64_MAX, &after) ||
-        !request_number(request, "limit", 1, LIMIT_LIST_MAX, &limit))
-        return;
+    if (!request_number(request, "after", 0, UINT64_MAX, &after)) return;
+    if (!request_number(request, "limit", 1, LIMIT_LIST_MAX, &limit)) return;
     if (reading_refuses_lost(request, after, "/after")) return;
     const struct state *state = request_read_lock(request);
     bool known = state_child(state, name) != NULL || state_sleeper(state, name) != NULL;

@@ -2,6 +2,7 @@
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
 #include "http/exec_relay.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/httpd/exec_stream.h"
 #include "raft_fsm/commands/exec_target.h"
@@ -69,7 +70,7 @@ static bool admit_session(struct request *request)
     const char *error = exec_stream_check_request(request->connection);
     if (request->head) error = "a WebSocket requires the method GET";
     if (error != NULL) return response_problem(request, FAULT_INVALID, "", "%s", error);
-    if (!admission_has_room(request, SHARE_AGENT_CONNECTIONS)) {
+    if (!admission_has_capacity(request, SHARE_AGENT_CONNECTIONS)) {
         admission_refuse(request, "connections to agents");
         return false;
     }
@@ -113,6 +114,6 @@ void exec_get(struct request *request)
     const struct state *state = request_read_lock(request);
     bool is_accepted = begin_session(request, state, query, &fault);
     request_read_unlock(request);
-    if (!is_accepted) gate_refuse(request, &fault);
+    if (!is_accepted) auth_refuse(request, &fault);
     else if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
 }

@@ -1,10 +1,11 @@
 /* export.c — GET /v1/export: the workloads as manifests for POST /v1/apply. Applying them changes
  * nothing in this cluster, and starts nothing in a new one that is stopped or finished here.
- * The exception is a revision that a release holds back: its predecessor is exported instead.
+ * The exception is a spec that a rollout holds back: its predecessor is exported instead.
  *
  * References to the workloads are collected in slices, and encoded while the client reads. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
@@ -14,7 +15,9 @@
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/manifest/readable.h"
 #include "raft_fsm/child/sibling_order.h"
-#include "raft_fsm/rollout/trial.h"
+#include "raft_fsm/rollout/canary.h"
+#include "raft_fsm/store/application_views.h"
+#include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workload.h"
 
@@ -23,14 +26,16 @@
 /* A workload. It holds references, so that it can be encoded without the lock. */
 struct entry {
     struct spec *spec;
-    struct service_record *service; /* NULL: it has no count */
+    int32_t count; /* if `spec` is the template of a service */
+    bool keep_count, is_stopped_service;
+    Brood__EntryRule *rule; /* for the `after` of an earlier release; or NULL */
     GPtrArray *children;
     Brood__UpdatePolicy *update; /* or NULL */
     bool start_first;
 };
 
 struct section {
-    struct supervisor_record *supervisor; /* NULL: its settings are not exported */
+    Brood__SupervisorSpec *supervisor; /* NULL: its settings are not exported */
     GSequence *entries; /* those that are not written yet, in the order of compare_entries */
 };
 
@@ -53,7 +58,7 @@ static void entry_free(void *data)
 {
     struct entry *entry = data;
     spec_unref(entry->spec);
-    service_unref(entry->service);
+    message_free(entry->rule);
     g_ptr_array_unref(entry->children);
     message_free(entry->update);
     g_free(entry);
@@ -62,7 +67,7 @@ static void entry_free(void *data)
 static void section_free(void *data)
 {
     struct section *section = data;
-    supervisor_unref(section->supervisor);
+    message_free(section->supervisor);
     g_sequence_free(section->entries);
     g_free(section);
 }
@@ -96,12 +101,14 @@ static int compare_entries(const void *a, const void *b, void *data)
 static void add_entry(const struct export *export, struct section *section,
                       const struct workload *workload, const struct spec *spec)
 {
-    struct entry entry = {
-        .spec = spec_ref(spec),
-        .service = workload->service != NULL ? service_ref(workload->service) : NULL,
-        .children = workload_children(export->state, workload->name),
-        .update = workload->update != NULL ? message_copy(&workload->update->base) : NULL,
-        .start_first = workload->start_first};
+    struct entry entry = {.spec = spec_ref(spec),
+                          .count = workload->count,
+                          .keep_count = workload->service != NULL && workload->service->keep_count,
+                          .is_stopped_service = workload->service != NULL && workload->stopped,
+                          .children = workload_children(export->state, workload->name),
+                          .update = workload->update != NULL ? message_copy(&workload->update->base)
+                                                             : NULL,
+                          .start_first = workload->start_first};
     for (guint i = 0; i < entry.children->len; i++)
         child_ref(entry.children->pdata[i]);
     g_ptr_array_set_free_func(entry.children, (GDestroyNotify)child_unref);
@@ -120,7 +127,7 @@ static struct section *section_of(struct export *export, const char *name)
     if (section != NULL) return section;
     section = add_section(export, name);
     if (access_supervisor(export->token, BROOD__RULE__RIGHT__READ, name, NULL))
-        section->supervisor = supervisor_ref(supervisor);
+        section->supervisor = message_copy(&supervisor->spec->base);
     return section;
 }
 
@@ -137,7 +144,7 @@ static void visit_name(struct export *export, const char *name)
 {
     struct workload workload;
     if (!state_workload(export->state, name, &workload) || is_one_off(&workload)) return;
-    g_autoptr(spec_scope) spec = trial_accepted_spec(export->state, &workload, NULL);
+    g_autoptr(spec_scope) spec = canary_accepted_spec(export->state, &workload, NULL);
     struct section *section = section_of(export, spec->supervisor);
     if (section != NULL &&
         access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, name, NULL))
@@ -171,9 +178,7 @@ static bool collect_next(struct request *request)
     return service != NULL || child != NULL;
 }
 
-/* `revision` is 0 for that of trial_accepted_spec. */
-static bool collect_one(struct export *export, const char *name, uint64_t revision,
-                        struct fault *fault)
+static bool collect_one(struct export *export, const char *name, struct fault *fault)
 {
     struct workload workload;
     const struct child_record *child = state_child(export->state, name);
@@ -184,17 +189,64 @@ static bool collect_one(struct export *export, const char *name, uint64_t revisi
                          "'%s' is a replica; export its service '%s'", name, child->spec->service);
     if (!state_workload(export->state, name, &workload))
         return state_no_child(export->state, name, "/name", fault);
-    if (revision == 0) {
-        g_autoptr(spec_scope) spec = trial_accepted_spec(export->state, &workload, NULL);
-        add_entry(export, add_section(export, ""), &workload, spec);
-        return true;
+    g_autoptr(spec_scope) spec = canary_accepted_spec(export->state, &workload, NULL);
+    add_entry(export, add_section(export, ""), &workload, spec);
+    return true;
+}
+
+static void add_released_entry(struct section *section, const struct release_entry *released,
+                               bool with_after)
+{
+    const Brood__EntryRule *rule = released->rule;
+    struct entry *entry = g_new0(struct entry, 1);
+    entry->spec = spec_ref(released->spec);
+    entry->count = released->count;
+    entry->children = g_ptr_array_new();
+    g_sequence_append(section->entries, entry);
+    if (rule == NULL) return;
+    entry->keep_count = rule->keep_count;
+    entry->start_first = rule->start_first;
+    if (rule->update != NULL) entry->update = message_copy(&rule->update->base);
+    if (with_after) entry->rule = message_copy(&rule->base);
+}
+
+/* An application without a record still has the content of its first release. */
+static bool collect_unrecorded(struct export *export, const char *name, bool is_supervisor,
+                               struct fault *fault)
+{
+    if (!is_supervisor) return collect_one(export, name, fault);
+    export->supervisor = name;
+    section_of(export, name);
+    return true;
+}
+
+/* Collects an application, or one workload, as it was in a release. If it sets `supervisor`, the
+ * workloads of that supervisor remain to be collected. */
+static bool collect_release(struct export *export, const char *name, uint64_t number,
+                            struct fault *fault)
+{
+    struct application_view view;
+    if (!application_view_find(&view, export->state, export->token, name, fault)) return false;
+    bool is_whole = view.is_supervisor && strcmp(view.name, name) == 0;
+    if (view.record == NULL && number == 1)
+        return collect_unrecorded(export, name, is_whole, fault);
+    const Brood__ReleaseRecord *release = application_release(view.record, number);
+    if (release == NULL)
+        return fault_set(fault, FAULT_NOT_FOUND, "/release",
+                         "release %" G_GUINT64_FORMAT " of '%s' not found; run 'brood history %s'",
+                         number, name, name);
+
+    struct section *section = add_section(export, "");
+    if (is_whole && release->supervisor != NULL &&
+        access_supervisor(export->token, BROOD__RULE__RIGHT__READ, name, NULL))
+        section->supervisor = message_copy(&release->supervisor->base);
+    g_autoptr(GPtrArray) content = application_content(view.record, number);
+    EACH_POINTER (const struct release_entry, entry, content) {
+        bool is_selected = is_whole || strcmp(entry->name, name) == 0;
+        if (is_selected && entry->spec != NULL &&
+            entry_is_readable(view.record, entry, export->token))
+            add_released_entry(section, entry, is_whole);
     }
-    g_autoptr(GArray) history = history_list(&workload.newest);
-    const struct generation *found = history_find(history, revision);
-    if (found == NULL)
-        return fault_set(fault, FAULT_NOT_FOUND, "/revision",
-                         "revision %" G_GUINT64_FORMAT " of '%s' not found", revision, name);
-    add_entry(export, add_section(export, ""), &workload, found->spec);
     return true;
 }
 
@@ -203,10 +255,10 @@ static bool collect_one(struct export *export, const char *name, uint64_t revisi
 static Brood__InitialState__Kind initial_state_of(const struct child_record *child)
 {
     bool is_stopped = child->desired == BROOD__DESIRED__DESIRED_STOPPED;
-    if (child->spec->scheduled)
-        return is_stopped                      ? INITIALLY(STOPPED)
-               : child->rare->schedule->paused ? INITIALLY(PAUSED)
-                                               : INITIALLY(RUNNING);
+    if (child->spec->scheduled) {
+        if (is_stopped) return INITIALLY(STOPPED);
+        return child->rare->schedule->paused ? INITIALLY(PAUSED) : INITIALLY(RUNNING);
+    }
     if (child->state == BROOD__CHILD_STATE__COMPLETED &&
         child->spec->restart != BROOD__RESTART_POLICY__PERMANENT)
         return INITIALLY(COMPLETED);
@@ -216,23 +268,31 @@ static Brood__InitialState__Kind initial_state_of(const struct child_record *chi
 
 static void add_initial_state(cJSON *object, const struct entry *entry)
 {
-    if (entry->service != NULL && entry->service->stopped) {
+    if (entry->is_stopped_service) {
         cJSON_AddStringToObject(object, "initial_state", "stopped");
         return;
     }
     g_autoptr(cJSON) replicas = cJSON_CreateObject();
     EACH_POINTER (const struct child_record, child, entry->children) {
         Brood__InitialState__Kind kind = initial_state_of(child);
-        /* Only a stop carries over to another revision. */
+        /* Only a stop carries over to another release. */
         if (kind == INITIALLY(RUNNING) ||
-            (kind != INITIALLY(STOPPED) && !spec_is_same_release(child->spec, entry->spec)))
+            (kind != INITIALLY(STOPPED) && !spec_equal(child->spec, entry->spec)))
             continue;
         const char *text = json_enum_name(&brood__initial_state__kind__descriptor, (int)kind);
-        if (entry->service == NULL) cJSON_AddStringToObject(object, "initial_state", text);
-        else if (replica_is_within(entry->service->name, entry->service->count, child->name))
+        if (entry->spec->service == NULL) cJSON_AddStringToObject(object, "initial_state", text);
+        else if (replica_is_within(entry->spec->service, entry->count, child->name))
             cJSON_AddStringToObject(replicas, child->name, text);
     }
     if (replicas->child != NULL) json_put(object, "initial_state", g_steal_pointer(&replicas));
+}
+
+static void add_after(cJSON *object, const Brood__EntryRule *rule)
+{
+    if (rule == NULL || rule->n_after == 0) return;
+    cJSON *conditions = cJSON_AddObjectToObject(object, "after");
+    EACH_REPEATED (const Brood__EntryRule__After, after, rule, after)
+        cJSON_AddStringToObject(conditions, after->name, after->completed ? "completed" : "ready");
 }
 
 static cJSON *encode_entry(const struct entry *entry, const struct section *section)
@@ -242,26 +302,27 @@ static cJSON *encode_entry(const struct entry *entry, const struct section *sect
     cJSON *object = json_encode_set_fields(&spec->base);
     if (section->supervisor != NULL) cJSON_DeleteItemFromObject(object, "supervisor");
     if (spec->schedule != NULL) cJSON_DeleteItemFromObject(object, "restart");
-    if (entry->service != NULL && entry->service->count == COUNT_PER_NODE)
+    if (entry->spec->service != NULL && entry->count == COUNT_PER_NODE)
         cJSON_AddStringToObject(object, "count", COUNT_PER_NODE_TEXT);
-    else if (entry->service != NULL && entry->service->count == COUNT_ON_DEMAND)
+    else if (entry->spec->service != NULL && entry->count == COUNT_ON_DEMAND)
         cJSON_AddStringToObject(object, "count", COUNT_ON_DEMAND_TEXT);
-    else if (entry->service != NULL)
-        cJSON_AddNumberToObject(object, "count", entry->service->count);
+    else if (entry->spec->service != NULL) cJSON_AddNumberToObject(object, "count", entry->count);
+    if (entry->keep_count) cJSON_AddTrueToObject(object, "keep_count");
     if (entry->update != NULL)
         json_put(object, "update", json_encode_set_fields(&entry->update->base));
     if (entry->start_first != (entry->update != NULL && entry->update->start_first))
         cJSON_AddBoolToObject(object, "start_first", entry->start_first);
+    add_after(object, entry->rule);
     add_initial_state(object, entry);
     return object;
 }
 
 /* A manifest with the supervisor's settings, if it is not NULL. Its last member is `children`,
  * which takes ownership of `entry`, or is empty if that is NULL. */
-static cJSON *manifest_new(cJSON *entry, const struct supervisor_record *supervisor)
+static cJSON *manifest_new(cJSON *entry, const Brood__SupervisorSpec *supervisor)
 {
     cJSON *manifest =
-        supervisor != NULL ? json_encode_set_fields(&supervisor->spec->base) : cJSON_CreateObject();
+        supervisor != NULL ? json_encode_set_fields(&supervisor->base) : cJSON_CreateObject();
     if (supervisor != NULL)
         json_put(manifest, "supervisor", cJSON_DetachItemFromObjectCaseSensitive(manifest, "name"));
     /* A default `strategy` stays: a manifest without any setting would not restore the defaults. */
@@ -319,7 +380,7 @@ static void write_entry(struct export *export, struct section *section, GString 
 {
     GSequenceIter *first = g_sequence_get_begin_iter(section->entries);
     const struct entry *entry = g_sequence_get(first);
-    int32_t size = entry->service != NULL ? MAX(entry->service->count, 1) : 1;
+    int32_t size = entry->spec->service != NULL ? MAX(entry->count, 1) : 1;
     if (export->manifest_size > 0 && export->manifest_size + size > LIMIT_MANIFEST_CHILDREN)
         end_manifest(export, out);
     cJSON *object = encode_entry(entry, section);
@@ -365,10 +426,9 @@ void export_get(struct request *request)
     const char *name = request_parameter(request, "name");
     const char *format = request_parameter(request, "format");
     struct fault fault = {.code = FAULT_NONE};
-    uint64_t revision = 0;
-    if (!request_number(request, "revision", 1, UINT64_MAX, &revision) ||
-        !children_check_supervisor(request))
-        return;
+    uint64_t release = 0;
+    if (!request_number(request, "release", 1, UINT64_MAX, &release)) return;
+    if (!children_check_supervisor(request)) return;
     struct export *export = g_new0(struct export, 1);
     export->token = request->caller.rules;
     export->supervisor = request_parameter(request, "supervisor");
@@ -382,14 +442,15 @@ void export_get(struct request *request)
     else if (name != NULL && export->supervisor != NULL)
         fault_set(&fault, FAULT_INVALID, "/supervisor",
                   "query parameters 'name' and 'supervisor' cannot be used together");
-    else if (name != NULL) collect_one(export, name, revision, &fault);
-    else if (revision != 0)
-        fault_set(&fault, FAULT_INVALID, "/revision", "query parameter 'revision' requires 'name'");
+    else if (name != NULL && release != 0) collect_release(export, name, release, &fault);
+    else if (name != NULL) collect_one(export, name, &fault);
+    else if (release != 0)
+        fault_set(&fault, FAULT_INVALID, "/release", "query parameter 'release' requires 'name'");
     else
         EACH_SUPERVISOR (supervisor, export->state, NULL)
             section_of(export, supervisor->name);
     request_read_unlock(request);
     if (fault.code != FAULT_NONE) response_fault(request, &fault);
-    else if (name != NULL) respond(request);
+    else if (name != NULL && export->supervisor == NULL) respond(request);
     else slices_run(request, collect_next, respond);
 }

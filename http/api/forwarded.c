@@ -36,12 +36,12 @@ static void respond(struct request *carrier)
     GString *output = g_string_new(NULL);
     EACH_POINTER (struct request, member, batch->members) {
         char status[DECIMAL_SIZE];
-        g_snprintf(status, sizeof status, "%u", member->status);
+        g_snprintf(status, sizeof status, "%u", member->response.status);
         struct batch_item item = {.start = status,
                                   .target = "",
                                   .body =
-                                      member->response_text != NULL ? member->response_text : ""};
-        MHD_get_response_headers(member->response, add_header, &item);
+                                      member->response.text != NULL ? member->response.text : ""};
+        MHD_get_response_headers(member->response.handle, add_header, &item);
         batch_encode_item(output, &item);
     }
     size_t size = output->len;
@@ -56,7 +56,8 @@ static void on_member_response(struct request *carrier)
 {
     struct incoming_batch *batch = carrier->data;
     batch->response_count++;
-    if (batch->response_count == batch->items->len && carrier->status == 0) respond(carrier);
+    if (batch->response_count == batch->items->len && carrier->response.status == 0)
+        respond(carrier);
 }
 
 void forwarded_post(struct request *request)
@@ -72,7 +73,7 @@ void forwarded_post(struct request *request)
     *batch = (struct incoming_batch){.items = items, .members = g_ptr_array_new()};
     request_set_data(request, batch, free_batch);
     request->caller.audited = true; /* its members are */
-    request->on_member_response = on_member_response;
+    request->batch.on_member_response = on_member_response;
     for (guint i = 0; i < items->len; i++) {
         struct request *member =
             request_new_member(request, &g_array_index(items, struct batch_item, i));

@@ -5,6 +5,8 @@
 #include "http/http_thread.h"
 #include "http/list.h"
 #include "http/render.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/data_locations.h"
@@ -62,7 +64,7 @@ static bool census_step(struct request *request)
     request_read_unlock(request);
     if (!has_group) return false;
     if (census->member != NULL || census->members == 0) return true;
-    if (!list_has_room(list)) return false;
+    if (!list_has_capacity(list)) return false;
     list_add(list, list->after, render_group(list->after, census->members, census->running));
     return true;
 }
@@ -78,7 +80,7 @@ void groups_list(struct request *request)
     struct census *census = g_new0(struct census, 1);
     request_set_data(request, census, census_free);
     if (!list_open(&census->list, request)) return;
-    request->shown_index = request_revision(request);
+    request->response.shown_index = request_state_index(request);
     slices_run(request, census_step, respond_census);
 }
 
@@ -168,7 +170,7 @@ static bool scan_step(struct request *request)
         return true;
     }
     if (list->count >= scan->found->len) return false;
-    if (!list_has_room(list)) return false;
+    if (!list_has_capacity(list)) return false;
     const struct child_view *member = &g_array_index(scan->found, struct child_view, list->count);
     list_add(list, member->child->name, render_name_text(member->child, member->node));
     return true;
@@ -275,7 +277,7 @@ static void list_child(struct list *list, const struct state *state,
                        const struct child_record *child)
 {
     if (!access_child(list->request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) return;
-    if (!list_has_room(list)) return;
+    if (!list_has_capacity(list)) return;
     struct child_view view = member_view(state, child);
     list_add(list, child->name, render_name_text(child, view.node));
     child_view_clear(&view);
@@ -286,7 +288,7 @@ static void list_registered(struct list *list, const struct name_record *record)
     if (!access_registered(list->request->caller.rules, BROOD__RULE__RIGHT__READ, record->name,
                            NULL))
         return;
-    if (list_has_room(list)) list_add(list, record->name, render_external_name(record));
+    if (list_has_capacity(list)) list_add(list, record->name, render_external_name(record));
 }
 
 /* Merges the children and the registered names, which are both sorted. */

@@ -14,6 +14,8 @@ route_interest group_interest, name_members_interest;
 
 /* supervisors.c */
 route_handler supervisors_list, supervisors_get, supervisors_put, supervisors_delete;
+/* removals.c */
+route_handler removals_delete_application, removals_remove_workloads;
 /* children.c */
 route_handler children_list, search_get, children_get, children_put, children_create, children_act;
 route_handler children_restart, children_move, children_signal;
@@ -21,7 +23,7 @@ route_handler runs_get;
 route_interest children_interest;
 /* services.c */
 route_handler services_list, services_get, services_patch, services_delete, services_restart,
-    services_reload, services_signal, services_scale, services_rollback, services_act;
+    services_reload, services_signal, services_scale, services_act;
 route_interest services_interest, service_interest;
 /* workers.c */
 route_handler workers_put, workers_delete, workers_call;
@@ -38,11 +40,13 @@ void names_respond_not_found(struct request *request);
 route_handler names_send, names_call, groups_send, groups_call;
 /* manifests.c */
 route_handler manifests_apply;
-/* revisions.c */
-route_handler revisions_get;
-/* deployments.c */
-route_handler deployments_list, deployments_get, deployments_rollback, deployments_rollback_release,
-    deployments_act;
+/* applications.c */
+route_handler applications_list, applications_get, releases_list, releases_get;
+bool applications_interest(struct request *request, struct waiter_interest *interest);
+/* rollouts.c */
+route_handler rollouts_list, rollouts_get, rollouts_act;
+/* rollback.c */
+route_handler rollback_application, rollback_rollout, rollback_owner;
 /* nodes.c */
 route_handler nodes_list, nodes_get, nodes_patch, nodes_cordon, nodes_drain, nodes_confirm_dead,
     nodes_rebalance, nodes_act;
@@ -50,9 +54,11 @@ route_handler nodes_list, nodes_get, nodes_patch, nodes_cordon, nodes_drain, nod
 route_handler authority_get, authority_rotate;
 /* cluster.c */
 route_handler cluster_get, cluster_patch, cluster_self, cluster_trace, cluster_transfer,
-    cluster_add_server, cluster_put_release, cluster_remove_server;
+    cluster_add_server, cluster_put_report, cluster_remove_server;
+/* cluster_era.c */
+route_handler cluster_get_era, cluster_put_era;
 /* secrets.c */
-route_handler secrets_reseal;
+route_handler secrets_reseal, secrets_rotate_key, secrets_receive_key, application_secrets_patch;
 /* blobs.c, and http/api/blobs/ */
 route_handler blobs_list, blobs_get, blobs_put, blobs_delete, blobs_content, blobs_copy,
     agents_blob;
@@ -62,7 +68,7 @@ void blobs_respond(struct request *request, unsigned status);
 /* problems.c */
 route_handler problems_list;
 route_handler problems_status;
-route_handler about_resolve;
+route_handler name_filter_resolve;
 /* targets.c */
 route_handler targets_children, targets_agents;
 /* snapshot.c */
@@ -98,7 +104,10 @@ route_handler health_live, health_ready, metrics_get, dashboard_file, dashboard_
 /* session.c */
 route_handler session_create, session_delete;
 /* waiting.c */
-route_handler outcome_of_name, outcome_of_deployment, outcome_of_server, outcome_of_rebalance;
+route_handler outcome_of_name, outcome_of_rollout, outcome_of_server, outcome_of_rebalance;
+
+/* machines.c */
+route_handler machines_list, machines_get, machines_remove;
 
 /* forwarded.c */
 route_handler forwarded_post;

@@ -2,8 +2,10 @@
 #include "http/api/handlers.h"
 #include "http/api/peer_limits.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/model/auth/secret_sealing.h"
+#include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 void health_live(struct request *request)
@@ -22,9 +24,10 @@ static bool has_outdated_keys(struct request *request)
 {
     const struct http_server *server = request->thread->server;
     g_auto(GStrv) keys = secret_keys_ids(server->options.secret_keys);
-    const Brood__ServerRecord *self =
-        state_find_server(request_read_lock(request), server->options.server_id);
-    bool outdated = self != NULL && server_keys_are_known(self) &&
+    const struct state *state = request_read_lock(request);
+    const Brood__ServerRecord *self = state_find_server(state, server->options.server_id);
+    /* A rotation changes the keys of all servers at once, and waits for their reports itself. */
+    bool outdated = self != NULL && !state_is_rotating_keys(state) && server_keys_are_known(self) &&
                     !server_has_same_keys(self, keys, g_strv_length(keys));
     request_read_unlock(request);
     return outdated;

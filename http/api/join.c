@@ -2,11 +2,16 @@
  * decides whether the machine may join. */
 #include "http/api/authority.h"
 #include "http/api/handlers.h"
+#include "http/auth/sender.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "lib/base/address.h"
 #include "lib/base/message.h"
+#include "lib/model/server_settings.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/machines.h"
 
 #include <string.h>
 
@@ -34,7 +39,8 @@ static void joining_free(void *data)
 static char *read_public_key(struct request *request, const char *pem, const char *field)
 {
     g_autoptr(GError) error = NULL;
-    char *key = pem != NULL ? tls_request_public_key(pem, &error) : NULL;
+    char *key = NULL;
+    if (pem != NULL) key = tls_request_public_key(pem, &error);
     if (key == NULL)
         response_problem(request, FAULT_INVALID, field, "%s",
                          error != NULL ? error->message : "'certificate_request' is required");
@@ -58,9 +64,8 @@ static bool read_host(struct request *request, const char *address, const char *
 static bool read_server(struct request *request, struct joining *joining)
 {
     const Brood__JoinServer *server = joining->body->server;
-    if (!read_host(request, server->raft, "/server/raft", joining->raft_host) ||
-        !read_host(request, server->http, "/server/http", joining->http_host))
-        return false;
+    if (!read_host(request, server->raft, "/server/raft", joining->raft_host)) return false;
+    if (!read_host(request, server->http, "/server/http", joining->http_host)) return false;
     if (strcmp(server->raft, server->http) == 0)
         return response_problem(request, FAULT_INVALID, "/server/raft",
                                 "'raft' and 'http' must be different addresses");
@@ -73,6 +78,7 @@ static char *sign(struct request *request, struct tls_subject subject, const cha
 {
     const struct joining *joining = request->data;
     g_autoptr(GError) error = NULL;
+    subject.now_s = (int64_t)(sender_date_ms(request) / 1000);
     char *chain = authority_sign(joining->authority, request->thread->server->options.secret_keys,
                                  &subject, key, &error);
     if (chain == NULL) response_problem(request, FAULT_INTERNAL, "", "%s", error->message);
@@ -98,6 +104,15 @@ static bool add_server_credentials(struct request *request, uint64_t id,
     return true;
 }
 
+/* The state may still have the former addresses of a server that has moved. */
+static const Brood__ServerRecord *find_joined_server(const struct state *state,
+                                                     const Brood__JoinRequest *body)
+{
+    const Brood__ServerRecord *own = state_machine_server(state, body->name);
+    if (own != NULL && own->id == body->server->id && !own->leaving) return own;
+    return state_server_at(state, body->server->raft, body->server->http);
+}
+
 static void joined(struct request *request, struct apply_result *result)
 {
     (void)result;
@@ -115,22 +130,29 @@ static void joined(struct request *request, struct apply_result *result)
      * alone does not entitle the caller to credentials. */
     const struct state *state = request_read_lock(request);
     bool has_name = g_strcmp0(state_node_key(state, joining->body->name), joining->key_id) == 0;
-    const Brood__ServerRecord *record =
-        server != NULL && request->caller.kind == BROOD__TOKEN__KIND__SERVER_JOIN
-            ? state_server_at(state, server->raft, server->http)
-            : NULL;
+    const Brood__ServerRecord *record = NULL;
+    if (server != NULL && request->caller.kind == BROOD__TOKEN__KIND__SERVER_JOIN)
+        record = find_joined_server(state, joining->body);
     uint64_t id = record != NULL ? record->id : 0;
     response->cluster_id = g_strdup(state_settings(state).cluster_id);
     response->cluster_name = g_strdup(state_settings(state).name);
-    response->servers = state_server_addresses(state);
+    g_auto(GStrv) servers = state_server_addresses(state);
+    /* A node may be unable to reach the servers' own addresses, or may outlive all of them. */
+    if (server == NULL)
+        response->servers = server_settings_api_addresses(state_settings(state).servers, servers);
+    else response->servers = g_strdupv(servers);
     response->n_servers = g_strv_length(response->servers);
     request_read_unlock(request);
 
-    if (!has_name || (server != NULL && id == 0))
+    if (!has_name || (server != NULL && id == 0)) {
         response_problem(request, FAULT_CONFLICT, "",
                          "the machine joined, but has since been removed or revoked");
-    else if (server == NULL || add_server_credentials(request, id, response))
-        response_message(request, MHD_HTTP_OK, &response->base);
+        return;
+    }
+    if (server != NULL) {
+        if (!add_server_credentials(request, id, response)) return;
+    }
+    response_message(request, MHD_HTTP_OK, &response->base);
 }
 
 static void propose(struct request *request, struct joining *joining)
@@ -162,7 +184,8 @@ void join_post(struct request *request)
     }
     g_autofree char *key =
         read_public_key(request, body->certificate_request, "/certificate_request");
-    if (key == NULL || (body->server != NULL && !read_server(request, joining))) return;
+    if (key == NULL) return;
+    if (body->server != NULL && !read_server(request, joining)) return;
     joining->authority = authority_for_request(request);
     if (joining->authority == NULL) return;
     /* Signing comes first, so that a CA that cannot sign leaves the state unchanged. */

@@ -7,7 +7,8 @@
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/workload.h"
 
-/* The scope is checked again, because the service may have been created since the gate's check. */
+/* The scope is checked again, because the service may have been created since auth_enter checked
+ * it. */
 static bool check_service(const struct request *request, const struct state *state,
                           struct fault *fault)
 {
@@ -25,7 +26,8 @@ struct child_record *keys_find(const struct request *request, const struct state
                                struct fault *fault)
 {
     const char *service = request->arguments[0], *key = request->arguments[1];
-    if (!worker_key_check(key, fault) || !check_service(request, state, fault)) return NULL;
+    if (!worker_key_check(key, fault)) return NULL;
+    if (!check_service(request, state, fault)) return NULL;
     g_autofree char *name = worker_name(service, key);
     g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);
     if (worker != NULL && !worker->removing && g_strcmp0(child_key(worker), key) == 0)
@@ -57,7 +59,7 @@ static bool add_batch(struct list *list, const struct state *state, const char *
     EACH_POINTER (const struct child_record, worker, workers) {
         list_advance(list, worker->name);
         if (worker->removing || child_key(worker) == NULL) continue;
-        if (!list_has_room(list)) return false;
+        if (!list_has_capacity(list)) return false;
         list_add(list, worker->name, render_worker(state, worker));
     }
     return workers->len == BATCH_KEYS;

@@ -8,7 +8,8 @@
 /* For a sleeper too, the string belongs to the state: key_as_child only shares it. */
 static const char *node_of_child(const struct child_record *child)
 {
-    return child == NULL ? NULL : child->node != NULL ? child->node : child->previous_node;
+    if (child == NULL) return NULL;
+    return child->node != NULL ? child->node : child->previous_node;
 }
 
 static const char *node_of_event(const struct event *event)
@@ -80,14 +81,14 @@ enum log_next log_place_next(const struct state *state, const char *name, uint64
 
 /* ------------------------------------------------------------------ rollouts */
 
-uint64_t log_last_epoch_of(const struct deployment *deployment)
+uint64_t log_last_epoch_of(const struct rollout *rollout)
 {
-    return deployment->forward_end_index != 0 ? deployment->forward_end_index : UINT64_MAX;
+    return rollout->forward_end_index != 0 ? rollout->forward_end_index : UINT64_MAX;
 }
 
-static bool is_during(const struct deployment *deployment, uint64_t epoch)
+static bool is_during(const struct rollout *rollout, uint64_t epoch)
 {
-    return epoch >= deployment->head->create_index && epoch <= log_last_epoch_of(deployment);
+    return epoch >= rollout->head->create_index && epoch <= log_last_epoch_of(rollout);
 }
 
 static void keep_latest(GHashTable *places, const char *name, struct log_place place)
@@ -98,11 +99,11 @@ static void keep_latest(GHashTable *places, const char *name, struct log_place p
 }
 
 /* The set of children and surge replicas that the forward steps may have started. */
-static GHashTable *started_names(const struct state *state, const struct deployment *deployment)
+static GHashTable *started_names(const struct state *state, const struct rollout *rollout)
 {
     GHashTable *names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    g_autoptr(GPtrArray) steps = deployment_describe_steps(state, deployment);
-    EACH_POINTER (const Brood__DeploymentStep, step, steps) {
+    g_autoptr(GPtrArray) steps = rollout_describe_steps(state, rollout);
+    EACH_POINTER (const Brood__RolloutStep, step, steps) {
         if (step->undo || step->action == STEP_ACTION(DELETE)) continue;
         g_hash_table_add(names, g_strconcat(step->name, SURGE_SUFFIX, NULL));
         if (step->state != STEP(WAITING) && step->state != STEP(SKIPPED))
@@ -111,17 +112,17 @@ static GHashTable *started_names(const struct state *state, const struct deploym
     return names;
 }
 
-static void add_place_of_child(GHashTable *places, const struct deployment *deployment,
+static void add_place_of_child(GHashTable *places, const struct rollout *rollout,
                                const struct child_record *child)
 {
-    uint64_t last = log_last_epoch_of(deployment);
+    uint64_t last = log_last_epoch_of(rollout);
     if (child->create_index >= last) return;
-    if (is_during(deployment, child->epoch) && (child->incarnation > 0 || child->node == NULL))
+    if (is_during(rollout, child->epoch) && (child->incarnation > 0 || child->node == NULL))
         keep_latest(places, child->name, (struct log_place){child->epoch, node_of_child(child)});
     if (child->epoch <= last) return;
     for (size_t i = 0; i < child->rare->n_runs; i++) {
         const Brood__Run *run = child->rare->runs[i];
-        if (is_during(deployment, run->epoch))
+        if (is_during(rollout, run->epoch))
             keep_latest(places, child->name, (struct log_place){run->epoch, run->node});
     }
     /* The events no longer reach back, but most children stay on their node. */
@@ -129,24 +130,24 @@ static void add_place_of_child(GHashTable *places, const struct deployment *depl
         keep_latest(places, child->name, (struct log_place){last, node_of_child(child)});
 }
 
-GHashTable *log_places_of_rollout(const struct state *state, const struct deployment *deployment,
+GHashTable *log_places_of_rollout(const struct state *state, const struct rollout *rollout,
                                   const Brood__Token *token)
 {
-    const Brood__Deployment *head = deployment->head;
+    const Brood__Rollout *head = rollout->head;
     GHashTable *places = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
-    g_autoptr(GHashTable) names = started_names(state, deployment);
+    g_autoptr(GHashTable) names = started_names(state, rollout);
     for (size_t i = 0; i < head->n_failing; i++) {
         const Brood__FailingChild *failing = head->failing[i];
-        if (failing->epoch > 0 && failing->epoch <= log_last_epoch_of(deployment))
+        if (failing->epoch > 0 && failing->epoch <= log_last_epoch_of(rollout))
             keep_latest(places, failing->name, (struct log_place){failing->epoch, failing->node});
     }
     const struct events *ring = state_events(state);
     for (uint64_t at = events_after(ring, head->create_index); at < events_end_position(ring);
          at++) {
         const struct event *event = events_at(ring, at);
-        if (event->index > log_last_epoch_of(deployment)) break;
+        if (event->index > log_last_epoch_of(rollout)) break;
         if (event->topic == BROOD__EVENT__TOPIC__CHILD && event->incarnation > 0 &&
-            is_during(deployment, event->epoch) && g_hash_table_contains(names, event->name) &&
+            is_during(rollout, event->epoch) && g_hash_table_contains(names, event->name) &&
             access_event(state, token, event))
             keep_latest(places, event->name,
                         (struct log_place){event->epoch, node_of_event(event)});
@@ -155,7 +156,7 @@ GHashTable *log_places_of_rollout(const struct state *state, const struct deploy
     g_hash_table_iter_init(&each, names);
     for (void *name; g_hash_table_iter_next(&each, &name, NULL);) {
         const struct child_record *child = state_child(state, name);
-        if (child != NULL) add_place_of_child(places, deployment, child);
+        if (child != NULL) add_place_of_child(places, rollout, child);
     }
     return places;
 }

@@ -3,7 +3,7 @@
 #ifndef BROOD_HTTP_API_LOG_PLACES_H
 #define BROOD_HTTP_API_LOG_PLACES_H
 
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -33,13 +33,13 @@ struct log_place {
 enum log_next log_place_next(const struct state *state, const char *name, uint64_t created,
                              uint64_t epoch, struct log_place *next);
 
-/* The highest epoch that can belong to the deployment, not counting its undo steps. UINT64_MAX
+/* The highest epoch that can belong to the rollout, not counting its undo steps. UINT64_MAX
  * while it may start more. */
-uint64_t log_last_epoch_of(const struct deployment *deployment);
-/* Maps the name of each child that the deployment has started, including removed ones, to the
- * struct log_place of its last such epoch. `token` must be allowed to read the deployment. The
- * caller unrefs the table. Cost: O(steps + events during the deployment). */
-GHashTable *log_places_of_rollout(const struct state *state, const struct deployment *deployment,
+uint64_t log_last_epoch_of(const struct rollout *rollout);
+/* Maps the name of each child that the rollout has started, including removed ones, to the
+ * struct log_place of its last such epoch. `token` must be allowed to read the rollout. The
+ * caller unrefs the table. Cost: O(steps + events during the rollout). */
+GHashTable *log_places_of_rollout(const struct state *state, const struct rollout *rollout,
                                   const Brood__Token *token);
 
 #endif

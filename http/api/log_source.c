@@ -45,9 +45,9 @@ bool logs_fetch_from_agent(struct request *request, const char *node_name, const
 {
     const struct state *state = shared_state_read(request->thread->plane->state);
     call.data = request;
-    request->call = send_to_agent_for(request, state_node(state, node_name), path, call);
+    request->wait.call = send_to_agent_for(request, state_node(state, node_name), path, call);
     shared_state_done(request->thread->plane->state);
-    return request->call != NULL;
+    return request->wait.call != NULL;
 }
 
 /* ------------------------------------------------------------------ the buffer */
@@ -125,7 +125,7 @@ static bool on_body(struct client_call *call, const char *bytes, size_t size, vo
 }
 
 /* The first agent's response has ended without any output. */
-static void judge_empty(struct log_source *source, const struct client_response *response)
+static void evaluate_empty(struct log_source *source, const struct client_response *response)
 {
     const struct log_query *query = source->query;
     if (response->outcome != CLIENT_RESPONDED) {
@@ -172,7 +172,7 @@ static void on_done(const struct client_response *response, void *data)
         source->query->on_end(source->query->request);
         return;
     }
-    if (!source->begun) judge_empty(source, response);
+    if (!source->begun) evaluate_empty(source, response);
     if (source->query->whole_lines) end_line(source);
     source->lost = response->outcome != CLIENT_RESPONDED || !source->begun;
     source->retry_ms = now_ms(source) + RETRY_MS;
@@ -186,7 +186,7 @@ static void on_done(const struct client_response *response, void *data)
 /* The node is looked up each time, because a restarted agent may listen elsewhere. */
 static void request_output(struct log_source *source, const struct state *state)
 {
-    source->deferred = !admission_has_room(source->query->request, SHARE_AGENT_HANDSHAKES);
+    source->deferred = !admission_has_capacity(source->query->request, SHARE_AGENT_HANDSHAKES);
     if (source->deferred) {
         source->retry_ms = now_ms(source) + DEFER_MS;
         return;
@@ -234,7 +234,8 @@ bool log_source_seek(struct log_source *source, const struct state *state, struc
     const char *node = query->node != NULL ? query->node : log_place_of(state, source->name, epoch);
     if (child != NULL) {
         bool started = child->incarnation > 0 || child->node == NULL;
-        source->epoch = from.epoch > 0 ? from.epoch : started ? child->epoch : child->epoch - 1;
+        if (from.epoch > 0) source->epoch = from.epoch;
+        else source->epoch = started ? child->epoch : child->epoch - 1;
         /* For a past epoch, no output means that the node does not know it. */
         source->may_be_empty = query->epoch == 0 || (query->epoch == child->epoch &&
                                                      (!query->follow || child->node != NULL));

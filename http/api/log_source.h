@@ -94,9 +94,9 @@ struct client_call *send_to_agent(struct client *client, const struct node_recor
  * must have no headers. */
 struct client_call *send_to_agent_for(const struct request *request, const struct node_record *node,
                                       const char *path, struct client_request call);
-/* Sets request->call to a request for `path`, with the method (default: GET), callbacks and limits
- * of `call`; their `data` is the request. False if the node is not known any more. Takes the read
- * lock. */
+/* Sets request->wait.call to a request for `path`, with the method (default: GET), callbacks and
+ * limits of `call`; their `data` is the request. False if the node is not known any more. Takes the
+ * read lock. */
 bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
                            struct client_request call);
 

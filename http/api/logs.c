@@ -1,12 +1,14 @@
 /* logs.c — the output of a child, or the merged output of several children, at the client's
  * pace. */
-#include "http/api/about.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/api/log_places.h"
 #include "http/api/log_source.h"
+#include "http/api/name_filter.h"
 #include "http/api/services.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
@@ -137,8 +139,10 @@ static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_ma
 
     if (request->disconnected) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (log->is_review_due && !request->thread->closing) review(request);
-    for (bool more = true; more && log->out->len < BLOCK_BYTES;)
-        more = log->query.whole_lines ? put_oldest_line(log) : put_bytes(log);
+    bool more = true;
+    while (more && log->out->len < BLOCK_BYTES)
+        if (log->query.whole_lines) more = put_oldest_line(log);
+        else more = put_bytes(log);
     size_t size = MIN(size_max, log->out->len);
     memcpy(out, log->out->str, size);
     g_string_erase(log->out, 0, (gssize)size);
@@ -162,7 +166,7 @@ static void send_output(struct request *request)
         log->started = true;
         response_stream(request, log->sse ? "text/event-stream" : "text/plain; charset=utf-8",
                         BLOCK_BYTES, read_log);
-        MHD_add_response_header(request->response, "X-Content-Type-Options", "nosniff");
+        MHD_add_response_header(request->response.handle, "X-Content-Type-Options", "nosniff");
     }
 }
 
@@ -197,9 +201,9 @@ static void add_rollout_inputs(struct log_stream *log, const struct state *state
     struct log_query *query = &log->query;
     const struct selection *about = query->request->about;
     if (about->kind != SELECTS(ROLLOUT) || query->previous || query->epoch > 0) return;
-    const struct deployment *rollout = state_deployment(state, deployment_number(about->name));
+    const struct rollout *rollout = state_rollout(state, rollout_number(about->name));
     if (rollout == NULL) return;
-    if (rollout->head->kind == DEPLOYMENT_KIND(RELOAD)) { /* it starts no process */
+    if (rollout->head->kind == ROLLOUT_KIND(RELOAD)) { /* it starts no process */
         query->since_ms = MAX(query->since_ms, rollout->head->created_at);
         return;
     }
@@ -228,7 +232,7 @@ static GPtrArray *find_candidates(struct log_query *query, const struct state *s
 {
     if (query->first_epoch == 0) return selection_children(query->request->about, state);
     GPtrArray *children = g_ptr_array_new();
-    const struct deployment *rollout = state_deployment(state, query->first_epoch);
+    const struct rollout *rollout = state_rollout(state, query->first_epoch);
     if (rollout == NULL || !query->follow || query->last_epoch != UINT64_MAX) return children;
     query->last_epoch = log_last_epoch_of(rollout);
     EACH_IN (const struct step, step, rollout->steps, rollout->step_count) {
@@ -252,15 +256,16 @@ static void update_inputs(struct log_stream *log, const struct state *state)
         if (child != NULL && child->create_index == source->created)
             g_hash_table_add(known, (void *)child);
         else child = NULL;
-        if (child != NULL ? !may_read(log, child)
-                          : source->over && next_line(log, input_at(log, i)) == 0)
-            g_array_remove_index(log->inputs, i);
+        bool is_finished = false;
+        if (child != NULL) is_finished = !may_read(log, child);
+        else if (source->over) is_finished = next_line(log, input_at(log, i)) == 0;
+        if (is_finished) g_array_remove_index(log->inputs, i);
     }
     g_autoptr(GPtrArray) children = find_candidates(&log->query, state);
     struct request *request = log->query.request;
     /* Inputs that replace others need no additional room. */
     uint64_t inputs_max = request->ticket.held[SHARE_AGENT_CONNECTIONS];
-    if (admission_has_room(request, SHARE_AGENT_CONNECTIONS)) inputs_max = LIMIT_MERGED_LOGS;
+    if (admission_has_capacity(request, SHARE_AGENT_CONNECTIONS)) inputs_max = LIMIT_MERGED_LOGS;
     EACH_POINTER (const struct child_record, child, children) {
         if (g_hash_table_contains(known, child) || !may_read(log, child)) continue;
         if (log->query.previous && log_previous_process(state, child->name).epoch == 0) continue;
@@ -341,7 +346,7 @@ static void on_woken(struct request *request, enum wake_reason reason)
 static void review(struct request *request)
 {
     struct log_stream *log = request->data;
-    struct waiter *waiter = &request->waiter;
+    struct waiter *waiter = &request->wait.waiter;
     const char *name = request->arguments[0];
     uint64_t now_ms = http_thread_now_ms(request->thread);
 
@@ -349,7 +354,7 @@ static void review(struct request *request)
     waiters_remove(request->thread->waiters, waiter);
     const struct state *state = shared_state_read(request->thread->plane->state);
     waiter->deadline_ms = advance_inputs(log, state);
-    waiter->after = state_revision(state);
+    waiter->after = state_index(state);
     shared_state_done(request->thread->plane->state);
     const struct log_source *only = log->merges ? NULL : input_at(log, 0)->source;
     if (only != NULL && !only->begun && only->fault.code != FAULT_NONE) {
@@ -424,15 +429,16 @@ static bool read_parameters(struct request *request, struct log_stream *log)
         return response_problem(request, FAULT_INVALID, "/stream",
                                 "query parameter 'stream' must be 'stdout', 'stderr' or 'both'");
     if (request_parameter(request, "since_time") != NULL) query->tail = TAIL_MAX;
-    return request_number(request, "tail", 0, TAIL_MAX, &query->tail) &&
-           request_time(request, "since_time", &query->since_ms) &&
-           request_flag(request, "previous", &query->previous) &&
-           request_number(request, "epoch", 0, UINT64_MAX, &query->epoch) &&
-           request_flag(request, "follow", &query->follow) &&
-           request_flag(request, "until_end", &log->until_end) &&
-           request_flag(request, "timestamps", &query->timestamps) &&
-           request_flag(request, "positions", &log->shows_positions) &&
-           request_flag(request, "incarnations", &query->incarnations) && read_from(request, log);
+    if (!request_number(request, "tail", 0, TAIL_MAX, &query->tail)) return false;
+    if (!request_time(request, "since_time", &query->since_ms)) return false;
+    if (!request_flag(request, "previous", &query->previous)) return false;
+    if (!request_number(request, "epoch", 0, UINT64_MAX, &query->epoch)) return false;
+    if (!request_flag(request, "follow", &query->follow)) return false;
+    if (!request_flag(request, "until_end", &log->until_end)) return false;
+    if (!request_flag(request, "timestamps", &query->timestamps)) return false;
+    if (!request_flag(request, "positions", &log->shows_positions)) return false;
+    if (!request_flag(request, "incarnations", &query->incarnations)) return false;
+    return read_from(request, log);
 }
 
 /* The request owns the stream. Returns NULL after responding with a problem. */
@@ -457,7 +463,7 @@ static struct log_stream *open_stream(struct request *request, bool merges)
                          "'previous' cannot be used with 'follow' or 'epoch'");
         return NULL;
     }
-    if (!admission_has_room(request, SHARE_AGENT_CONNECTIONS)) {
+    if (!admission_has_capacity(request, SHARE_AGENT_CONNECTIONS)) {
         admission_refuse(request, "open logs");
         return NULL;
     }
@@ -468,7 +474,7 @@ static struct log_stream *open_stream(struct request *request, bool merges)
     else if ((log->query.positions || log->query.incarnations) &&
              request_header(request, "X-Brood-Keep-Alive") != NULL)
         log->keep_alive = "\n"; /* every line of output has a prefix */
-    request->cancel = cancel_inputs;
+    request->wait.cancel = cancel_inputs;
     return log;
 }
 
@@ -502,7 +508,8 @@ void logs_get(struct request *request)
         known = token_allows(request->caller.rules, BROOD__RULE__RIGHT__READ,
                              &(struct subject){.name = name});
     known = known && request->caller.denial == NULL;
-    bool has_run = known && log_source_seek(add_input(log, name, created), state, from);
+    bool has_run = false;
+    if (known) has_run = log_source_seek(add_input(log, name, created), state, from);
     request_read_unlock(request);
     if (has_run) review(request);
     else if (!known) children_respond_not_found(request, name);
@@ -523,7 +530,8 @@ void logs_get_merged(struct request *request)
 {
     const char *name = request->arguments[0];
     struct log_stream *log = open_stream(request, true);
-    if (log == NULL || (name == NULL && !about_read(request, ABOUT_REQUIRED))) return;
+    if (log == NULL) return;
+    if (name == NULL && !name_filter_read(request, ABOUT_REQUIRED)) return;
     const struct state *state = request_read_lock(request);
     if (name != NULL && state_workload(state, name, &(struct workload){0}))
         request->about = selection_new(state, name);

@@ -1,8 +1,10 @@
 /* manifests.c — POST /v1/apply and PUT of a service: a release as one command, all or nothing. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/auth/gate.h"
+#include "http/auth/auth.h"
 #include "http/render.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
@@ -10,7 +12,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest_rollout.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 
 #include <string.h>
 
@@ -18,7 +20,7 @@
 static Brood__ApplyResponse *response_of(const struct apply_result *result)
 {
     Brood__ApplyResponse *response = message_new(&brood__apply_response__descriptor);
-    if (result->deployment != 0) response->deployment = deployment_id(result->deployment);
+    if (result->rollout != 0) response->rollout = rollout_id(result->rollout);
     response->changed = result->changed;
     response->plan_id = g_strdup_printf("%016" G_GINT64_MODIFIER "x", result->plan_id);
     response->n_plan = result->plan != NULL ? result->plan->len : 0;
@@ -33,7 +35,7 @@ static Brood__ApplyResponse *response_of(const struct apply_result *result)
     response->supervisors = g_new(Brood__SupervisorStep *, response->n_supervisors);
     for (size_t i = 0; i < response->n_supervisors; i++)
         response->supervisors[i] = message_copy(result->supervisors->pdata[i]);
-    response->index = result->original_revision != 0 ? result->original_revision : result->revision;
+    response->index = result->original_index != 0 ? result->original_index : result->index;
     return response;
 }
 
@@ -48,28 +50,33 @@ static void hide_foreign(struct request *request, GPtrArray *names)
     request_read_unlock(request);
 }
 
-/* The names of the entries that give a secret's value, as a set. */
-static GHashTable *entries_with_values(const struct manifest *manifest)
+/* Maps the name of each entry whose values a dry run does not compare to a static warning. */
+static GHashTable *find_uncompared(const struct manifest *manifest, bool is_preview)
 {
-    GHashTable *names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    static char not_allowed[] =
+        "the values of its secrets were not compared, because the token lacks the right 'deploy'";
+    static char not_given[] =
+        "the values of some of its secrets were not compared, because they are not available here";
+    GHashTable *warnings = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     for (size_t i = 0; i < manifest->count; i++) {
         const Brood__ChildSpec *spec = manifest->children[i];
-        for (size_t k = 0; k < spec->n_secrets; k++)
-            if (spec->secrets[k]->value->has_value) g_hash_table_add(names, g_strdup(spec->name));
+        EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
+            if (entry->value->withheld)
+                g_hash_table_insert(warnings, g_strdup(spec->name), not_given);
+            else if (is_preview && entry->value->has_value)
+                g_hash_table_insert(warnings, g_strdup(spec->name), not_allowed);
+        }
     }
-    return names;
+    return warnings;
 }
 
-static void warn_of_uncompared(Brood__ApplyResponse *response, GHashTable *with_values)
+static void warn_of_uncompared(Brood__ApplyResponse *response, GHashTable *warnings)
 {
-    for (size_t i = 0; i < response->n_plan; i++) {
-        Brood__PlanStep *step = response->plan[i];
-        if (strcmp(step->action, "create") == 0 || !g_hash_table_contains(with_values, step->name))
-            continue;
+    EACH_REPEATED (Brood__PlanStep, step, response, plan) {
+        const char *warning = g_hash_table_lookup(warnings, step->name);
+        if (warning == NULL) continue;
         step->warnings = g_renew(char *, step->warnings, step->n_warnings + 1);
-        step->warnings[step->n_warnings++] =
-            g_strdup("the values of its secrets were not compared, because the token lacks the "
-                     "right 'deploy'");
+        step->warnings[step->n_warnings++] = g_strdup(warning);
     }
 }
 
@@ -79,10 +86,10 @@ static void apply_done(struct request *request, struct apply_result *result)
         hide_foreign(request, result->left_over);
     char *cluster_name = g_strdup(state_settings(request_read_lock(request)).name);
     request_read_unlock(request);
-    request->shown_index = result->revision;
+    request->response.shown_index = result->index;
     message_autofree Brood__ApplyResponse *response = response_of(result);
     response->cluster_name = cluster_name;
-    if (gate_is_preview(request)) warn_of_uncompared(response, request->data);
+    if (request->dry_run) warn_of_uncompared(response, request->data);
     if (!wait_begin(request, result, MHD_HTTP_OK, &response->base))
         response_message(request, MHD_HTTP_OK, &response->base);
 }
@@ -92,10 +99,9 @@ static bool read_parameters(struct request *request, Brood__ApplyManifest *apply
     const char *plan = request_parameter(request, "if_plan");
     uint64_t stable_ms = 0;
     bool force = false;
-    if (!request_flag(request, "force", &force) ||
-        !request_number(request, "if_index", 0, UINT64_MAX, &apply->if_index) ||
-        !request_number(request, "stable_ms", 0, LIMIT_DEADLINE_MS, &stable_ms))
-        return false;
+    if (!request_flag(request, "force", &force)) return false;
+    if (!request_number(request, "if_index", 0, UINT64_MAX, &apply->if_index)) return false;
+    if (!request_number(request, "stable_ms", 0, LIMIT_DEADLINE_MS, &stable_ms)) return false;
     if (plan != NULL && !g_ascii_string_to_unsigned(plan, 16, 0, UINT64_MAX, &apply->if_plan, NULL))
         return response_problem(request, FAULT_INVALID, "/if_plan",
                                 "query parameter 'if_plan' must be the plan_id of a dry run");
@@ -140,7 +146,8 @@ static bool check_time_zones(const struct manifest *manifest, struct fault *faul
     g_autoptr(GHashTable) checked = g_hash_table_new(g_str_hash, g_str_equal);
     for (size_t i = 0; i < manifest->count; i++) {
         const Brood__Schedule *schedule = manifest->children[i]->schedule;
-        if (schedule == NULL || !g_hash_table_add(checked, schedule->time_zone)) continue;
+        if (schedule == NULL) continue;
+        if (!g_hash_table_add(checked, schedule->time_zone)) continue;
         char at[32];
         g_snprintf(at, sizeof at, "/children/%zu", i);
         if (children_check_time_zone(manifest->children[i], at, fault)) continue;
@@ -175,28 +182,29 @@ static cJSON *wrap_entry(struct request *request, cJSON *entry)
 static bool check_body(const cJSON *body, void *manifest, struct fault *fault)
 {
     manifest_clear(manifest);
-    return manifest_from_json(body, manifest, fault) && check_time_zones(manifest, fault);
+    if (!manifest_from_json(body, manifest, fault)) return false;
+    return check_time_zones(manifest, fault);
 }
 
 static bool read_manifest(struct request *request, struct manifest *manifest)
 {
-    g_autoptr(GArray) mistakes = mistakes_new();
+    g_autoptr(GArray) diagnostics = diagnostics_new();
     const struct reader_shape *shape = request->method == HTTP_PUT ? &reader_entry : NULL;
-    g_autoptr(cJSON) body = request_read_document(request, shape, mistakes);
+    g_autoptr(cJSON) body = request_read_document(request, shape, diagnostics);
     *manifest = (struct manifest){0};
-    if (body == NULL) return response_mistakes(request, mistakes);
+    if (body == NULL) return response_diagnostics(request, diagnostics);
     bool is_entry = (shape ?: document_shape(body)) == &reader_entry;
     if (is_entry) body = wrap_entry(request, body);
     if (body == NULL) return false;
-    if (mistakes_find(mistakes, body, check_body, manifest)) return true;
+    if (diagnostics_find(diagnostics, body, check_body, manifest)) return true;
     manifest_clear(manifest);
     static const char wrapper[] = "/children/0";
-    for (guint i = 0; is_entry && i < mistakes->len; i++) {
-        char *field = g_array_index(mistakes, struct mistake, i).fault.field;
+    for (guint i = 0; is_entry && i < diagnostics->len; i++) {
+        char *field = g_array_index(diagnostics, struct diagnostic, i).fault.field;
         if (g_str_has_prefix(field, wrapper))
             memmove(field, field + strlen(wrapper), strlen(field) - strlen(wrapper) + 1);
     }
-    return response_mistakes(request, mistakes);
+    return response_diagnostics(request, diagnostics);
 }
 
 void manifests_apply(struct request *request)
@@ -208,9 +216,10 @@ void manifests_apply(struct request *request)
     if (!read_policy(request, &update)) return;
     apply.update = update;
     if (request->method == HTTP_PUT && !request_condition(request, &apply.condition)) return;
-    if (!read_parameters(request, &apply) || !read_manifest(request, &manifest)) return;
-    if (gate_is_preview(request))
-        request_set_data(request, entries_with_values(&manifest),
+    if (!read_parameters(request, &apply)) return;
+    if (!read_manifest(request, &manifest)) return;
+    if (request->dry_run)
+        request_set_data(request, find_uncompared(&manifest, auth_is_preview(request)),
                          (GDestroyNotify)g_hash_table_unref);
     manifest_to_command(&manifest, &apply);
     request_write(request, COMMAND(APPLY_MANIFEST, .apply_manifest = &apply), apply_done);

@@ -2,13 +2,17 @@
  *
  * They bypass the log and the leader: this server finds the child in its own copy of the state, and
  * sends the message to the agent with the child's epoch. If that copy is outdated, or the child is
- * not ready, the agent refuses. Only a message that is known to be undelivered is sent again. */
+ * not ready, the agent refuses. call_retry.h decides whether and when it is sent again. */
 
 #include "http/api/messages.h"
 #include "http/agent_links.h"
 #include "http/api/handlers.h"
+#include "http/call_retry.h"
 #include "http/http_thread.h"
 #include "http/render.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
@@ -17,9 +21,6 @@
 
 #include <string.h>
 
-#define GRACE_MS 250 /* for an agent to report its children's timeouts */
-#define RETRY_MIN_MS 2
-#define RETRY_MAX_MS 250
 /* Requests in progress for one name in one thread. The second limit applies while messages occupy
  * half of the thread's connections, so that stuck children cannot take the rest. */
 #define BACKLOG_MAX 1024u
@@ -42,8 +43,7 @@ struct delivery {
     bool synchronized; /* this server has tried to catch up with the leader, or need not */
     bool maybe_behind; /* it has tried in vain */
     unsigned *backlog; /* in thread->backlogs; NULL: not admitted */
-    uint64_t started_ms, end_ms;
-    uint64_t retry_ms;     /* the time of the next attempt; UINT64_MAX: no recipient waits */
+    struct call_retry retry;
     struct json_text body; /* owned; one line */
     struct recipient *recipients;
     size_t count, unfinished, reply_bytes;
@@ -126,15 +126,15 @@ static void proceed(struct delivery *delivery)
         else respond_for_one(delivery);
         return;
     }
-    bool watches = delivery->retry_ms != UINT64_MAX && !delivery->to_group;
-    waiters_remove(request->thread->waiters, &request->waiter);
-    request->waiter.interest =
+    bool watches = call_retry_is_scheduled(&delivery->retry) && !delivery->to_group;
+    waiters_remove(request->thread->waiters, &request->wait.waiter);
+    request->wait.waiter.interest =
         (struct waiter_interest){.kind = watches ? WAITER_CHILD : WAITER_TIME,
                                  .name = watches ? delivery->target.name : NULL,
                                  .state = -1};
-    request->waiter.after = request->shown_index;
-    request->waiter.deadline_ms = MIN(delivery->retry_ms, delivery->end_ms + GRACE_MS);
-    request->cancel = cancel;
+    request->wait.waiter.after = request->response.shown_index;
+    request->wait.waiter.deadline_ms = call_retry_due_ms(&delivery->retry);
+    request->wait.cancel = cancel;
     request_wait(request, attempt);
 }
 
@@ -151,9 +151,10 @@ static void synchronize(struct delivery *delivery)
 {
     delivery->synchronized = delivery->maybe_behind = true;
     struct request *request = delivery->request;
-    request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    request->waiter.deadline_ms = (now_ms_of(delivery) + delivery->end_ms) / 2;
-    request->cancel = cancel;
+    request->wait.waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
+    request->wait.waiter.deadline_ms =
+        call_retry_catch_up_end_ms(&delivery->retry, now_ms_of(delivery));
+    request->wait.cancel = cancel;
     request_wait(request, attempt);
     request_barrier(request, on_barrier);
 }
@@ -180,7 +181,7 @@ static void set_maybe_delivered(struct recipient *recipient, bool maybe)
 static void finish(struct recipient *recipient)
 {
     recipient->finished = true;
-    recipient->took_ms = now_ms_of(recipient->delivery) - recipient->delivery->started_ms;
+    recipient->took_ms = now_ms_of(recipient->delivery) - recipient->delivery->retry.started_ms;
     recipient->delivery->unfinished--;
 }
 
@@ -189,10 +190,11 @@ static void finish(struct recipient *recipient)
 static void retry_later(struct recipient *recipient)
 {
     struct delivery *delivery = recipient->delivery;
-    uint64_t now_ms = now_ms_of(delivery);
-    uint64_t pause_ms = CLAMP((now_ms - delivery->started_ms) / 2, RETRY_MIN_MS, RETRY_MAX_MS);
-    if (now_ms >= delivery->end_ms || delivery->request->thread->closing) finish(recipient);
-    else delivery->retry_ms = MIN(delivery->retry_ms, MIN(now_ms + pause_ms, delivery->end_ms));
+    if (delivery->request->thread->closing) {
+        finish(recipient);
+        return;
+    }
+    if (!call_retry_schedule(&delivery->retry, now_ms_of(delivery))) finish(recipient);
 }
 
 #define NOT_STORED(reason)                                                                         \
@@ -255,11 +257,8 @@ static void on_result(struct agent_message *message, const struct link_frame *re
         delivery->reply_bytes += body.size;
         set_result(recipient, "ok", FAULT_NONE, g_strndup(body.text, body.size));
     }
-    set_maybe_delivered(recipient, kind >= FRAME_DONE);
-    /* A closed channel is usually the first sign of an exit. */
-    bool is_temporary = kind == FRAME_NOT_READY || kind == FRAME_NO_CHANNEL ||
-                        kind == FRAME_STATE_UNAVAILABLE || kind == FRAME_IN_PROGRESS;
-    if (is_temporary) retry_later(recipient);
+    set_maybe_delivered(recipient, call_retry_maybe_delivered(kind));
+    if (call_retry_may_repeat(kind)) retry_later(recipient);
     else finish(recipient);
     proceed(delivery);
 }
@@ -305,11 +304,6 @@ static bool send_to_child(struct recipient *recipient, const struct state *state
 {
     struct delivery *delivery = recipient->delivery;
     const struct node_record *node = child->node == NULL ? NULL : state_node(state, child->node);
-    bool is_over = child->state == BROOD__CHILD_STATE__FAILED ||
-                   child->state == BROOD__CHILD_STATE__COMPLETED ||
-                   child->state == BROOD__CHILD_STATE__SCHEDULED ||
-                   (child->state == BROOD__CHILD_STATE__STOPPED &&
-                    child->desired == BROOD__DESIRED__DESIRED_STOPPED);
     if (!child->spec->channel) {
         set_result(recipient, "error", FAULT_CONFLICT,
                    g_strdup("the child has no channel: its spec does not set \"channel\": true"));
@@ -320,10 +314,10 @@ static bool send_to_child(struct recipient *recipient, const struct state *state
                    g_strdup("it is a surge replica, which does not have the child's state"));
         return false;
     }
-    /* On a silent node the message would probably get an unknown outcome, so it waits instead. */
-    bool is_silent = child->state == BROOD__CHILD_STATE__UNKNOWN &&
-                     http_thread_status(delivery->request->thread)->leader_id != 0;
-    if (node == NULL || is_over || is_silent) {
+    bool has_leader = http_thread_status(delivery->request->thread)->leader_id != 0;
+    enum call_step step = call_retry_step_for_child(child, has_leader);
+    if (step != CALL_SEND || node == NULL) {
+        bool is_over = step == CALL_FAIL;
         set_result(recipient, "not_running",
                    is_over && delivery->target.wake == NULL ? FAULT_CONFLICT : FAULT_UNAVAILABLE,
                    g_strdup_printf("the child is not running; its state is %s%s%s",
@@ -331,9 +325,9 @@ static bool send_to_child(struct recipient *recipient, const struct state *state
                                    child->reason[0] == '\0' ? "" : ": ", child->reason));
         return !is_over;
     }
-    uint64_t now_ms = now_ms_of(delivery);
     recipient->message.frame.epoch = child->epoch;
-    recipient->message.frame.timeout_ms = (uint32_t)(MAX(delivery->end_ms, now_ms + 1) - now_ms);
+    recipient->message.frame.timeout_ms =
+        call_retry_remaining_ms(&delivery->retry, now_ms_of(delivery));
     if (agent_links_send(delivery->request->thread->links, node->registration->http,
                          node->registration->http_key, &recipient->message))
         set_maybe_delivered(recipient, true);
@@ -359,7 +353,8 @@ static bool try_recipient(struct recipient *recipient)
     else continues = send_to_child(recipient, state, child);
     bool is_sent = recipient->message.link != NULL;
     bool wakes = target->wake != NULL && recipient->code == FAULT_UNAVAILABLE;
-    struct child_record *sleeper = wakes && child != NULL ? child_ref(child) : NULL;
+    struct child_record *sleeper = NULL;
+    if (wakes && child != NULL) sleeper = child_ref(child);
     request_read_unlock(request);
 
     if (wakes && is_sent) { /* the child was not ready last time; its agent has the last word */
@@ -381,11 +376,11 @@ static bool try_recipient(struct recipient *recipient)
 static void find_receipt_id(const struct delivery *delivery, bool from_child, char *id)
 {
     struct request *request = delivery->request;
-    if (!delivery->call || request->idempotency_key == NULL) return;
+    if (!delivery->call || request->write.idempotency_key == NULL) return;
     g_autofree char *caller = from_child
                                   ? g_strconcat("child:", request_parameter(request, "from"), NULL)
-                                  : g_strconcat("token:", gate_caller(request).token, NULL);
-    receipt_id_make(id, caller, request->idempotency_key, delivery->body);
+                                  : g_strconcat("token:", auth_caller(request).token, NULL);
+    receipt_id_make(id, caller, request->write.idempotency_key, delivery->body);
 }
 
 static void set_recipients(struct delivery *delivery, const char *const *names, size_t count)
@@ -399,9 +394,8 @@ static void set_recipients(struct delivery *delivery, const char *const *names, 
         struct agent_message *message = &delivery->recipients[i].message;
         delivery->recipients[i].delivery = delivery;
         message->done = on_result;
-        message->frame.kind = !delivery->call ? FRAME_SEND
-                              : from_child    ? FRAME_CHILD_CALL
-                                              : FRAME_CALL;
+        if (!delivery->call) message->frame.kind = FRAME_SEND;
+        else message->frame.kind = from_child ? FRAME_CHILD_CALL : FRAME_CALL;
         message->frame.body = delivery->body;
         memcpy(message->frame.receipt_id, receipt_id, sizeof receipt_id);
         g_strlcpy(message->frame.name, names[i], sizeof message->frame.name);
@@ -420,11 +414,17 @@ static bool find_members(struct delivery *delivery)
     if (names->len <= LIMIT_CALL_MEMBERS)
         set_recipients(delivery, (const char *const *)names->pdata, names->len);
     request_read_unlock(request);
-    return names->len <= LIMIT_CALL_MEMBERS ||
-           response_problem(request, FAULT_LIMIT, "",
+    if (names->len <= LIMIT_CALL_MEMBERS) return true;
+    return response_problem(request, FAULT_LIMIT, "",
                             "group '%s' has %u members, which exceeds the limit of %d recipients "
                             "for one message",
                             delivery->target.name, names->len, LIMIT_CALL_MEMBERS);
+}
+
+static enum call_progress progress_of(const struct recipient *recipient)
+{
+    if (recipient->message.link != NULL) return CALL_SENT;
+    return recipient->text == NULL ? CALL_UNTRIED : CALL_UNDELIVERED;
 }
 
 static void attempt(struct request *request, enum wake_reason reason)
@@ -433,21 +433,23 @@ static void attempt(struct request *request, enum wake_reason reason)
     struct delivery *delivery = request->data;
     uint64_t now_ms = now_ms_of(delivery);
     if (delivery->count == 0 && !find_members(delivery)) return;
-    delivery->retry_ms = UINT64_MAX;
+    call_retry_begin_attempt(&delivery->retry);
     EACH_IN (struct recipient, recipient, delivery->recipients, delivery->count) {
         if (recipient->finished) continue;
-        if (recipient->message.link != NULL) {
-            if (now_ms < delivery->end_ms + GRACE_MS) continue;
-            set_maybe_delivered(recipient, agent_links_cancel(&recipient->message));
-            set_result(recipient, "timeout",
-                       recipient->maybe_delivered ? FAULT_TIMEOUT : FAULT_UNAVAILABLE,
-                       g_strdup("timed out waiting for the child's agent"));
-        } else if (now_ms < delivery->end_ms || recipient->text == NULL) {
+        enum call_progress progress = progress_of(recipient);
+        enum call_step step = call_retry_step(&delivery->retry, progress, now_ms);
+        if (step == CALL_WAIT) continue;
+        if (step == CALL_SEND) {
             if (try_recipient(recipient)) continue;
             if (!delivery->synchronized) {
                 synchronize(delivery);
                 return;
             }
+        } else if (progress == CALL_SENT) {
+            set_maybe_delivered(recipient, agent_links_cancel(&recipient->message));
+            set_result(recipient, "timeout",
+                       recipient->maybe_delivered ? FAULT_TIMEOUT : FAULT_UNAVAILABLE,
+                       g_strdup("timed out waiting for the child's agent"));
         }
         finish(recipient);
     }
@@ -456,8 +458,8 @@ static void attempt(struct request *request, enum wake_reason reason)
 
 void messages_retry(struct request *request)
 {
-    if (request->woken != attempt) return;
-    waiters_remove(request->thread->waiters, &request->waiter);
+    if (request->wait.woken != attempt) return;
+    waiters_remove(request->thread->waiters, &request->wait.waiter);
     attempt(request, WAKE_EVENT);
 }
 
@@ -469,7 +471,8 @@ static void free_delivery(void *data)
     struct http_thread *thread = delivery->request->thread;
     if (delivery->backlog != NULL) {
         thread->deliveries--;
-        if (--*delivery->backlog == 0) g_hash_table_remove(thread->backlogs, delivery->target.name);
+        *delivery->backlog -= 1;
+        if (*delivery->backlog == 0) g_hash_table_remove(thread->backlogs, delivery->target.name);
     }
     if (delivery->target.free_data != NULL) delivery->target.free_data(delivery->target.data);
     for (size_t i = 0; i < delivery->count; i++)
@@ -499,6 +502,20 @@ static bool admit(struct delivery *delivery, struct fault *fault)
     return true;
 }
 
+/* Validates the message, admits it, and copies its body. */
+static bool accept_message(struct delivery *delivery, struct fault *fault)
+{
+    struct request *request = delivery->request;
+    const char *body = request->body != NULL ? request->body->str : "";
+    size_t size = request->body != NULL ? request->body->len : 0;
+    if (!request_read_idempotency_key(request, fault)) return false;
+    if (delivery->to_group && !name_check(delivery->target.name, "", fault)) return false;
+    if (!json_check(body, size, fault)) return false;
+    if (!admit(delivery, fault)) return false;
+    delivery->body.text = json_text_compact(body, size, &delivery->body.size);
+    return true;
+}
+
 static void begin(struct request *request, bool call, bool to_group,
                   const struct message_target *target)
 {
@@ -507,26 +524,16 @@ static void begin(struct request *request, bool call, bool to_group,
         .request = request, .target = *target, .call = call, .to_group = to_group};
     request_set_data(request, delivery, free_delivery);
     uint64_t timeout_ms = LIMIT_CALL_DEFAULT_MS;
-    const char *body = request->body != NULL ? request->body->str : "";
-    size_t size = request->body != NULL ? request->body->len : 0;
     struct fault fault;
-    if (!request_number(request, "timeout_ms", 1, LIMIT_CALL_MS, &timeout_ms) ||
-        !request_flag(request, "stale", &request->stale))
-        return;
-    if (!request_read_idempotency_key(request, &fault)) {
+    if (!request_number(request, "timeout_ms", 1, LIMIT_CALL_MS, &timeout_ms)) return;
+    if (!request_flag(request, "stale", &request->stale)) return;
+    if (!accept_message(delivery, &fault)) {
         response_fault(request, &fault);
         return;
     }
-    if ((to_group && !name_check(target->name, "", &fault)) || !json_check(body, size, &fault) ||
-        !admit(delivery, &fault)) {
-        response_fault(request, &fault);
-        return;
-    }
-    delivery->body.text = json_text_compact(body, size, &delivery->body.size);
     delivery->synchronized = request->stale || http_thread_status(request->thread)->leads;
-    delivery->started_ms = now_ms_of(delivery);
-    delivery->end_ms = delivery->started_ms + timeout_ms;
-    request->linger_until_ms = delivery->started_ms + HTTP_LINGER_MS;
+    delivery->retry = call_retry_start(now_ms_of(delivery), timeout_ms);
+    request->suspension.linger_until_ms = delivery->retry.started_ms + HTTP_LINGER_MS;
     if (!to_group) set_recipients(delivery, &target->name, 1);
     /* No agent would notice that a member is missing from an outdated list. */
     if (to_group && !delivery->synchronized) synchronize(delivery);

@@ -1,6 +1,9 @@
 /* names.c — look a name up, check a fencing token, register an external name. */
 #include "http/api/handlers.h"
 #include "http/render.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
@@ -25,7 +28,7 @@ void names_respond_not_found(struct request *request)
 /* Takes ownership of the reference. */
 static void respond_external(struct request *request, unsigned status, struct name_record *record)
 {
-    request->etag = record->modify_index;
+    request->response.etag = record->modify_index;
     response_json(request, status, render_external_name(record));
     name_unref(record);
 }
@@ -79,10 +82,10 @@ static void compare_fencing_token(struct request *request, struct operation *ope
     const char *name = request->arguments[0];
     g_autoptr(child_scope) child = state_child_or_sleeper(request_read_lock(request), name);
     bool found = child != NULL;
+    const uint64_t *presented = request->data;
     Brood__FenceCheckResponse response = BROOD__FENCE_CHECK_RESPONSE__INIT;
     response.fence = found ? child_fencing_token(child) : 0;
-    response.current =
-        response.fence != 0 && response.fence == request->number && child->node != NULL;
+    response.current = response.fence != 0 && response.fence == *presented && child->node != NULL;
     request_read_unlock(request);
     if (found) {
         response_message(request, MHD_HTTP_OK, &response.base);
@@ -104,7 +107,7 @@ void names_check(struct request *request)
     if (!body->has_fence) {
         response_problem(request, FAULT_INVALID, "/fence", "'fence' is required");
     } else {
-        request->number = body->fence;
+        request_set_data(request, g_memdup2(&body->fence, sizeof body->fence), g_free);
         request_barrier(request, compare_fencing_token);
     }
 }
@@ -141,7 +144,8 @@ void names_delete(struct request *request)
 {
     Brood__DeleteName command = BROOD__DELETE_NAME__INIT;
 
-    if (!request_check_empty(request) || !request_condition(request, &command.condition)) return;
+    if (!request_check_empty(request)) return;
+    if (!request_condition(request, &command.condition)) return;
     command.name = (char *)request->arguments[0];
     request_write(request, COMMAND(DELETE_NAME, .delete_name = &command), response_deleted);
 }

@@ -1,9 +1,12 @@
 /* nodes.c — nodes: list, read, label, cordon, drain, confirm dead, rebalance. */
+#include "http/api/nodes.h"
 #include "controlplane/decide/rebalance.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/list.h"
 #include "http/render.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/clock.h"
@@ -30,7 +33,8 @@ static char *render(struct http_thread *thread, const struct state *state,
     if (processes.unkillable_child[0] != '\0')
         why = g_strdup_printf("a process of '%s' cannot be killed", processes.unkillable_child);
     else if (stall != NULL) why = agent_stall_describe(stall);
-    return render_node(state, node, why,
+    struct agent_fact agent = agent_facts_get(thread->server->agent_facts, node->name);
+    return render_node(state, node, why, agent_fact_refusal(&agent, node),
                        leases_resources(leader_loop_leases(plane->leader), node->name),
                        leader_loop_lease_remaining_ms(plane->leader, node->name, node->session));
 }
@@ -41,7 +45,7 @@ static bool list_next(struct request *request)
     unsigned added = 0;
     const struct state *state = request_read_lock_again(request);
     EACH_NODE (node, state, list->after) {
-        if (!list_has_room(list)) break;
+        if (!list_has_capacity(list)) break;
         list_add(list, node->name, render(request->thread, state, node));
         added++;
         if (added == NODES_PER_STEP) break;
@@ -65,7 +69,7 @@ void nodes_get(struct request *request)
 
     if (node != NULL) {
         text = render(request->thread, state, node);
-        request->etag = node->modify_index;
+        request->response.etag = node->modify_index;
     }
     request_read_unlock(request);
     if (text == NULL) response_problem(request, FAULT_NOT_FOUND, "", "node '%s' not found", name);
@@ -176,9 +180,7 @@ static bool check_text(struct request *request, const char *field, const char *t
                             field + 1, LIMIT_TEXT_BYTES);
 }
 
-/* The state machine refuses a node that is ready. Only the leader knows that a silent one is alive.
- */
-static bool check_not_renewing(struct request *request)
+bool nodes_check_not_renewing(struct request *request)
 {
     struct controlplane *plane = request->thread->plane;
     const struct node_record *node =
@@ -200,8 +202,10 @@ void nodes_confirm_dead(struct request *request)
         request_decode(request, &brood__confirm_dead_request__descriptor);
 
     if (body == NULL) return;
-    if (check_text(request, "/by", body->by) && check_text(request, "/reason", body->reason) &&
-        check_not_renewing(request)) {
+    bool is_valid = check_text(request, "/by", body->by);
+    if (is_valid) is_valid = check_text(request, "/reason", body->reason);
+    if (is_valid) is_valid = nodes_check_not_renewing(request);
+    if (is_valid) {
         command.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
         command.confirmed = body;
         change(request, &command, change_done);

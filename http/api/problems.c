@@ -3,19 +3,24 @@
 #include "controlplane/blobs/blob_upkeep.h"
 #include "controlplane/decide/cluster_problems.h"
 #include "controlplane/decide/convergence.h"
+#include "controlplane/decide/key_steps.h"
 #include "controlplane/decide/problems.h"
-#include "http/api/about.h"
 #include "http/api/authority.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
+#include "http/api/name_filter.h"
 #include "http/api/peer_limits.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/token_rules.h"
 #include "lib/model/json/json.h"
+#include "lib/model/limits.h"
+#include "lib/model/server_settings.h"
+#include "raft_fsm/store/machines.h"
 
 void problems_add_own(struct problem_list *list, struct http_thread *thread,
                       const struct state *state)
@@ -24,6 +29,7 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
     struct foreign_agents *agents = thread->server->foreign_agents;
     g_autofree char *foreign = foreign_agents_describe(agents, true, clock_boot_ms());
     g_autofree char *unverified = foreign_agents_describe(agents, false, clock_boot_ms());
+    g_autofree char *later = foreign_agents_describe_later_era(agents, clock_boot_ms());
     g_autofree char *ignored_lease = controlplane_describe_ignored_lease(thread->plane, state);
     g_autofree char *overloads = overloads_describe(thread->server->overloads, clock_boot_ms());
     char disk[200] = "";
@@ -31,6 +37,10 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
         server_status_describe_disk(&status->disk, disk, sizeof disk);
     g_autoptr(tls_credentials) own = tls_watch_current(thread->server->options.tls);
     const struct tls_identity shown = own != NULL ? own->identity : (struct tls_identity){0};
+    /* A managed certificate has no date of issue. It is due for replacement together with its CA.
+     */
+    bool is_managed = shown.authority_version != 0;
+    int64_t issued_s = is_managed ? shown.expires_s - LIMIT_AUTHORITY_MS / 1000 : shown.issued_s;
     const struct server_facts facts = {
         .id = thread->server->options.server_id,
         .wall_ms = clock_wall_ms(),
@@ -41,19 +51,22 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
         .flush_ms = status->flush_ms,
         .missing_blobs = blob_upkeep_missing(thread->server->blob_upkeep),
         .foreign_backups = status->backups.found.foreign,
-        .certificate = {.validity = {shown.issued_s, shown.expires_s},
-                        .is_managed = shown.authority_version != 0},
+        .certificate = {.validity = {issued_s, shown.expires_s}, .is_managed = is_managed},
         .failure = status->failed ? status->failure : NULL,
         .disk = disk,
         .condition = machine_describe(status->disk.condition),
         .credentials = status->credentials_error,
         .ignored_lease = ignored_lease,
+        .has_unapplied_settings = server_status_is_current(status) && !status->leads &&
+                                  server_settings_lack(state_settings(state).servers,
+                                                       thread->plane->options.initial_settings),
         .backup = status->backups.error,
         .pruning = status->backups.prune_error,
         .newest_foreign_backup = status->backups.found.newest_foreign,
         .overloads = overloads,
         .replaced_file = status->disk.replaced_file,
         .foreign_agent = foreign,
+        .later_agent = later,
         .unverified_foreign_agent = unverified};
     server_problems_find(list, &facts);
 }
@@ -67,7 +80,10 @@ static void add_servers(struct problem_list *list, struct http_thread *thread,
         if (peer->id == thread->status.id) continue;
         struct peer_report *report =
             peer_reports_get(thread->plane->peer_reports, peer->id, clock_boot_ms());
+        const Brood__ServerRecord *record = state_find_server(state, peer->id);
+        g_autofree char *machine = record != NULL ? server_machine_name(record) : NULL;
         const struct follower_facts facts = {
+            .machine = machine,
             .id = peer->id,
             .reachable = peer->reachable,
             .catching_up = peer->log.catching_up && g_str_equal(peer->role, "voter"),
@@ -109,13 +125,20 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
     add_servers(list, thread, state);
     const struct rotation_facts rotation = authority_facts(thread);
     rotation_problems_find(list, state, &rotation);
+    key_steps_find_problems(list, state, rotation.steady_ms);
+    uint64_t date_ms =
+        peer_reports_date_ms(thread->plane->peer_reports, facts.wall_ms, facts.boot_ms);
     EACH_NODE (node, state, NULL) {
         struct agent_fact agent = agent_facts_get(thread->server->agent_facts, node->name);
         const struct certificate_facts certificate = {.validity = agent.validity,
                                                       .is_managed = agent.authority_version != 0,
                                                       .attempts = agent.attempts.count,
                                                       .renewal_error = agent.renewal_error};
-        node_credential_problems_find(list, node, &certificate, agent.error, facts.wall_ms);
+        node_credential_problems_find(list, node, &certificate, agent.error, date_ms);
+        const char *refusal = agent_fact_refusal(&agent, node);
+        if (refusal != NULL)
+            problem_raise(list, PROBLEM_NODE_REFUSED, node->name, "its agent was refused: %s",
+                          refusal);
         struct process_facts processes = agent_facts_processes(thread->server->agent_facts, node);
         node_process_problems_find(list, node, &processes);
         if (agent.failed_probes >= AGENT_UNREACHABLE_PROBES && node_has_agent(node))
@@ -292,7 +315,7 @@ static void respond_status(struct request *request, const Brood__ClusterProblems
 
 void problems_status(struct request *request)
 {
-    if (!about_read(request, ABOUT_OPTIONAL)) return;
+    if (!name_filter_read(request, ABOUT_OPTIONAL)) return;
     http_thread_status(request->thread);
     problems_find(request, request->caller.rules, SEVERITY(INFO), respond_status);
 }

@@ -3,6 +3,7 @@
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/list.h"
+#include "http/request_input.h"
 #include "http/response.h"
 
 static void respond_all(struct request *request, const struct child_record *child)

@@ -3,6 +3,7 @@
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/list.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/data_locations.h"
@@ -194,7 +195,7 @@ static bool write_next_item(struct request *request)
         g_sequence_get_iter_at_pos(search->kept, (int)(search->offset + search->written));
     if (g_sequence_iter_is_end(next) || search->text->len >= LIST_PAGE_BYTES) return false;
     struct child_view view =
-        child_view_acquire(request_read_lock_again(request), g_sequence_get(next));
+        child_view_acquire_listed(request_read_lock_again(request), g_sequence_get(next));
     request_read_unlock(request);
     g_autofree char *item = render_listed_child(&view, search->with_specs);
     child_view_clear(&view);
@@ -285,6 +286,6 @@ void search_get(struct request *request)
     if (!request_flag(request, "specs", &search->with_specs)) return;
     if (!request_number(request, "offset", 0, LIMIT_CHILDREN, &search->offset)) return;
     if (!request_number(request, "limit", 1, LIMIT_LIST_MAX, &search->limit)) return;
-    request->shown_index = request_revision(request);
+    request->response.shown_index = request_state_index(request);
     slices_run(request, search->names != NULL ? examine_named : examine_next_batch, write_items);
 }

@@ -1,17 +1,20 @@
-/* secrets.c — POST /v1/secrets/reseal: the leader seals every stored secret with its first key. */
+/* secrets.c — the secrets key: sealing all stored secrets with it, and replacing it. */
 #include "lib/model/auth/secrets.h"
+#include "controlplane/decide/key_steps.h"
+#include "controlplane/key_file.h"
+#include "http/api/authority.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secret_sealing.h"
-#include "lib/model/limits.h"
+#include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/services.h"
 
-#define BATCH_BYTES (LIMIT_COMMAND_BYTES / 2) /* of the items of one command */
-#define BATCH_RECORDS 2000
 #define NAMES_SHOWN 10
 
 /* ------------------------------------------------------------------ the response */
@@ -77,67 +80,56 @@ static void reseal_done(struct request *request, struct apply_result *result)
 
 /* ------------------------------------------------------------------ the command */
 
-struct batch {
-    const struct secret_keys *keys;
-    const char *key;  /* the id of the one that seals */
-    GHashTable *seen; /* digests */
-    GPtrArray *items; /* Brood__ResealSecrets__Item */
-    size_t bytes;
-    const struct state *state;
-    const char *workload; /* that was counted last */
-    size_t records;       /* that the command replaces, unless workloads share a plain secret */
-};
-
-/* Whether another secret of that workload fits into the command. */
-static bool has_room(const struct batch *batch, const char *name)
-{
-    if (batch->bytes >= BATCH_BYTES) return false;
-    return batch->records < BATCH_RECORDS || g_strcmp0(name, batch->workload) == 0;
-}
-
-static void count_workload(struct batch *batch, const char *name)
-{
-    if (g_strcmp0(name, batch->workload) == 0) return;
-    batch->workload = name;
-    batch->records++;
-    const struct service_record *service = state_service(batch->state, name);
-    if (service != NULL) batch->records += state_service_counts(batch->state, service).replicas;
-}
-
-static void add_secret(const char *name, const Brood__SecretEntry *secret, void *data)
-{
-    struct batch *batch = data;
-    if (!has_room(batch, name) || g_strcmp0(secret->value->sealed_with, batch->key) == 0 ||
-        !g_hash_table_add(batch->seen, secret_digest(secret)))
-        return;
-    message_autofree Brood__SecretEntry *copy = message_copy(&secret->base);
-    if (!secret_keys_reseal(batch->keys, copy)) return; /* the response lists it */
-    count_workload(batch, name);
-    Brood__ResealSecrets__Item *item = message_new(&brood__reseal_secrets__item__descriptor);
-    item->digest = secret_digest(secret);
-    item->value.len = copy->value->value.len;
-    item->value.data = g_memdup2(copy->value->value.data, item->value.len);
-    batch->bytes += protobuf_c_message_get_packed_size(&item->base);
-    g_ptr_array_add(batch->items, item);
-}
-
 void secrets_reseal(struct request *request)
 {
     if (!request_check_empty(request)) return;
     const struct secret_keys *keys = request->thread->server->options.secret_keys;
-    g_auto(GStrv) ids = secret_keys_ids(keys);
-    g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    g_autoptr(GPtrArray) items = g_ptr_array_new_with_free_func(message_free);
-    if (keys != NULL) {
-        struct batch batch = {keys, ids[0], seen, items, .state = request_read_lock(request)};
-        state_each_secret(batch.state, add_secret, &batch);
-        request_read_unlock(request);
-    }
-    Brood__ResealSecrets reseal = BROOD__RESEAL_SECRETS__INIT;
-    reseal.key = ids[0];
-    MESSAGE_BORROW_ARRAY(&reseal, items, items);
+    message_autofree Brood__ResealSecrets *reseal =
+        key_steps_reseal(request_read_lock(request), keys);
+    request_read_unlock(request);
     /* A repetition is harmless, but has other items: it would count as a misuse of the idempotency
      * key. */
-    request->idempotency_key = NULL;
-    request_write(request, COMMAND(RESEAL_SECRETS, .reseal_secrets = &reseal), reseal_done);
+    request->write.idempotency_key = NULL;
+    request_write(request, COMMAND(RESEAL_SECRETS, .reseal_secrets = reseal), reseal_done);
+}
+
+/* ------------------------------------------------------------------ rotation */
+
+static void rotate_done(struct request *request, struct apply_result *result)
+{
+    (void)result;
+    response_empty(request, MHD_HTTP_ACCEPTED);
+}
+
+void secrets_rotate_key(struct request *request)
+{
+    bool with_authority = false;
+    if (!request_check_empty(request)) return;
+    if (!request_flag(request, "ca", &with_authority)) return;
+    if (!authority_check_stored(request)) return;
+    Brood__RotateKeys rotate = BROOD__ROTATE_KEYS__INIT;
+    rotate.with_authority = with_authority;
+    request_write(request, COMMAND(ROTATE_KEYS, .rotate_keys = &rotate), rotate_done);
+}
+
+void secrets_receive_key(struct request *request)
+{
+    struct key_file *file = request->thread->server->options.key_file;
+    message_autofree Brood__SecretsKeyDelivery *body =
+        request_decode(request, &brood__secrets_key_delivery__descriptor);
+    if (body == NULL) return;
+    if (body->key == NULL) {
+        response_problem(request, FAULT_INVALID, "/key", "'key' is required");
+        return;
+    }
+    g_autofree char *digest = key_file_digest(body->key);
+    const Brood__KeyRotation *rotation = state_key_rotation(request_read_lock(request));
+    bool is_expected = rotation != NULL && g_strcmp0(rotation->digest, digest) == 0;
+    request_read_unlock(request);
+    if (file == NULL || !is_expected) {
+        response_problem(request, FAULT_CONFLICT, "/key", "this server does not expect this key");
+        return;
+    }
+    key_file_offer(file, body->key);
+    response_empty(request, MHD_HTTP_ACCEPTED);
 }

@@ -1,18 +1,20 @@
 /* services.c — /v1/services, for workloads with or without a count: read, list, remove; requests to
- * all replicas at once; and scale, restart, secrets and rollback, which a deployment carries out.
+ * all replicas at once; and scale, restart and secrets, which a rollout carries out.
  */
 #include "http/api/services.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/list.h"
 #include "http/render.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/workload.h"
 
 #include <string.h>
@@ -42,7 +44,7 @@ static void respond_service(struct request *request, const Brood__Service *servi
         services_respond_not_found(request, request->arguments[0]);
         return;
     }
-    request->etag = service->modify_index;
+    request->response.etag = service->modify_index;
     response_message(request, MHD_HTTP_OK, &service->base);
 }
 
@@ -92,7 +94,7 @@ static bool list_next(struct request *request)
     if (!request_flag(request, "specs", &with_specs)) return false;
     message_autofree Brood__Service *service = services_describe_next(request, list->after);
     if (service == NULL) return false;
-    if (!list_has_room(list)) return false;
+    if (!list_has_capacity(list)) return false;
     if (with_specs) list_add_message(list, service->name, &service->base);
     else list_add(list, service->name, json_encode_summary(&service->base, NULL));
     list_advance(list, service->name);
@@ -124,13 +126,13 @@ static void action_done(struct request *request, struct apply_result *result)
 {
     if (wait_begin(request, result, MHD_HTTP_OK, NULL)) return;
     const struct state *state = request_read_lock(request);
-    struct workload workload = result->service != NULL ? service_workload(result->service)
-                               : result->child != NULL ? child_workload(result->child)
-                                                       : (struct workload){0};
+    struct workload workload = {0};
+    if (result->service != NULL) workload = service_workload(result->service);
+    else if (result->child != NULL) workload = child_workload(result->child);
     message_autofree Brood__Service *service =
         workload.name != NULL ? workload_describe(state, &workload) : NULL;
     request_read_unlock(request);
-    request->shown_index = result->revision;
+    request->response.shown_index = result->index;
     respond_service(request, service);
 }
 
@@ -149,24 +151,29 @@ void services_delete(struct request *request)
 {
     Brood__ServiceRequest fields = BROOD__SERVICE_REQUEST__INIT;
     bool purge = false;
-    if (!request_flag(request, "purge", &purge) || !request_check_empty(request)) return;
+    if (!request_flag(request, "purge", &purge)) return;
+    if (!request_check_empty(request)) return;
     fields.has_purge = fields.purge = purge;
     submit(request, KIND(REMOVE), &fields.base, wait_for_removal);
 }
 
-/* ------------------------------------------------------------------ by a deployment */
+/* ------------------------------------------------------------------ by a rollout */
 
-static void deployment_made(struct request *request, struct apply_result *result)
+static void rollout_made(struct request *request, struct apply_result *result)
 {
     g_autofree char *id =
-        result->deployment != 0 && !request->dry_run ? deployment_id(result->deployment) : NULL;
+        result->rollout != 0 && !request->dry_run ? rollout_id(result->rollout) : NULL;
     Brood__ActionResponse response = BROOD__ACTION_RESPONSE__INIT;
     response.name = (char *)request->arguments[0];
     response.action = (char *)(result->changed || id != NULL ? "update" : "none");
-    response.deployment = id;
+    response.rollout = id;
     message_autofree Brood__JsonValue *plan = render_plan(result->plan);
     response.plan = plan;
     if (wait_begin(request, result, MHD_HTTP_OK, &response.base)) return;
+    /* A secret that no process uses has taken effect at once. */
+    static const char succeeded[] = "\"succeeded\"";
+    Brood__JsonValue *outcome = JSON_VALUE(succeeded, strlen(succeeded));
+    if (!request->dry_run && request_parameter(request, "wait") != NULL) response.outcome = outcome;
     response_message(request, MHD_HTTP_OK, &response.base);
 }
 
@@ -175,21 +182,21 @@ void services_scale(struct request *request)
     message_autofree Brood__ScaleRequest *body =
         request_decode(request, &brood__scale_request__descriptor);
     if (body == NULL) return;
-    submit(request, KIND(SCALE), &body->base, deployment_made);
+    submit(request, KIND(SCALE), &body->base, rollout_made);
 }
 
 void services_restart(struct request *request)
 {
     message_autofree Brood__RestartRequest *body =
         request_decode(request, &brood__restart_request__descriptor);
-    if (body != NULL) submit(request, KIND(RESTART), &body->base, deployment_made);
+    if (body != NULL) submit(request, KIND(RESTART), &body->base, rollout_made);
 }
 
 void services_reload(struct request *request)
 {
     message_autofree Brood__ReloadRequest *body =
         request_decode(request, &brood__reload_request__descriptor);
-    if (body != NULL) submit(request, KIND(RELOAD), &body->base, deployment_made);
+    if (body != NULL) submit(request, KIND(RELOAD), &body->base, rollout_made);
 }
 
 /* Refuses a patch of the count or the spec, and names the request that changes them. False after
@@ -214,12 +221,10 @@ static bool check_patchable(struct request *request)
     return true;
 }
 
-void services_patch(struct request *request)
+/* Moves the secrets of a patch into a spec, for message_free. NULL after responding with a
+ * problem. */
+static Brood__ChildSpec *take_secrets(struct request *request, Brood__ServicePatch *body)
 {
-    if (!check_patchable(request)) return;
-    message_autofree Brood__ServicePatch *body =
-        request_decode_patch(request, &brood__service_patch__descriptor, NULL);
-    if (body == NULL) return;
     struct fault fault = {.code = FAULT_NONE};
     message_autofree Brood__ChildSpec *spec = message_new(&brood__child_spec__descriptor);
     spec->name = g_strdup(request->arguments[0]);
@@ -228,23 +233,36 @@ void services_patch(struct request *request)
     body->n_secrets = 0;
     if (!spec_check_secrets(spec, &fault)) {
         response_fault(request, &fault);
-        return;
+        return NULL;
     }
     spec_canonicalise(spec);
+    return g_steal_pointer(&spec);
+}
+
+void application_secrets_patch(struct request *request)
+{
+    message_autofree Brood__ServicePatch *body =
+        request_decode_patch(request, &brood__service_patch__descriptor, NULL);
+    if (body == NULL) return;
+    message_autofree Brood__ChildSpec *spec = take_secrets(request, body);
+    if (spec == NULL) return;
+    Brood__PutSecrets put = BROOD__PUT_SECRETS__INIT;
+    put.name = spec->name;
+    put.spec = spec;
+    put.by = body->by;
+    request_write(request, COMMAND(PUT_SECRETS, .put_secrets = &put), rollout_made);
+}
+
+void services_patch(struct request *request)
+{
+    if (!check_patchable(request)) return;
+    message_autofree Brood__ServicePatch *body =
+        request_decode_patch(request, &brood__service_patch__descriptor, NULL);
+    if (body == NULL) return;
+    message_autofree Brood__ChildSpec *spec = take_secrets(request, body);
+    if (spec == NULL) return;
     Brood__ServiceRequest fields = BROOD__SERVICE_REQUEST__INIT;
     fields.spec = spec;
     fields.by = body->by;
-    submit(request, KIND(SECRETS), &fields.base, deployment_made);
-}
-
-void services_rollback(struct request *request)
-{
-    message_autofree Brood__RollbackRequest *body =
-        request_decode(request, &brood__rollback_request__descriptor);
-    if (body == NULL) return;
-    if (body->has_revision && body->revision == 0) {
-        response_problem(request, FAULT_INVALID, "/revision", "'revision' must be at least 1");
-        return;
-    }
-    submit(request, KIND(ROLLBACK), &body->base, deployment_made);
+    submit(request, KIND(SECRETS), &fields.base, rollout_made);
 }

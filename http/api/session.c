@@ -1,8 +1,9 @@
-/* session.c — signing a browser in and out. The servers store nothing: the gate recovers the token
- * from each request. See docs/decisions/0079-browser-sessions.md. */
+/* session.c — signing a browser in and out. The servers store nothing: auth_enter recovers the
+ * token from each request. See docs/design/security.md#browser-sessions. */
 #include "http/api/handlers.h"
+#include "http/auth/sender.h"
+#include "http/request_input.h"
 #include "http/response.h"
-#include "lib/base/clock.h"
 #include "lib/base/random.h"
 #include "lib/model/auth/session_cookie.h"
 
@@ -14,7 +15,7 @@ static void set_cookie(struct request *request, const char *key, const char *val
     g_autofree char *name = session_cookie_name(key);
     g_autofree char *header = g_strdup_printf(
         "%s=%s; Max-Age=%d; Path=/; Secure; HttpOnly; SameSite=Strict", name, value, lifetime_s);
-    MHD_add_response_header(request->response, MHD_HTTP_HEADER_SET_COOKIE, header);
+    MHD_add_response_header(request->response.handle, MHD_HTTP_HEADER_SET_COOKIE, header);
 }
 
 void session_create(struct request *request)
@@ -29,7 +30,7 @@ void session_create(struct request *request)
     }
     g_autoptr(GError) error = NULL;
     g_autofree char *key = random_id_new(&error);
-    uint64_t expires_ms = clock_wall_ms() + (uint64_t)SESSION_S * 1000;
+    uint64_t expires_ms = sender_date_ms(request) + (uint64_t)SESSION_S * 1000;
     g_autofree char *value =
         key != NULL ? session_cookie_seal(key, caller->authorization, expires_ms) : NULL;
     if (value == NULL) {

@@ -1,8 +1,9 @@
 /* snapshot.c — downloads a snapshot of the whole state. The file is encoded while it is sent, so it
  * is never in memory as a whole, and other requests are served between its pieces. */
 #include "http/api/handlers.h"
-#include "http/auth/gate.h"
+#include "http/auth/auth.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/clock.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
@@ -54,10 +55,10 @@ static bool may_show_secrets(struct request *request, bool requested)
         struct fault fault;
         token_lacks(token, BROOD__RULE__RIGHT__ADMIN,
                     "a snapshot that contains unencrypted secrets", NULL, &fault);
-        return gate_refuse(request, &fault);
+        return auth_refuse(request, &fault);
     }
-    return requested ||
-           response_problem(request, FAULT_CONFLICT, "/plain_secrets",
+    if (requested) return true;
+    return response_problem(request, FAULT_CONFLICT, "/plain_secrets",
                             "the snapshot would expose unencrypted secrets that were set without "
                             "--secrets-key-file; give the servers a key and run 'brood secret "
                             "reseal', or save the snapshot anyway with --plain-secrets or "
@@ -84,6 +85,6 @@ void snapshot_get(struct request *request)
     request_set_data(request, download, free_download);
     admission_hold_response(request, UINT64_MAX); /* it keeps a whole version of the state alive */
     response_stream(request, "application/octet-stream", PIECE_BYTES, read_snapshot);
-    MHD_add_response_header(request->response, MHD_HTTP_HEADER_CONTENT_DISPOSITION,
+    MHD_add_response_header(request->response.handle, MHD_HTTP_HEADER_CONTENT_DISPOSITION,
                             "attachment; filename=\"brood.snapshot\"");
 }

@@ -3,6 +3,9 @@
 #include "http/api/handlers.h"
 #include "http/api/keys.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
@@ -43,7 +46,7 @@ void states_get(struct request *request)
         response_problem(request, FAULT_NOT_FOUND, "", "'%s' has no stored state",
                          request->arguments[names_key(request) ? 1 : 0]);
     } else {
-        request->etag = child->stored->index;
+        request->response.etag = child->stored->index;
         response_json(request, MHD_HTTP_OK, g_strdup(stored_state_text(child->stored)));
     }
 }
@@ -74,7 +77,7 @@ static void await_old_process(struct request *request, enum wake_reason reason)
     bool may_run = child != NULL && child->node != NULL && child->epoch < replacement->index;
     request_read_unlock(request);
     if (!may_run) {
-        if (request->method == HTTP_PUT) request->etag = replacement->index;
+        if (request->method == HTTP_PUT) request->response.etag = replacement->index;
         response_action(request, MHD_HTTP_OK, replacement->action);
     } else if (http_thread_now_ms(request->thread) >= replacement->deadline_ms) {
         response_problem(
@@ -82,10 +85,10 @@ static void await_old_process(struct request *request, enum wake_reason reason)
             "the stored state was changed, but the old process of '%s' has not stopped yet",
             replacement->name);
     } else {
-        struct waiter *waiter = &request->waiter;
+        struct waiter *waiter = &request->wait.waiter;
         waiter->interest =
             (struct waiter_interest){.kind = WAITER_CHILD, .name = replacement->name, .state = -1};
-        waiter->after = request->shown_index;
+        waiter->after = request->response.shown_index;
         waiter->deadline_ms = replacement->deadline_ms;
         request_wait(request, await_old_process);
     }
@@ -94,7 +97,7 @@ static void await_old_process(struct request *request, enum wake_reason reason)
 static void on_written(struct request *request, struct apply_result *result)
 {
     struct replacement *replacement = request->data;
-    replacement->index = result->revision;
+    replacement->index = result->index;
     if (request->method == HTTP_DELETE) replacement->action = "delete";
     else replacement->action = result->created ? "create" : "update";
     if (request->dry_run) response_action(request, MHD_HTTP_OK, replacement->action);

@@ -3,6 +3,8 @@
 #include "http/http_thread.h"
 #include "http/list.h"
 #include "http/render.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
@@ -24,7 +26,7 @@ void supervisors_list(struct request *request)
         if (!access_supervisor(request->caller.rules, BROOD__RULE__RIGHT__READ, supervisor->name,
                                NULL))
             continue;
-        if (!list_has_room(&list)) break;
+        if (!list_has_capacity(&list)) break;
         struct supervisor_counts counts = state_supervisor_counts(state, supervisor->name);
         list_add(&list, supervisor->name, render_supervisor(supervisor, &counts, NULL));
     }
@@ -43,7 +45,7 @@ void supervisors_get(struct request *request)
         struct supervisor_counts counts = state_supervisor_counts(state, name);
         g_auto(GStrv) order = state_sibling_order(state, supervisor);
         text = render_supervisor(supervisor, &counts, order);
-        request->etag = supervisor->modify_index;
+        request->response.etag = supervisor->modify_index;
     }
     request_read_unlock(request);
     if (text == NULL)
@@ -61,8 +63,8 @@ static void respond_result(struct request *request, unsigned status,
     char *text = render_supervisor(supervisor, &counts, NULL);
 
     request_read_unlock(request);
-    request->etag = supervisor->modify_index;
-    request->shown_index = result->revision;
+    request->response.etag = supervisor->modify_index;
+    request->response.shown_index = result->index;
     response_json(request, status, text);
 }
 
@@ -95,8 +97,8 @@ void supervisors_put(struct request *request)
     Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
     struct spec_reading reading = {request->arguments[0], &put.spec};
 
-    if (request_condition(request, &put.condition) &&
-        request_read_spec(request, &brood__supervisor_spec__descriptor, read_spec, &reading))
+    if (!request_condition(request, &put.condition)) return;
+    if (request_read_spec(request, &brood__supervisor_spec__descriptor, read_spec, &reading))
         request_write(request, COMMAND(PUT_SUPERVISOR, .put_supervisor = &put), put_done);
     message_free(put.spec);
 }
@@ -106,9 +108,9 @@ void supervisors_delete(struct request *request)
     Brood__DeleteSupervisor command = BROOD__DELETE_SUPERVISOR__INIT;
     bool force = false;
 
-    if (!request_flag(request, "force", &force) || !request_check_empty(request) ||
-        !request_condition(request, &command.condition))
-        return;
+    if (!request_flag(request, "force", &force)) return;
+    if (!request_check_empty(request)) return;
+    if (!request_condition(request, &command.condition)) return;
     command.has_force = command.force = force;
     command.name = (char *)request->arguments[0];
     request_write(request, COMMAND(DELETE_SUPERVISOR, .delete_supervisor = &command),

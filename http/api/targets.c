@@ -3,6 +3,7 @@
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
 #include "http/render.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
@@ -189,7 +190,7 @@ void targets_children(struct request *request)
     scan->service = request_parameter(request, "service");
     scan->group = request_parameter(request, "group");
     scan->port = request_parameter(request, "port");
-    request->shown_index = request_revision(request);
+    request->response.shown_index = request_state_index(request);
     slices_run(request, scan_children, respond);
 }
 

@@ -4,10 +4,13 @@
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/list.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/base/random.h"
 #include "lib/model/auth/join_token.h"
+#include "lib/model/server_settings.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
@@ -49,7 +52,7 @@ void tokens_list(struct request *request)
         if (listed && may_see(request, record)) g_ptr_array_add(found, token_ref(record));
     }
     request_read_unlock(request);
-    for (guint i = 0; i < found->len && list_has_room(&list); i++) {
+    for (guint i = 0; i < found->len && list_has_capacity(&list); i++) {
         const struct token_record *record = found->pdata[i];
         list_add_message(&list, record->token->id, &record->token->base);
     }
@@ -114,9 +117,11 @@ static char *compose_join_token(struct request *request, Brood__Token__Kind kind
                                 const char *secret)
 {
     const struct state *state = request_read_lock(request);
+    g_auto(GStrv) servers = state_server_addresses(state);
+    char **addresses = server_settings_api_addresses(state_settings(state).servers, servers);
     g_auto(join_token) token = {.for_server = kind == BROOD__TOKEN__KIND__SERVER_JOIN,
                                 .fingerprint = g_strdup(state_authority(state)->fingerprint),
-                                .servers = state_server_addresses(state),
+                                .servers = addresses,
                                 .secret = g_strdup(secret != NULL ? secret : "")};
     request_read_unlock(request);
     return join_token_format(&token);
@@ -147,6 +152,11 @@ static bool may_bootstrap(struct request *request, const char *hash, struct faul
     const struct state *state = request_read_lock(request);
     bool may = state_token_by_hash(state, hash) != NULL || state_check_bootstrap(state, fault);
     request_read_unlock(request);
+    bool is_managed = token_hash_is_valid(request->thread->server->options.own_token_hash);
+    if (may && is_managed && request->caller.kind != BROOD__TOKEN__KIND__SERVER)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "this cluster needs no first token; run 'brood token create' as root on a "
+                         "server's machine");
     /* Otherwise a local user could bootstrap between the election and the server's own request. */
     const char *chosen = request->thread->server->options.admin_token_hash;
     if (!may || !token_hash_is_valid(chosen) || strcmp(hash, chosen) == 0) return may;

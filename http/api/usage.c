@@ -1,10 +1,11 @@
 /* usage.c — the resource usage of nodes and children. The servers store none of it: each request
  * asks the agents concerned, concurrently, and returns what has arrived by its deadline. */
 
-#include "http/api/about.h"
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
+#include "http/api/name_filter.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
@@ -171,7 +172,7 @@ static bool write_next(struct request *request, GString *out)
 
 static void respond(struct survey *survey)
 {
-    survey->request->cancel = NULL;
+    survey->request->wait.cancel = NULL;
     admission_hold(survey->request, SHARE_AGENT_CONNECTIONS, 0);
     admission_hold(survey->request, SHARE_AGENT_HANDSHAKES, 0);
     slices_respond(survey->request, "application/json", write_next);
@@ -255,22 +256,23 @@ static bool read_filter(struct request *request, const char *parameter, const ch
 {
     struct fault fault;
     *value = request_parameter(request, parameter);
-    return *value == NULL || name_check(*value, parameter, &fault) ||
-           response_fault(request, &fault);
+    if (*value == NULL) return true;
+    if (name_check(*value, parameter, &fault)) return true;
+    return response_fault(request, &fault);
 }
 
 void usage_get(struct request *request)
 {
     struct survey wanted = {.request = request};
     uint64_t timeout_ms = TIMEOUT_DEFAULT_MS;
-    if (!read_filter(request, "node", &wanted.node) ||
-        !read_filter(request, "name", &wanted.name) ||
-        !read_filter(request, "service", &wanted.service) || !about_read(request, ABOUT_OPTIONAL) ||
-        !request_flag(request, "history", &wanted.with_history) ||
-        !request_number(request, "timeout_ms", 1, TIMEOUT_MAX_MS, &timeout_ms))
-        return;
-    if (!admission_has_room(request, SHARE_AGENT_CONNECTIONS) ||
-        !admission_has_room(request, SHARE_AGENT_HANDSHAKES)) {
+    if (!read_filter(request, "node", &wanted.node)) return;
+    if (!read_filter(request, "name", &wanted.name)) return;
+    if (!read_filter(request, "service", &wanted.service)) return;
+    if (!name_filter_read(request, ABOUT_OPTIONAL)) return;
+    if (!request_flag(request, "history", &wanted.with_history)) return;
+    if (!request_number(request, "timeout_ms", 1, TIMEOUT_MAX_MS, &timeout_ms)) return;
+    if (!admission_has_capacity(request, SHARE_AGENT_CONNECTIONS) ||
+        !admission_has_capacity(request, SHARE_AGENT_HANDSHAKES)) {
         admission_refuse(request, "requests to agents");
         return;
     }
@@ -284,6 +286,6 @@ void usage_get(struct request *request)
     admission_hold(request, SHARE_AGENT_CONNECTIONS, calls);
     admission_hold(request, SHARE_AGENT_HANDSHAKES, 1 + calls / CALLS_PER_HANDSHAKE);
     request->waited = true;
-    request->cancel = cancel;
+    request->wait.cancel = cancel;
     advance(survey);
 }

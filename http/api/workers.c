@@ -4,8 +4,11 @@
 #include "http/agent_links.h"
 #include "http/api/handlers.h"
 #include "http/api/messages.h"
+#include "http/call_retry.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
@@ -14,13 +17,6 @@
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/keys.h"
 
-/* A wake-up is idempotent, so it is repeated if the leader does not respond within this time. */
-#define WAKE_MS 2000
-/* One call's wake-ups back off, because the worker may exit each time without reading the call. */
-#define PAUSE_MIN_MS 20u
-#define PAUSE_MAX_MS 1000u
-#define WAKES_MAX 4 /* for one call; any further wake-up raises a problem */
-
 /* ------------------------------------------------------------------ waiting for a worker */
 
 struct waking {
@@ -28,12 +24,10 @@ struct waking {
     bool is_leased;             /* while the agent's acknowledgement is being handled */
     struct request *request;
     char *name, *path;
-    struct client_call *call;   /* the PUT in progress, or NULL */
-    struct fault refusal;       /* by the leader */
-    unsigned wakes;             /* PUTs that have woken the worker */
-    bool was_asleep;            /* when the last PUT was sent */
-    uint64_t first_index;       /* of the worker's record when the call arrived; 0: it had none */
-    uint64_t sent_ms, pause_ms; /* the time of the last PUT, and from then until the next */
+    struct client_call *call; /* the PUT in progress, or NULL */
+    struct fault refusal;     /* by the leader */
+    uint64_t first_index;     /* of the worker's record when the call arrived; 0: it had none */
+    struct wake_retry retry;
 };
 
 static struct waking *waking_new(struct request *request, const char *service, const char *key)
@@ -63,13 +57,10 @@ static void wake_done(struct call_response *response, void *data)
 {
     struct waking *waking = data;
     if (g_steal_pointer(&waking->call) == NULL) return;
-    waking->wakes += waking->was_asleep && response->status / 100 == 2;
-    if (response->retry_after_ms > 0) {
-        waking->sent_ms = http_thread_now_ms(waking->request->thread);
-        waking->pause_ms = response->retry_after_ms;
+    uint64_t now_ms = http_thread_now_ms(waking->request->thread);
+    if (wake_retry_record_response(&waking->retry, response->status, response->retry_after_ms,
+                                   now_ms))
         return;
-    }
-    if (response->status / 100 != 4) return;
     for (enum fault_code code = FAULT_INVALID; code < FAULT_CODES; code++)
         if (call_failed_with(response, code))
             fault_set(&waking->refusal, code, "", "%s", response->error);
@@ -80,16 +71,17 @@ static void wake_done(struct call_response *response, void *data)
 static void send_wake(struct waking *waking, bool is_asleep)
 {
     uint64_t now_ms = http_thread_now_ms(waking->request->thread);
-    if (waking->call != NULL || now_ms < waking->sent_ms + waking->pause_ms) return;
-    bool undelivered = is_asleep && waking->wakes >= WAKES_MAX;
+    if (waking->call != NULL || !wake_retry_is_due(&waking->retry, now_ms)) return;
+    bool undelivered = wake_retry_is_futile(&waking->retry, is_asleep);
     g_autofree char *path = g_strconcat(waking->path, undelivered ? "&undelivered" : "", NULL);
-    struct call_request put = {
-        .method = "PUT", .path = path, .timeout_ms = WAKE_MS, .data = waking, .done = wake_done};
+    struct call_request put = {.method = "PUT",
+                               .path = path,
+                               .timeout_ms = WAKE_RETRY_TIMEOUT_MS,
+                               .data = waking,
+                               .done = wake_done};
     waking->call = forward_side_request(waking->request, put);
     if (waking->call == NULL) return; /* there is no leader */
-    waking->was_asleep = is_asleep;
-    waking->sent_ms = now_ms;
-    waking->pause_ms = CLAMP(2 * waking->pause_ms, PAUSE_MIN_MS, PAUSE_MAX_MS);
+    wake_retry_record_sent(&waking->retry, is_asleep, now_ms);
 }
 
 /* Whether `worker`, which may be NULL, is awake and has to be requested again. */
@@ -102,10 +94,10 @@ static bool needs_renewal(const struct request *request, const struct child_reco
 
 /* Whether the PUT found the worker running, but it fell asleep before the lease reached it. The PUT
  * then wakes it, but only once, because a program may always exit immediately. */
-static bool has_missed_worker(const struct state *state, const struct waking *waking)
+static bool has_unavailable_worker(const struct state *state, const struct waking *waking)
 {
     bool was_running = waking->lease.frame.epoch != 0;
-    return was_running && waking->wakes == 0 && waking->refusal.code == FAULT_NONE &&
+    return was_running && waking->retry.wakes == 0 && waking->refusal.code == FAULT_NONE &&
            state_sleeper(state, waking->name) != NULL;
 }
 
@@ -115,7 +107,7 @@ static void renew(struct request *request, void *data)
     const struct state *state = shared_state_read(request->thread->plane->state);
     waking->is_leased = false; /* the wait continues, and the lease may run out */
     bool is_due = needs_renewal(request, state_child(state, waking->name));
-    bool is_asleep = has_missed_worker(state, waking);
+    bool is_asleep = has_unavailable_worker(state, waking);
     shared_state_done(request->thread->plane->state);
     if (is_due || is_asleep) send_wake(waking, is_asleep);
 }
@@ -142,14 +134,14 @@ static void on_lease_result(struct agent_message *lease, const struct link_frame
     (void)error;
     if (result->kind != FRAME_DONE) return;
     waking->is_leased = true;
-    wait_judge_again(waking->request);
+    wait_evaluate_again(waking->request);
 }
 
 static const char *find_delay(const struct state *state, Brood__Verdict__Outcome outcome,
                               void *data)
 {
     struct waking *waking = data;
-    if (outcome == OUTCOME(CONFLICT) && has_missed_worker(state, waking))
+    if (outcome == OUTCOME(CONFLICT) && has_unavailable_worker(state, waking))
         return "the worker has just fallen asleep";
     const struct child_record *worker = state_child(state, waking->name);
     if (!outcome_is_reached(outcome) || worker == NULL || worker->node == NULL) return NULL;
@@ -164,7 +156,8 @@ static const char *find_delay(const struct state *state, Brood__Verdict__Outcome
 static void free_lease(struct agent_message *lease, const struct link_frame *result,
                        const char *error)
 {
-    (void)result, (void)error;
+    (void)result;
+    (void)error;
     g_free(lease);
 }
 
@@ -190,15 +183,17 @@ static void name_worker(struct request *request)
     request_set_name(request, name);
 }
 
+/* Responds without waiting for the worker. */
+static void async_put_done(struct request *request, struct apply_result *result)
+{
+    name_worker(request);
+    if (!request->dry_run) send_lease_and_forget(request, request->arguments[0]);
+    response_put_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, result);
+}
+
 static void put_done(struct request *request, struct apply_result *result)
 {
-    bool is_async = request->number != 0;
-    if (request->dry_run || is_async) {
-        name_worker(request);
-        if (!request->dry_run) send_lease_and_forget(request, request->arguments[0]);
-        response_put_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, result);
-        return;
-    }
+    (void)result;
     struct waking *waking = waking_new(request, request->arguments[0], request->arguments[1]);
     name_worker(request);
     wait_for_worker(request, &(struct wait_renewal){renew, find_delay, waking, waking_free});
@@ -248,8 +243,8 @@ void workers_put(struct request *request)
 {
     bool is_async = false;
     if (!request_flag(request, "async", &is_async)) return;
-    request->number = is_async;
-    submit(request, false, put_done);
+    if (is_async || request->dry_run) submit(request, false, async_put_done);
+    else submit(request, false, put_done);
 }
 
 void workers_delete(struct request *request)
@@ -263,14 +258,12 @@ static bool wake(struct request *request, const struct child_record *child, void
                  struct fault *fault)
 {
     struct waking *waking = data;
-    if (child != NULL && child->state == BROOD__CHILD_STATE__FAILED) {
-        if (child->rare->stopped_by_supervisor)
-            return fault_set(fault, FAULT_CONFLICT, "", "the worker has failed: %s", child->reason);
-        if (child->modify_index != waking->first_index) /* each call gets one attempt */
-            return fault_set(fault, FAULT_UNAVAILABLE, "", "the worker has failed: %s",
-                             child->reason);
+    if (child != NULL) {
+        enum fault_code failure = wake_retry_failure(child, waking->first_index);
+        if (failure != FAULT_NONE)
+            return fault_set(fault, failure, "", "the worker has failed: %s", child->reason);
+        if (!needs_renewal(request, child)) return true;
     }
-    if (child != NULL && !needs_renewal(request, child)) return true;
     if (waking->refusal.code != FAULT_NONE) {
         *fault = waking->refusal;
         return false;
@@ -279,19 +272,25 @@ static bool wake(struct request *request, const struct child_record *child, void
     return true;
 }
 
+static bool check_callee(const struct state *state, const char *service, const char *key,
+                         const char *name, struct fault *fault)
+{
+    if (!name_check(service, "/name", fault)) return false;
+    if (!worker_key_check(key, fault)) return false;
+    if (!worker_check_name(state, name, key, fault)) return false;
+    const struct service_record *record = state_service(state, service);
+    if (record == NULL || record->spec->channel || state_child(state, name) != NULL) return true;
+    return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' has no channel", service);
+}
+
 void workers_deliver(struct request *request, bool call, const char *service, const char *key)
 {
     struct fault fault;
     g_autofree char *name = worker_name(service, key);
     const struct state *state = request_read_lock(request);
-    const struct service_record *record = state_service(state, service);
     const struct child_record *worker = state_child(state, name);
     uint64_t first_index = worker != NULL ? worker->modify_index : 0;
-    bool is_valid =
-        name_check(service, "/name", &fault) && worker_key_check(key, &fault) &&
-        worker_check_name(state, name, key, &fault) &&
-        (record == NULL || record->spec->channel || worker != NULL ||
-         fault_set(&fault, FAULT_CONFLICT, "", "the service '%s' has no channel", service));
+    bool is_valid = check_callee(state, service, key, name, &fault);
     request_read_unlock(request);
     if (!is_valid) {
         response_fault(request, &fault);

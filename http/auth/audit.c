@@ -99,7 +99,8 @@ uint64_t audit_refusal(struct audit *audit, const struct audit_entry *entry,
     bool is_first = now_ms >= source->until_ms;
     unsigned unlogged = MAX(source->refusals, 1) - 1;
     if (is_first) *source = (struct source){.until_ms = now_ms + WINDOW_MS};
-    uint64_t delay_ms = ++source->refusals > REFUSALS_AT_ONCE ? source->until_ms - now_ms : 0;
+    source->refusals++;
+    uint64_t delay_ms = source->refusals > REFUSALS_AT_ONCE ? source->until_ms - now_ms : 0;
     pthread_mutex_unlock(&audit->mutex);
     if (is_first && audit->logs) {
         g_autoptr(GString) line = begin_line(entry, fault_code_name(fault->code));

@@ -16,7 +16,7 @@ struct audit_entry {
     const char *target; /* as it came; it is escaped, and its query is left out */
 };
 
-/* `outcome` is one word. `index` is the command's revision; 0 if there was none. */
+/* `outcome` is one word. `index` is the command's index; 0 if there was none. */
 void audit_action(struct audit *audit, const struct audit_entry *entry, const char *outcome,
                   uint64_t index);
 /* The same for a command that is run inside `child`. Its arguments may be secret, so only the

@@ -12,6 +12,7 @@ struct refusal {
 struct foreign_agents {
     GMutex mutex;
     struct refusal latest[2]; /* by `authenticated` */
+    struct refusal later_era;
 };
 
 struct foreign_agents *foreign_agents_new(void)
@@ -25,6 +26,7 @@ void foreign_agents_free(struct foreign_agents *agents)
 {
     for (size_t i = 0; i < G_N_ELEMENTS(agents->latest); i++)
         g_free(agents->latest[i].text);
+    g_free(agents->later_era.text);
     g_mutex_clear(&agents->mutex);
     g_free(agents);
 }
@@ -64,6 +66,24 @@ bool foreign_agents_check(struct foreign_agents *agents, const struct agent_clai
     return fault_set(fault, FAULT_WRONG_CLUSTER, "",
                      "the server belongs to cluster %s, but node %s belongs to cluster %s", own_id,
                      claim->node, claim->cluster_id);
+}
+
+void foreign_agents_record_later_era(struct foreign_agents *agents, const char *node,
+                                     uint64_t now_ms)
+{
+    if (!name_is_valid(node)) return;
+    LOCK_SCOPE(&agents->mutex);
+    g_free(agents->later_era.text);
+    agents->later_era.text = g_strdup_printf(
+        "node %s is refused, because it has registered with a later recovery of this cluster",
+        node);
+    agents->later_era.until_ms = now_ms + FOREIGN_AGENTS_REPORT_MS;
+}
+
+char *foreign_agents_describe_later_era(struct foreign_agents *agents, uint64_t now_ms)
+{
+    LOCK_SCOPE(&agents->mutex);
+    return now_ms < agents->later_era.until_ms ? g_strdup(agents->later_era.text) : NULL;
 }
 
 char *foreign_agents_describe(struct foreign_agents *agents, bool authenticated, uint64_t now_ms)

@@ -31,4 +31,10 @@ bool foreign_agents_check(struct foreign_agents *agents, const struct agent_clai
  * are kept apart, because anybody can make them. */
 char *foreign_agents_describe(struct foreign_agents *agents, bool authenticated, uint64_t now_ms);
 
+/* Records that the agent of `node` was refused because it belongs to a later era. */
+void foreign_agents_record_later_era(struct foreign_agents *agents, const char *node,
+                                     uint64_t now_ms);
+/* A sentence about the latest such refusal, for g_free; NULL if none is recent. */
+char *foreign_agents_describe_later_era(struct foreign_agents *agents, uint64_t now_ms);
+
 #endif

@@ -8,8 +8,23 @@
 /* On a forwarded request: the certificate that the first server saw, as by tls_identity_format. */
 #define SENDER_CERTIFICATE_HEADER "X-Brood-Certificate"
 
-/* Sets request->certificate, request->from_server and request->forwarded.
+/* Sets request->certificate, request->from_server and request->forwarded. A node that is known
+ * by its key passes with any certificate, so sender_check_node must follow.
  * errors  FAULT_FORBIDDEN for Host or Origin, FAULT_UNAUTHORIZED for the certificate */
 bool sender_check(struct request *request, struct fault *fault);
+
+/* The time of day, in ms since 1970, by which tokens expire and the nodes' certificates are dated.
+ * It is that of most servers, so that one wrong clock locks nobody out. */
+uint64_t sender_date_ms(const struct request *request);
+
+/* Checks whether a node's certificate may be used for the request's route. One that has expired, or
+ * is from a retired CA, can only be renewed. Other senders pass. The caller holds the state's lock.
+ * errors  FAULT_UNAUTHORIZED */
+bool sender_check_node(const struct request *request, const struct state *state,
+                       struct fault *fault);
+
+/* If the sender is a node and `fault` keeps it out of the cluster, records it as the node's reason.
+ */
+void sender_record_refusal(const struct request *request, const struct fault *fault);
 
 #endif

@@ -16,7 +16,7 @@ enum error_code {
     ERROR_NO_SPACE,       /* on a disk */
     ERROR_NO_DESCRIPTORS, /* of the process or the system */
     ERROR_TOO_LARGE,      /* the input exceeds a limit */
-    ERROR_TOO_NEW,        /* the input is in the format of a later release */
+    ERROR_TOO_NEW,        /* the input is in the format of a later version */
     ERROR_STALE,          /* the input has been superseded */
     ERROR_DAMAGED,        /* the files of the replicated log are corrupt, and must be replaced */
     ERROR_DISCONNECTED,   /* the other end of a connection is gone */

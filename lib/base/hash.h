@@ -1,5 +1,5 @@
 /* hash.h — FNV-1a with 64 bits (Fowler, Noll, Vo). Pure; libc alone.
- * Its values are stored on disks and decide placement, so they must be the same in every release,
+ * Its values are stored on disks and decide placement, so they must be the same in every version,
  * which GLib does not promise of its hashes. It is no defence against an attacker. */
 #ifndef BROOD_BASE_HASH_H
 #define BROOD_BASE_HASH_H

@@ -1,14 +1,21 @@
 # base: small things that know nothing of brood.
 noinst_LIBRARIES += lib/base/libbase.a
+# The warden compiles these too.
+PROC_SOURCES = \
+	lib/base/proc/kernel_files.c lib/base/proc/kernel_files.h \
+	lib/base/proc/kernel_text.c lib/base/proc/kernel_text.h \
+	lib/base/proc/own_cgroup.c lib/base/proc/own_cgroup.h \
+	lib/base/proc/proc.c lib/base/proc/proc.h
 lib_base_libbase_a_SOURCES = \
+	$(PROC_SOURCES) \
 	lib/base/address.c lib/base/address.h \
 	lib/base/clock.h \
 	lib/base/compare.h \
 	lib/base/deadline.c lib/base/deadline.h \
 	lib/base/decimal.h \
 	lib/base/size_text.h \
-	lib/base/delta.c lib/base/delta.h \
 	lib/base/each.h \
+	lib/base/exit_text.h \
 	lib/base/error.c lib/base/error.h \
 	lib/base/fail_errno.c lib/base/fail_errno.h \
 	lib/base/handles.c lib/base/handles.h \
@@ -27,12 +34,13 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/time_zone.c lib/base/time_zone.h \
 	lib/base/utc.h \
 	lib/base/files/descriptor_table.h \
-	lib/base/files/disk_room.h \
+	lib/base/files/disk_space.h \
 	lib/base/files/tenancy.c lib/base/files/tenancy.h \
 	lib/base/files/folder.c lib/base/files/folder.h \
 	lib/base/files/directory_files.c lib/base/files/directory_files.h \
 	lib/base/files/mounts.c lib/base/files/mounts.h \
 	lib/base/files/ownership.c lib/base/files/ownership.h \
+	lib/base/files/memory_file.c lib/base/files/memory_file.h \
 	lib/base/files/new_file.c lib/base/files/new_file.h \
 	lib/base/files/interpreter.c lib/base/files/interpreter.h \
 	lib/base/files/small_file.c lib/base/files/small_file.h \

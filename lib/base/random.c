@@ -26,3 +26,8 @@ char *random_secret_new(GError **error)
     g_autofree char *digits = random_hex_new(RANDOM_SECRET_BYTES, error);
     return digits != NULL ? g_strconcat("brood_", digits, NULL) : NULL;
 }
+
+char *random_key_new(GError **error)
+{
+    return random_hex_new(RANDOM_SECRET_BYTES, error);
+}

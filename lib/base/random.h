@@ -13,5 +13,7 @@ char *random_id_new(GError **error);
 /* The secret of a token: the prefix "brood_", which lets scanners find leaked tokens, and 256
  * random bits. */
 char *random_secret_new(GError **error);
+/* A secrets key: 256 random bits in hexadecimal. */
+char *random_key_new(GError **error);
 
 #endif

@@ -1,5 +1,7 @@
 #include "lib/base/resources.h"
 #include "lib/base/files/small_file.h"
+#include "lib/base/proc/own_cgroup.h"
+#include "lib/base/proc/proc.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -9,13 +11,12 @@
 
 #define PID_MAX_LIMIT (1 << 22) /* the largest pid_max of Linux */
 
-/* The number that follows `prefix` in the file; 0 if there is none, as for "max". */
-static uint64_t read_number(const char *directory, const char *name, const char *prefix)
+/* The number in the file; 0 if there is none, as for "max". */
+static uint64_t read_number(const char *directory, const char *name)
 {
     g_autofree char *path = g_build_filename(directory, name, NULL);
     g_autofree char *text = small_file_read(path, NULL);
-    const char *found = text != NULL ? strstr(text, prefix) : NULL;
-    return found != NULL ? g_ascii_strtoull(found + strlen(prefix), NULL, 10) : 0;
+    return text != NULL ? g_ascii_strtoull(text, NULL, 10) : 0;
 }
 
 static void tighten(struct supply *supply, uint64_t limit, uint64_t used)
@@ -32,24 +33,25 @@ static void *do_nothing(void *data)
 
 static void measure_pids(struct supply *pids)
 {
-    uint64_t threads = read_number("/proc", "loadavg", "/");
-    tighten(pids, read_number("/proc/sys/kernel", "pid_max", ""), threads);
-    tighten(pids, read_number("/proc/sys/kernel", "threads-max", ""), threads);
+    uint64_t threads = proc_thread_count();
+    tighten(pids, proc_sysctl("kernel/pid_max"), threads);
+    tighten(pids, proc_sysctl("kernel/threads-max"), threads);
     /* The kernel does not publish the count that RLIMIT_NPROC limits. Root is exempt. */
-    pthread_t probe;
-    int error = getuid() != 0 ? pthread_create(&probe, NULL, do_nothing, NULL) : EPERM;
-    if (error == 0) pthread_join(probe, NULL);
-    if (error == EAGAIN) pids->free = 0;
-    g_autofree char *cgroups = small_file_read("/proc/self/cgroup", NULL);
-    if (cgroups == NULL) return;
-    char *v1 = strstr(cgroups, ":pids:/"), *line = v1 != NULL ? v1 : strstr(cgroups, "0::/");
-    if (line == NULL) return;
-    line[strcspn(line, "\n")] = '\0';
-    const char *mount = v1 != NULL ? "/sys/fs/cgroup/pids" : "/sys/fs/cgroup";
-    g_autofree char *path = g_strconcat(mount, strchr(line, '/'), "/", NULL);
+    if (getuid() != 0) {
+        pthread_t probe;
+        int error = pthread_create(&probe, NULL, do_nothing, NULL);
+        if (error == 0) pthread_join(probe, NULL);
+        if (error == EAGAIN) pids->free = 0;
+    }
+    char cgroup[PATH_MAX];
+    const char *mount;
+    if (own_cgroup_read(0, "pids", cgroup)) mount = "/sys/fs/cgroup/pids";
+    else if (own_cgroup_read(0, NULL, cgroup)) mount = "/sys/fs/cgroup";
+    else return;
+    g_autofree char *path = g_strconcat(mount, cgroup, "/", NULL);
     for (char *end; (end = strrchr(path + strlen(mount), '/')) != NULL;) {
         *end = '\0';
-        tighten(pids, read_number(path, "pids.max", ""), read_number(path, "pids.current", ""));
+        tighten(pids, read_number(path, "pids.max"), read_number(path, "pids.current"));
     }
 }
 

@@ -50,8 +50,8 @@ const char *shared_string_ref(const char *string)
 
 void shared_string_unref(const char *string)
 {
-    if (is_counted(string) && g_atomic_int_dec_and_test(&counted_of(string)->references))
-        g_free(counted_of(string));
+    if (!is_counted(string)) return;
+    if (g_atomic_int_dec_and_test(&counted_of(string)->references)) g_free(counted_of(string));
 }
 
 struct string_cache *string_cache_new(void)

@@ -8,9 +8,9 @@ GTimeZone *time_zone_load(const char *name, GError **error)
     g_autofree char *path =
         g_build_filename(g_getenv("TZDIR") ?: "/usr/share/zoneinfo", name, NULL);
     g_autofree char *data = NULL;
-    bool exists = time_zone_name_is_valid(name) && g_file_get_contents(path, &data, NULL, NULL) &&
-                  g_str_has_prefix(data, "TZif");
-    GTimeZone *zone = exists ? g_time_zone_new_identifier(name) : NULL;
+    if (time_zone_name_is_valid(name)) g_file_get_contents(path, &data, NULL, NULL);
+    GTimeZone *zone = NULL;
+    if (data != NULL && g_str_has_prefix(data, "TZif")) zone = g_time_zone_new_identifier(name);
     if (zone == NULL)
         error_set(error, ERROR_NOT_FOUND,
                   "time zone '%s' not found in the time zone database (tzdata); use a name such as "

@@ -26,6 +26,7 @@ struct call_problem call_problem_read(const cJSON *document)
         .code = json_string(document, "code"),
         .detail = json_string_or(document, "detail", json_string(document, "title")),
         .field = json_string(document, "field"),
+        .outcome = json_string(document, "outcome"),
         .retryable = json_true(document, "retryable"),
     };
 }
@@ -141,7 +142,8 @@ static void on_done(const struct client_response *raw, void *data)
     response->body = call->problem_body != NULL ? call->problem_body->str : raw->body;
     response->size = call->problem_body != NULL ? call->problem_body->len : raw->size;
     response->foreign = raw->outcome == CLIENT_RESPONDED && is_foreign(call);
-    g_autofree char *error = response->foreign ? reject_foreign(response) : NULL;
+    g_autofree char *error = NULL;
+    if (response->foreign) error = reject_foreign(response);
     g_autoptr(cJSON) problem =
         response->status >= 400 ? cJSON_ParseWithLength(response->body, response->size) : NULL;
     response->problem = call_problem_read(problem);
@@ -174,8 +176,8 @@ struct client_call *call_send(struct client *client, const struct call_request *
             ? g_strconcat(request->server, request->path, NULL)
             : g_strconcat(client_scheme(client), "://", request->server, request->path, NULL);
     size_t size = request->body_size;
-    g_autofree char *encoded =
-        request->message != NULL ? json_encode_text(request->message, &size) : NULL;
+    g_autofree char *encoded = NULL;
+    if (request->message != NULL) encoded = json_encode_text(request->message, &size);
     const struct client_request raw = {
         .method = request->method,
         .url = url,

@@ -12,9 +12,10 @@
 /* A problem document (RFC 9457). A proxy may send an incomplete one, or none: what is missing is
  * NULL or false. */
 struct call_problem {
-    const char *code;   /* as fault_code_name, but a later release may have more */
+    const char *code;   /* as fault_code_name, but a later version may have more */
     const char *detail; /* for people; the title if there is no detail */
     const char *field;
+    const char *outcome; /* of a request that waited */
     bool retryable;
 };
 
@@ -63,7 +64,7 @@ struct call_request {
     const struct client_file *file;
 
     /* Requires status 200 and a body of this type; unknown fields are ignored, because the server
-     * may run a later release. NULL: the body is not decoded. */
+     * may run a later version. NULL: the body is not decoded. */
     const ProtobufCMessageDescriptor *response_type;
     /* A response without X-Brood-Index, which servers always send, is `foreign`, and its body is
      * dropped. If its status would be taken for a result (below 400, or 404), that becomes 0. */

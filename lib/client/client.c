@@ -66,7 +66,9 @@ struct client {
     CURLM *multi;
     GHashTable *fd_of_ends, *ends_of_fd; /* open connections: see connection_is_dead */
     struct tls_watch *tls;
-    bool skips_verification;
+    bool skips_verification, replaces_certificate;
+    char *certificate_path; /* see client_set_certificate */
+    uint64_t era_id;
     char *authorization;               /* the whole header; NULL: none */
     client_token_source *token_source; /* may be NULL */
     void *token_data;
@@ -363,6 +365,7 @@ static void client_free(void *memory)
     void *data = client->closed_data;
     g_ptr_array_unref(client->spare);
     g_free(client->authorization);
+    g_free(client->certificate_path);
     g_hash_table_unref(client->fd_of_ends);
     g_hash_table_unref(client->ends_of_fd);
     g_free(client);
@@ -583,6 +586,18 @@ void client_keep_connections(struct client *client, unsigned count)
     curl_multi_setopt(client->multi, CURLMOPT_MAXCONNECTS, (long)count);
 }
 
+void client_set_certificate(struct client *client, const char *path)
+{
+    client->replaces_certificate = true;
+    g_free(client->certificate_path);
+    client->certificate_path = g_strdup(path);
+}
+
+void client_set_era(struct client *client, uint64_t era_id)
+{
+    client->era_id = era_id;
+}
+
 void client_set_token(struct client *client, const char *token)
 {
     g_free(client->authorization);
@@ -642,6 +657,11 @@ static void call_set_headers(struct client_call *call, const struct client_reque
     }
     if (call->client->authorization != NULL)
         list = curl_slist_append(list, call->client->authorization);
+    if (call->client->era_id != 0) {
+        g_autofree char *era =
+            g_strdup_printf(CLIENT_ERA_HEADER ": %" G_GUINT64_FORMAT, call->client->era_id);
+        list = curl_slist_append(list, era);
+    }
     list = curl_slist_append(list, request->file != NULL ? "Expect: 100-continue" : "Expect:");
     list = curl_slist_append(list, ORIGIN_PROGRAM_HEADER ": 1");
     g_assert(list != NULL);
@@ -697,9 +717,9 @@ struct client_call *client_send(struct client *client, const struct client_reque
     call->begun_ms = clock_boot_ms();
     call->fd = call->opened_fds[0] = call->opened_fds[1] = -1;
     call->body = g_byte_array_new();
-    call->easy = client->spare->len > 0
-                     ? g_ptr_array_steal_index_fast(client->spare, client->spare->len - 1)
-                     : curl_easy_init();
+    if (client->spare->len > 0)
+        call->easy = g_ptr_array_steal_index_fast(client->spare, client->spare->len - 1);
+    else call->easy = curl_easy_init();
     g_assert(call->easy != NULL);
     CURL *easy = call->easy;
     curl_easy_setopt(easy, CURLOPT_PRIVATE, call);
@@ -719,6 +739,10 @@ struct client_call *client_send(struct client *client, const struct client_reque
     curl_easy_setopt(easy, CURLOPT_WRITEDATA, call);
     call->credentials = tls_watch_current(client->tls);
     curl_tls_set(easy, call->credentials, request->pinned_key);
+    if (client->replaces_certificate) {
+        curl_easy_setopt(easy, CURLOPT_SSLCERT, client->certificate_path);
+        if (client->certificate_path == NULL) curl_easy_setopt(easy, CURLOPT_SSLKEY, NULL);
+    }
     client_refresh_token(client);
     if (client->skips_verification) {
         g_assert(client->authorization == NULL);

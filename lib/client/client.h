@@ -24,9 +24,16 @@ void client_close(struct client *client, void (*closed)(void *data), void *data)
 /* Later requests use the cluster credentials that are current at that time (see curl_tls_set).
  * Borrows `watch`; NULL, the default: no credentials. */
 void client_set_tls(struct client *client, struct tls_watch *watch);
-/* Later requests accept any server certificate. This is only for fetching a CA that the caller then
- * checks against a fingerprint; the client must have no token. */
+/* Later requests accept any server certificate. This is only for requests that contain no
+ * secret, and whose responses are not trusted; the client must have no token. */
 void client_skip_verification(struct client *client);
+/* Later requests present the certificate chain in this file, with the usual key; or none if `path`
+ * is NULL. Copies the path. The file is read for each new connection. */
+void client_set_certificate(struct client *client, const char *path);
+/* Later requests name this era of the cluster, so that servers of earlier eras refuse them with
+ * FAULT_NO_LEADER. With 0, as at first, no server does. */
+#define CLIENT_ERA_HEADER "X-Brood-Era"
+void client_set_era(struct client *client, uint64_t era_id);
 /* With more than `count` connections, one is closed when its request ends. At first 256. */
 void client_keep_connections(struct client *client, unsigned count);
 /* Later requests carry this bearer token, which is copied; NULL: none, as at first. */

@@ -74,7 +74,9 @@ char *curl_tls_describe_failure(CURL *easy, const struct tls_credentials *creden
                                period != NULL ? period : "check the local clock");
     }
     /* libcurl compares the name only after the chain has passed. */
-    if (faults == 0) return g_strdup("its certificate is not for this host name or address");
+    if (faults == 0)
+        return g_strconcat("its certificate is not for this host name or address",
+                           is_external ? "" : "; see 'brood cluster set --api-names'", NULL);
     if ((faults & (GNUTLS_CERT_SIGNER_NOT_FOUND | GNUTLS_CERT_SIGNATURE_FAILURE)) == 0)
         return g_strdup("its certificate is not valid: the certificate chain is insecure or "
                         "violates an X.509 constraint");

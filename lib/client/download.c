@@ -1,7 +1,7 @@
 #include "lib/client/download.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
-#include "lib/base/files/disk_room.h"
+#include "lib/base/files/disk_space.h"
 #include "lib/base/origin.h"
 #include "lib/client/curl_tls.h"
 #include "lib/client/easy.h"
@@ -35,8 +35,8 @@ static size_t on_bytes(char *bytes, size_t one, size_t count, void *data)
         error_set(&transfer->error, ERROR_INVALID,
                   "the file exceeds the limit of %" G_GUINT64_FORMAT " bytes",
                   transfer->download->size_max);
-    } else if (!disk_has_room(summed_file_descriptor(transfer->file),
-                              one * count + transfer->download->reserve_bytes)) {
+    } else if (!disk_has_space(summed_file_descriptor(transfer->file),
+                               one * count + transfer->download->reserve_bytes)) {
         error_set(&transfer->error, ERROR_NO_SPACE, "%s", g_strerror(ENOSPC));
     } else if (summed_file_append(transfer->file, bytes, one * count, &transfer->error)) {
         transfer->progressed |= size > transfer->furthest;
@@ -176,8 +176,9 @@ bool download_run(const struct download *download, GError **error)
     if (file == NULL) return false;
     struct transfer transfer = {
         .download = download, .file = file, .deadline_ms = clock_boot_ms() + download->limit_ms};
-    bool done =
-        (is_complete(&transfer) || fetch_rest(&transfer, error)) && summed_file_sync(file, error);
+    bool done = is_complete(&transfer);
+    if (!done) done = fetch_rest(&transfer, error);
+    if (done) done = summed_file_sync(file, error);
     summed_file_close(file);
     return done;
 }

@@ -246,7 +246,10 @@ void endpoints_follow(struct endpoints *endpoints, const char *leader)
         at++;
     if (at == urls->len) return;
     bool in_vain = at != endpoints->current && g_strcmp0(endpoints->tried, leader) == 0;
-    if (in_vain && ++endpoints->named < ENDPOINTS_FOLLOW_AGAIN) return;
+    if (in_vain) {
+        endpoints->named++;
+        if (endpoints->named < ENDPOINTS_FOLLOW_AGAIN) return;
+    }
     g_clear_pointer(&endpoints->tried, g_free);
     if (at == endpoints->current) return;
     endpoints->tried = g_strdup(leader);

@@ -42,8 +42,9 @@ struct summed_file *summed_file_open(const char *path, int flags, GError **error
         g_error("GnuTLS does not support SHA-256");
     file->path = g_strdup(path);
     file->descriptor = open(path, flags | O_APPEND | O_CLOEXEC, 0600);
-    if (file->descriptor >= 0 && read_all(file)) return file;
-    fail_errno(error, file->descriptor < 0 ? "open" : "read", path);
+    if (file->descriptor < 0) fail_errno(error, "open", path);
+    else if (!read_all(file)) fail_errno(error, "read", path);
+    else return file;
     summed_file_close(file);
     return NULL;
 }
@@ -78,8 +79,9 @@ bool summed_file_append(struct summed_file *file, const void *bytes, size_t size
     file->size += size;
     uint64_t step =
         clock_boot_ms() - file->flushed_ms < FLUSH_MS ? FLUSH_MAX_BYTES : FLUSH_MIN_BYTES;
-    return file->size - file->flushed < step || flush(file) ||
-           fail_errno(error, "write", file->path);
+    if (file->size - file->flushed < step) return true;
+    if (!flush(file)) return fail_errno(error, "write", file->path);
+    return true;
 }
 
 bool summed_file_reset(struct summed_file *file, GError **error)
@@ -87,12 +89,14 @@ bool summed_file_reset(struct summed_file *file, GError **error)
     uint8_t digest[DIGEST_BYTES];
     gnutls_hash_output(file->hash, digest); /* which also resets it */
     file->size = file->flushed = 0;
-    return ftruncate(file->descriptor, 0) == 0 || fail_errno(error, "truncate", file->path);
+    if (ftruncate(file->descriptor, 0) != 0) return fail_errno(error, "truncate", file->path);
+    return true;
 }
 
 bool summed_file_sync(struct summed_file *file, GError **error)
 {
-    return fsync(file->descriptor) == 0 || fail_errno(error, "sync", file->path);
+    if (fsync(file->descriptor) != 0) return fail_errno(error, "sync", file->path);
+    return true;
 }
 
 uint64_t summed_file_size(const struct summed_file *file)

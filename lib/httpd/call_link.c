@@ -52,8 +52,8 @@ static const char *write_output(struct link *link)
         const char *bytes = link->output->str + written;
         size_t size = link->output->len - written;
         /* After GNUTLS_E_AGAIN, this completes the interrupted record and returns its size. */
-        result = link->tls != NULL ? gnutls_record_send(link->tls, bytes, size)
-                                   : send(link->fd, bytes, size, MSG_NOSIGNAL);
+        if (link->tls != NULL) result = gnutls_record_send(link->tls, bytes, size);
+        else result = send(link->fd, bytes, size, MSG_NOSIGNAL);
         if (result > 0) written += (size_t)result;
     }
     const char *error = result < 0 ? error_of(link, result) : NULL;
@@ -91,8 +91,9 @@ static const char *read_input(struct link *link)
     link->has_unread = false;
     for (int i = 0; i < READS_MAX; i++) {
         char bytes[READ_BYTES];
-        ssize_t size = link->tls != NULL ? gnutls_record_recv(link->tls, bytes, sizeof bytes)
-                                         : recv(link->fd, bytes, sizeof bytes, 0);
+        ssize_t size;
+        if (link->tls != NULL) size = gnutls_record_recv(link->tls, bytes, sizeof bytes);
+        else size = recv(link->fd, bytes, sizeof bytes, 0);
         if (size <= 0) return size == 0 ? "it closed the connection" : error_of(link, size);
         g_string_append_len(link->input, bytes, size);
         const char *error = decode_input(link);
@@ -112,9 +113,10 @@ static const char *transfer(struct link *link, int events)
         watch(link, result == 0 || gnutls_record_get_direction(link->tls) == 1);
         return result < 0 ? error_of(link, result) : NULL;
     }
-    const char *write_error = events & UV_WRITABLE ? write_output(link) : NULL;
+    const char *write_error = NULL, *read_error = NULL;
+    if (events & UV_WRITABLE) write_error = write_output(link);
     /* The peer's last frames can still be read after a write has failed. */
-    const char *read_error = events & UV_READABLE || write_error != NULL ? read_input(link) : NULL;
+    if ((events & UV_READABLE) || write_error != NULL) read_error = read_input(link);
     return write_error != NULL ? write_error : read_error;
 }
 
@@ -134,20 +136,20 @@ static void on_soon(uv_idle_t *idle)
     on_poll(&link->poll, 0, UV_WRITABLE | (link->has_unread ? UV_READABLE : 0));
 }
 
-void link_send(struct link *link, const struct link_frame *frame)
+void call_link_send(struct link *link, const struct link_frame *frame)
 {
     g_assert(link->phase == LINK_OPEN);
     link_frame_append(link->output, frame);
     uv_idle_start(&link->soon, on_soon);
 }
 
-bool link_is_congested(const struct link *link)
+bool call_link_is_congested(const struct link *link)
 {
     return link->output->len > CONGESTED_BYTES;
 }
 
-struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls,
-                       const struct link_target *target, const struct link_hooks *hooks)
+struct link *call_link_open(uv_loop_t *loop, int fd, gnutls_session_t tls,
+                            const struct link_target *target, const struct link_hooks *hooks)
 {
     if (fd < 0) return NULL;
     struct link *link = g_new(struct link, 1);
@@ -183,7 +185,7 @@ static void link_free(void *data)
     g_free(link);
 }
 
-void link_close(struct link *link)
+void call_link_close(struct link *link)
 {
     if (link == NULL) return;
     if (link->phase == LINK_OPEN) write_output(link);

@@ -16,7 +16,7 @@ struct link_hooks {
     void *data;
     void (*upgraded)(void *data); /* only at the connecting end: frames may be sent from now on */
     void (*received)(const struct link_frame *frame, void *data);
-    void (*broken)(const char *reason, void *data); /* must call link_close */
+    void (*broken)(const char *reason, void *data); /* must call call_link_close */
 };
 
 struct link_target {
@@ -29,13 +29,13 @@ struct link;
  * The connecting end passes a `target`, and a socket that may still be connecting: the link
  * performs the handshake and requests the upgrade. An agent passes NULL after it has authorized
  * that request, and the link responds. Returns NULL if `fd` is -1 or cannot be watched. */
-struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls,
-                       const struct link_target *target, const struct link_hooks *hooks);
+struct link *call_link_open(uv_loop_t *loop, int fd, gnutls_session_t tls,
+                            const struct link_target *target, const struct link_hooks *hooks);
 /* Queues a copy of the frame. */
-void link_send(struct link *link, const struct link_frame *frame);
+void call_link_send(struct link *link, const struct link_frame *frame);
 /* Whether so much output is queued that no further message should be started. */
-bool link_is_congested(const struct link *link);
+bool call_link_is_congested(const struct link *link);
 /* Writes what the socket accepts, and closes it. No hook is called afterwards. Accepts NULL. */
-void link_close(struct link *link);
+void call_link_close(struct link *link);
 
 #endif

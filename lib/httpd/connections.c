@@ -154,7 +154,9 @@ void connections_sweep(struct connections *connections, bool (*on_disconnect)(vo
     for (int i = 0; i < count; i++) {
         const struct http_connection *connection = events[i].data.ptr;
         if (!connections_is_disconnected(connection->handle)) continue;
-        if (connection->request != NULL && on_disconnect(connection->request)) continue;
+        if (connection->request != NULL) {
+            if (on_disconnect(connection->request)) continue;
+        }
         /* Causes an epoll event, on which libmicrohttpd closes it. */
         shutdown(descriptor_of(connection->handle), SHUT_RDWR);
     }

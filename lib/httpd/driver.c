@@ -234,7 +234,8 @@ static bool start(struct http_driver *driver, uv_loop_t *loop, GError **error)
     driver->daemon = start_daemon(driver);
     if (driver->daemon == NULL) return fail(error, "libmicrohttpd failed to start");
     int code = open_handles(driver, loop);
-    return code == 0 || fail(error, uv_strerror(code));
+    if (code != 0) return fail(error, uv_strerror(code));
+    return true;
 }
 
 static void free_driver(void *data)

@@ -118,8 +118,9 @@ struct exec_codec *exec_codec_new(bool is_client, GString *output, exec_message_
     *codec = (struct exec_codec){
         .is_client = is_client, .output = output, .received = received, .data = data};
     codec->message = g_string_new(NULL);
-    int result = is_client ? wslay_event_context_client_init(&codec->websocket, &callbacks, codec)
-                           : wslay_event_context_server_init(&codec->websocket, &callbacks, codec);
+    int result;
+    if (is_client) result = wslay_event_context_client_init(&codec->websocket, &callbacks, codec);
+    else result = wslay_event_context_server_init(&codec->websocket, &callbacks, codec);
     g_assert(result == 0);
     /* With one buffer of our own, memory does not depend on the number of fragments. */
     wslay_event_config_set_no_buffering(codec->websocket, 1);

@@ -34,20 +34,26 @@ static const char *resolve(const char *address, union endpoint *endpoint)
     return NULL;
 }
 
-/* Replaces port 0 in `endpoint` with the port that was chosen. Returns 0 or an errno value. */
-static int open_socket(union endpoint *endpoint, bool shares_port, int *fd)
+/* Returns false and sets errno on failure. */
+static bool bind_and_listen(int fd, union endpoint *endpoint, bool shares_port)
 {
     int on = 1;
     socklen_t size = sizeof *endpoint;
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0) return false;
+    if (shares_port) {
+        if (setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) != 0) return false;
+    }
+    if (bind(fd, &endpoint->any, size) != 0) return false;
+    if (listen(fd, BACKLOG) != 0) return false;
+    return getsockname(fd, &endpoint->any, &size) == 0;
+}
 
+/* Replaces port 0 in `endpoint` with the port that was chosen. Returns 0 or an errno value. */
+static int open_socket(union endpoint *endpoint, bool shares_port, int *fd)
+{
     *fd = socket(endpoint->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (*fd < 0) return errno;
-    if (setsockopt(*fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
-        (!shares_port || setsockopt(*fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) == 0) &&
-        bind(*fd, &endpoint->any, size) == 0 && listen(*fd, BACKLOG) == 0 &&
-        getsockname(*fd, &endpoint->any, &size) == 0) {
-        return 0;
-    }
+    if (bind_and_listen(*fd, endpoint, shares_port)) return 0;
     int code = errno;
     close(*fd);
     return code;

@@ -7,7 +7,7 @@ void route_message_send(struct link *link, const Brood__RouteMessage *message)
 {
     size_t size = 0;
     g_autofree char *text = json_encode_text(&message->base, &size);
-    link_send(link, &(struct link_frame){.kind = FRAME_ROUTE, .body = {text, size}});
+    call_link_send(link, &(struct link_frame){.kind = FRAME_ROUTE, .body = {text, size}});
 }
 
 void route_message_send_name(struct link *link, Brood__RouteMessage__Kind kind, const char *name)

@@ -1,5 +1,5 @@
 /* route_message.h — the messages on a link (call_link.h) from a proxy to an agent. See
- * docs/decisions/0083-routes.md. Loop thread only. */
+ * docs/design/workers.md#routes. Loop thread only. */
 #ifndef BROOD_HTTPD_ROUTE_MESSAGE_H
 #define BROOD_HTTPD_ROUTE_MESSAGE_H
 

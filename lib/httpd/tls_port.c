@@ -39,7 +39,7 @@ struct tls_connection {
     int fd;
     enum phase phase;
     struct tls_credentials *credentials; /* the session borrows from them */
-    struct tls_credentials *verified_by; /* NULL: `identity` is not known yet */
+    struct tls_credentials *verified_by; /* NULL: `identity` is unknown, or only a claim */
     struct tls_identity identity;
 
     uv_timer_t deadline; /* of the handshake */
@@ -136,12 +136,14 @@ static ssize_t receive(struct tls_connection *connection, char *bytes, size_t si
     if (connection->phase == PHASE_TIMED_OUT) return 0;
     ssize_t got = recv(connection->fd, bytes, size, 0);
     if (connection->phase == PHASE_ESTABLISHED) return got;
-    if (got <= 0) return got < 0 && errno == EAGAIN ? park(connection) : got;
+    if (got < 0 && errno == EAGAIN) return park(connection);
+    if (got <= 0) return got;
     if (connection->phase == PHASE_NEW) {
         if (g_ascii_isupper(bytes[0])) refuse_plain_http(connection); /* a method */
         else connection->phase = PHASE_HANDSHAKE;
     }
-    return connection->phase == PHASE_PLAIN ? park(connection) : got;
+    if (connection->phase == PHASE_PLAIN) return park(connection);
+    return got;
 }
 
 /* GnuTLS reads a record's header and body separately. Reading ahead saves a system call. */
@@ -215,13 +217,11 @@ static void prepare_session(struct tls_connection *connection)
 {
     gnutls_session_t session = connection->session;
     const struct tls_credentials *credentials = connection->credentials;
-    gnutls_certificate_credentials_t own_key = connection->port->own_key;
-    if (gnutls_priority_set(session, credentials->priority) < 0 ||
-        gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE,
-                               own_key != NULL ? own_key : credentials->loaded) < 0 ||
-        gnutls_session_ticket_enable_server(session, &credentials->ticket_key) < 0) {
-        g_error("cannot set up a TLS session: out of memory");
-    }
+    gnutls_certificate_credentials_t key = connection->port->own_key ?: credentials->loaded;
+    int code = gnutls_priority_set(session, credentials->priority);
+    if (code >= 0) code = gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, key);
+    if (code >= 0) code = gnutls_session_ticket_enable_server(session, &credentials->ticket_key);
+    if (code < 0) g_error("cannot set up a TLS session: %s", gnutls_strerror(code));
     gnutls_certificate_server_set_request(session, GNUTLS_CERT_REQUEST);
     gnutls_handshake_set_max_packet_length(session, HANDSHAKE_BYTES_MAX);
     gnutls_handshake_set_timeout(session, 0);
@@ -279,15 +279,20 @@ static bool verify(const struct tls_credentials *by, const gnutls_datum_t *sent,
                    struct tls_identity *identity, GError **error)
 {
     gnutls_x509_crt_t chain[TLS_CHAIN_MAX] = {NULL};
+    *identity = (struct tls_identity){.role = TLS_NOBODY};
     if (count > TLS_CHAIN_MAX)
         return error_set(error, ERROR_FAILED, "has sent more than %d certificates", TLS_CHAIN_MAX);
     bool good = true;
     for (unsigned i = 0; good && i < count; i++) {
-        good = gnutls_x509_crt_init(&chain[i]) == 0 &&
-               gnutls_x509_crt_import(chain[i], &sent[i], GNUTLS_X509_FMT_DER) == 0;
+        good = gnutls_x509_crt_init(&chain[i]) == 0;
+        if (good) good = gnutls_x509_crt_import(chain[i], &sent[i], GNUTLS_X509_FMT_DER) == 0;
     }
-    good = good ? tls_verify_chain(by->loaded, chain, count, identity, error)
-                : error_set(error, ERROR_FAILED, "has a certificate that cannot be read");
+    if (good) {
+        good = tls_verify_chain(by->loaded, chain, count, identity, error);
+        if (!good) *identity = tls_claimed_identity(by->loaded, chain, count);
+    } else {
+        error_set(error, ERROR_FAILED, "has a certificate that cannot be read");
+    }
     for (unsigned i = 0; i < count; i++)
         g_clear_pointer(&chain[i], gnutls_x509_crt_deinit);
     return good;
@@ -313,6 +318,11 @@ bool tls_connection_identify(struct tls_connection *connection, struct tls_ident
     }
     *identity = connection->identity;
     return true;
+}
+
+struct tls_identity tls_connection_claim(const struct tls_connection *connection)
+{
+    return connection->identity;
 }
 
 const char *const *tls_connection_own_names(const struct tls_connection *connection)

@@ -38,6 +38,8 @@ void tls_connection_close(struct tls_connection *connection); /* Accepts NULL */
  * errors  why the certificate is refused, as a sentence for the client */
 bool tls_connection_identify(struct tls_connection *connection, struct tls_identity *identity,
                              GError **error);
+/* After tls_connection_identify has failed: what the certificate claims (tls_claimed_identity). */
+struct tls_identity tls_connection_claim(const struct tls_connection *connection);
 /* The names in the watch's certificate when the connection began; borrowed. */
 const char *const *tls_connection_own_names(const struct tls_connection *connection);
 

@@ -33,7 +33,8 @@ static int connect_to(const char *path)
     }
     memcpy(address.sun_path, path, strlen(path) + 1);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0 || connect(fd, (struct sockaddr *)&address, sizeof address) == 0) return fd;
+    if (fd < 0) return -1;
+    if (connect(fd, (struct sockaddr *)&address, sizeof address) == 0) return fd;
     close(fd);
     return -1;
 }
@@ -42,7 +43,8 @@ struct brood *brood_open(void)
 {
     const char *text = getenv("BROOD_CHANNEL_FD");
     char *end = NULL;
-    long number = text == NULL ? -1 : strtol(text, &end, 10);
+    long number = -1;
+    if (text != NULL) number = strtol(text, &end, 10);
     if (text == NULL || end == text || *end != '\0' || number < 0 || number > 1 << 20) {
         errno = ENOENT;
         return NULL;
@@ -51,7 +53,8 @@ struct brood *brood_open(void)
     struct stat status;
     if (path != NULL && (fstat((int)number, &status) != 0 || !S_ISSOCK(status.st_mode)))
         number = connect_to(path);
-    if (number < 0 || fcntl((int)number, F_SETFD, FD_CLOEXEC) != 0) return NULL;
+    if (number < 0) return NULL;
+    if (fcntl((int)number, F_SETFD, FD_CLOEXEC) != 0) return NULL;
     struct brood *brood = calloc(1, sizeof *brood);
     if (brood == NULL) return NULL;
     brood->fd = (int)number;
@@ -156,7 +159,8 @@ static int next_event(struct brood *brood, struct brood_event *event)
         bool skipped = brood->skipping;
         brood->skipping = false;
         *end = '\0';
-        int parsed = skipped ? 0 : parse(start, event);
+        if (skipped) continue;
+        int parsed = parse(start, event);
         if (parsed != 0) return parsed;
     }
     brood->size -= brood->consumed;
@@ -182,7 +186,8 @@ int brood_receive(struct brood *brood, struct brood_event *event, int timeout_ms
     int result;
     while ((result = next_event(brood, event)) == 0) {
         long long left_ms = end_ms - now_ms();
-        int wait_ms = timeout_ms < 0 ? -1 : left_ms > 0 ? (int)left_ms : 0;
+        if (left_ms < 0) left_ms = 0;
+        int wait_ms = timeout_ms < 0 ? -1 : (int)left_ms;
         struct pollfd polled = {.fd = brood->fd, .events = POLLIN};
         int ready = poll(&polled, 1, wait_ms);
         if (ready < 0 && errno == EINTR) return 0; /* a signal: the caller may want to know */
@@ -366,7 +371,8 @@ int brood_ignore(struct brood *brood, const struct brood_event *handoff)
 static int handle_call(struct brood *brood, const struct brood_callbacks *callbacks,
                        const struct brood_event *event)
 {
-    char *body = callbacks->call == NULL ? NULL : callbacks->call(event->value, callbacks->data);
+    char *body = NULL;
+    if (callbacks->call != NULL) body = callbacks->call(event->value, callbacks->data);
     int result = brood_reply(brood, event, body);
     free(body);
     return result;
@@ -375,10 +381,11 @@ static int handle_call(struct brood *brood, const struct brood_callbacks *callba
 static int handle_handoff(struct brood *brood, const struct brood_callbacks *callbacks,
                           const struct brood_event *event)
 {
-    char *state = callbacks->begin_handoff == NULL
-                      ? NULL
-                      : callbacks->begin_handoff(event->value, callbacks->data);
-    int result = state == NULL ? brood_restart(brood, event) : brood_resume(brood, event, state);
+    char *state = NULL;
+    if (callbacks->begin_handoff != NULL)
+        state = callbacks->begin_handoff(event->value, callbacks->data);
+    if (state == NULL) return brood_restart(brood, event);
+    int result = brood_resume(brood, event, state);
     free(state);
     return result;
 }

@@ -1,6 +1,6 @@
 /* brood.h — lets a program that brood runs receive messages and calls, store its state and an
  * alarm, and report readiness. A thin layer over a socket that carries one line of JSON per
- * message. Build with: cc worker.c $(pkg-config --cflags --libs brood)
+ * message. Build with: cc hello.c $(pkg-config --cflags --libs brood)
  *
  * The child's spec must say "channel": true. One thread at a time may use a `struct brood`. Values
  * are JSON text, which the library does not interpret: use any JSON library. A const pointer is
@@ -40,7 +40,7 @@ enum brood_kind {
     BROOD_FAILURE,          /* that call has failed; value: {"code", "detail", "delivered"} */
     BROOD_ALARM, /* the alarm is due; it is repeated until you respond with brood_reply */
     BROOD_SAVED, /* the brood_save with this id has been committed */
-    BROOD_OTHER, /* from a later release; ignore it */
+    BROOD_OTHER, /* from a later version; ignore it */
 };
 struct brood_event {
     enum brood_kind kind;

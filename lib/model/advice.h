@@ -3,14 +3,32 @@
 #ifndef BROOD_MODEL_ADVICE_H
 #define BROOD_MODEL_ADVICE_H
 
+#include "lib/model/fault.h"
 #include "lib/model/schema/api.pb-c.h"
 #include <stdbool.h>
+
+enum advice_code {
+#define ROW(code, text) ADVICE_##code,
+#include "lib/model/advice_codes.h"
+#undef ROW
+};
+
+/* The text of a code, with `first` and `second` in place of {1} and {2}. A subject that the text
+ * does not use is NULL. */
+char *advice_text(enum advice_code code, const char *first, const char *second);
+/* `reason`, followed by a semicolon and that text. */
+char *advice_append(const char *reason, enum advice_code code, const char *first,
+                    const char *second);
+/* Appends the advice to the detail of a fault that has been set. Like fault_set, it accepts NULL,
+ * clears `retryable`, and returns false. */
+bool fault_advise(struct fault *fault, enum advice_code code, const char *first,
+                  const char *second);
 
 /* For a service that is left on mixed revisions or with surplus replicas: what is wrong, and the
  * commands that repair it. */
 char *advice_describe_mixed_service(const Brood__Service *service);
 char *advice_for_mixed_service(const Brood__Service *service);
-/* The commands that continue a paused deployment or roll it back. */
-char *advice_for_paused_deployment(const char *id, bool awaits_promotion);
+/* The commands that continue a paused rollout or roll it back. */
+char *advice_for_paused_rollout(const char *id, bool awaits_promotion);
 
 #endif

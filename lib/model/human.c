@@ -67,7 +67,9 @@ bool human_parse_duration(const char *text, int64_t *ms)
         double value = 0, factor = SECOND_MS;
         if (!parse_number(&text, &value)) return false;
         bool alone = *text == '\0' && isinf(above);
-        if (!alone && !parse_unit(&text, durations, G_N_ELEMENTS(durations), &factor)) return false;
+        if (!alone) {
+            if (!parse_unit(&text, durations, G_N_ELEMENTS(durations), &factor)) return false;
+        }
         if (factor >= above) return false; /* "1m1h", "5s5s" */
         above = factor;
         sum += value * factor;
@@ -81,7 +83,9 @@ bool human_parse_size(const char *text, uint64_t *bytes)
 {
     double value = 0, factor = 1;
     if (!parse_number(&text, &value)) return false;
-    if (*text != '\0' && !parse_unit(&text, sizes, G_N_ELEMENTS(sizes), &factor)) return false;
+    if (*text != '\0') {
+        if (!parse_unit(&text, sizes, G_N_ELEMENTS(sizes), &factor)) return false;
+    }
     if (*text != '\0' || !(value * factor <= SIZE_MAX_BYTES)) return false;
     *bytes = (uint64_t)llround(value * factor);
     return true;

@@ -28,7 +28,9 @@
 #define LIMIT_PROCESS_ITEMS 32 /* in each list of hooks, files, directories, paths or groups */
 #define LIMIT_ENV_FILE_BYTES (1024u * 1024) /* half of the usual limit of exec */
 #define LIMIT_SECRETS 64                    /* of a child: its output is searched for each */
-#define LIMIT_SECRET_KEYS 16                /* in a key file */
+#define LIMIT_APPLICATION_SECRETS 1000
+#define LIMIT_SECRET_KEYS 256 /* in a key file; each rotation adds one */
+#define LIMIT_KEY_FILE_ERROR_BYTES 200
 #define LIMIT_MASKED_MIN 6 /* bytes; a shorter secret would match ordinary output */
 /* To a child or from it, without its envelope. */
 #define LIMIT_MESSAGE_BYTES (64u * 1024)
@@ -65,17 +67,19 @@
 #define LIMIT_AGENT_HANGS_MS 60000 /* its main loop; then its warden starts another one */
 #define LIMIT_AGENT_STARTS 16      /* earlier starts that an agent lists when it registers */
 #define LIMIT_WINDOW_RESTARTS 1000 /* of max_restarts: that many times are remembered */
-/* The earlier specs of one child, kept as differences; the oldest go first. */
-#define LIMIT_GENERATIONS 20
-#define LIMIT_HISTORY_BYTES (16u * 1024)
-/* Ended deployments, with the specs that a rollback needs; the oldest go first. */
-#define LIMIT_DEPLOYMENTS 1000
-#define LIMIT_DEPLOYMENTS_BYTES (4u * 1024 * 1024)
-#define LIMIT_ROLLOUTS 256 /* under way: each holds up to a log entry's worth of specs */
-#define LIMIT_FAILING 10   /* children that a deployment names: each costs a request to a node */
-#define LIMIT_AFTER 32     /* entries of a manifest that one of them waits for */
+/* Ended rollouts, with the specs that a rollback needs; the oldest go first. */
+#define LIMIT_KEPT_ROLLOUTS 1000
+#define LIMIT_ROLLOUTS_BYTES (4u * 1024 * 1024)
+#define LIMIT_ACTIVE_ROLLOUTS 256 /* under way: each holds up to a log entry's worth of specs */
+#define LIMIT_FAILING 10 /* children that a rollout names: each costs a request to a node */
+#define LIMIT_AFTER 32   /* entries of a manifest that one of them waits for */
 #define LIMIT_DEADLINE_MS 86400000
 #define LIMIT_NODES 4000 /* each has up to three connections to the leader */
+/* The history of an application. Its current release and its rollback target are always kept. */
+#define LIMIT_KEPT_RELEASES 20
+#define LIMIT_SUPERVISOR_HISTORY_BYTES (2u * 1024 * 1024)
+#define LIMIT_WORKLOAD_HISTORY_BYTES (64u * 1024) /* of an application without a supervisor */
+
 #define LIMIT_SUPERVISORS 1000
 #define LIMIT_SERVICES 10000           /* an apply that may prune looks at each */
 #define LIMIT_RETAINED_LOCATIONS 10000 /* removed children of which the data location is kept */
@@ -129,8 +133,8 @@
  * RATE per millisecond during the first day, plus one per millisecond afterwards. */
 #define LIMIT_ERA_BURST (UINT64_C(1) << 26)
 #define LIMIT_ERA_RATE 16
-/* Of revisions, and so of epochs: a fencing token is exact in JSON below 2^53. */
-#define LIMIT_REVISION (UINT64_C(1) << 37)
+/* Of indexes, and so of epochs: a fencing token is exact in JSON below 2^53. */
+#define LIMIT_INDEX (UINT64_C(1) << 37)
 /* The agent buffers output while the disk is busy, up to a limit per child and a total. A child
  * below its share may always add to it, so a noisy child cannot silence others. With a full buffer
  * the child blocks, as on a file. After the wait without progress it continues: its output is
@@ -152,5 +156,13 @@
 #define LIMIT_KEPT_FOLDERS 3    /* of a child's earlier generations, whatever the cache's limit */
 #define LIMIT_BLOBS 4096        /* each server compares all of them with its files */
 #define LIMIT_BLOB_TRANSFERS 64 /* in progress on one server: a buffer and a file each */
+
+/* Automatic backups, and the API's names, which must fit into a join token. */
+#define LIMIT_SNAPSHOT_DIR_BYTES 1024
+#define LIMIT_SNAPSHOT_EVERY_MIN_MS 1000
+#define LIMIT_SNAPSHOT_EVERY_MAX_MS 604800000
+#define LIMIT_SNAPSHOT_KEEP 100000
+#define LIMIT_API_NAMES 8
+#define LIMIT_API_NAME_BYTES 200
 
 #endif

@@ -1,11 +1,12 @@
 # model: the schema, its JSON, its validation. Pure.
 noinst_LIBRARIES += lib/model/libmodel.a
 lib_model_libmodel_a_SOURCES = \
-	lib/model/advice.c lib/model/advice.h \
+	lib/model/advice.c lib/model/advice.h lib/model/advice_codes.h \
 	lib/model/arena.c lib/model/arena.h \
 	lib/model/fault.c lib/model/fault.h \
 	lib/model/human.c lib/model/human.h \
-	lib/model/lease_terms.c lib/model/lease_terms.h \
+	lib/model/server_settings.c lib/model/server_settings.h \
+	lib/model/lease_parameters.c lib/model/lease_parameters.h \
 	lib/model/limits.h \
 	lib/model/machine.c lib/model/machine.h \
 	lib/model/message_check.c lib/model/message_check.h \
@@ -19,7 +20,6 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/auth/join_token.c lib/model/auth/join_token.h \
 	lib/model/auth/secret_sealing.c lib/model/auth/secret_sealing.h \
 	lib/model/auth/secrets.c lib/model/auth/secrets.h \
-	lib/model/auth/secrets_merge.c \
 	lib/model/auth/session_cookie.c lib/model/auth/session_cookie.h \
 	lib/model/auth/token_rules.c lib/model/auth/token_rules.h \
 	lib/model/json/json.h \
@@ -34,12 +34,12 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/json/yaml.c lib/model/json/yaml.h \
 	lib/model/json/yaml_write.c \
 	lib/model/manifest/documents.c lib/model/manifest/documents.h \
-	lib/model/manifest/foreign_terms.c lib/model/manifest/foreign_terms.h \
+	lib/model/manifest/foreign_fields.c lib/model/manifest/foreign_fields.h \
 	lib/model/manifest/key_files.c lib/model/manifest/key_files.h \
 	lib/model/manifest/manifest.c lib/model/manifest/manifest.h \
 	lib/model/manifest/manifest_rollout.c lib/model/manifest/manifest_rollout.h \
 	lib/model/manifest/manifest_vars.c lib/model/manifest/manifest_vars.h \
-	lib/model/manifest/mistakes.c lib/model/manifest/mistakes.h \
+	lib/model/manifest/diagnostics.c lib/model/manifest/diagnostics.h \
 	lib/model/manifest/readable.c lib/model/manifest/readable.h \
 	lib/model/manifest/manifest_reader.c lib/model/manifest/manifest_reader.h \
 	lib/model/manifest/replica.c lib/model/manifest/replica.h \

@@ -1,4 +1,4 @@
-/* machine.h — the condition of a node or a server (docs/decisions/0066-conditions.md). Pure. */
+/* machine.h — the condition of a node or a server (docs/design/placement.md#conditions). Pure. */
 #ifndef BROOD_MODEL_MACHINE_H
 #define BROOD_MODEL_MACHINE_H
 

@@ -18,6 +18,7 @@ static const struct {
     [GOAL_REBALANCED] = {"rebalanced", 300000},
     [GOAL_SERVER_JOINED] = {"joined", 300000},
     [GOAL_SERVER_REMOVED] = {"removed", 300000},
+    [GOAL_MACHINE_REMOVED] = {"removed", 300000},
 };
 
 const char *goal_name(enum goal goal)
@@ -30,7 +31,7 @@ uint64_t goal_timeout_ms(enum goal goal)
     return goals[goal].timeout_ms;
 }
 
-bool goal_is_of_deployment(enum goal goal)
+bool goal_is_of_rollout(enum goal goal)
 {
     return goal == GOAL_DEPLOYED || goal == GOAL_ROLLED_BACK;
 }
@@ -42,6 +43,6 @@ bool goal_is_of_server(enum goal goal)
 
 bool outcome_is_reached(Brood__Verdict__Outcome outcome)
 {
-    return outcome == OUTCOME(SUCCEEDED) || outcome == OUTCOME(KILLED) ||
-           outcome == OUTCOME(STATE_LOST);
+    return outcome == OUTCOME(SUCCEEDED) || outcome == OUTCOME(NOT_TRIED) ||
+           outcome == OUTCOME(KILLED) || outcome == OUTCOME(STATE_LOST);
 }

@@ -59,7 +59,7 @@ static void add_needs(struct vertex *vertex, GHashTable *children, GHashTable *s
             add_need(vertex, replica);
     }
     if (vertex->target == NULL) return;
-    /* A target may declare that it needs its follower, such as a proxy beside it. */
+    /* A target may declare that it needs its sidecar, such as a proxy beside it. */
     const struct stop_item *target = vertex->target->item;
     if (!strings_contain(target->stop_before, target->stop_before_count,
                          item->service != NULL ? item->service : item->name))

@@ -16,7 +16,8 @@ struct stored_state *stored_state_ref(const struct stored_state *stored)
 
 void stored_state_unref(struct stored_state *stored)
 {
-    if (stored != NULL && g_atomic_int_dec_and_test(&stored->references)) g_free(stored);
+    if (stored == NULL) return;
+    if (g_atomic_int_dec_and_test(&stored->references)) g_free(stored);
 }
 
 const char *stored_state_text(const struct stored_state *stored)

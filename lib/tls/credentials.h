@@ -39,7 +39,7 @@ struct tls_credentials {
  * ownership  the caller has a reference to the result
  * errors     name the file and the cause: it cannot be read, the key does not match the
  *            certificate, peers with the same CAs would reject the certificate, or a handshake with
- *            it fails */
+ *            it fails. The dates of a managed node's certificate are not checked */
 struct tls_credentials *tls_credentials_read(const struct tls_files *files,
                                              struct tls_credentials *former, GError **error);
 /* Checks that these CAs and this certificate, both in PEM, are usable with the key and for the

@@ -62,10 +62,13 @@ struct tls_identity tls_identity_parse(const char *text)
     if (g_strv_length(words) != 5) return nobody;
     struct tls_identity identity = of_name(words[0]);
     g_strlcpy(identity.key, words[1], sizeof identity.key);
-    bool good =
-        identity.role != TLS_NOBODY && strspn(words[1], "0123456789abcdef") == strlen(words[1]) &&
-        g_ascii_string_to_signed(words[2], 10, 0, INT64_MAX, &identity.issued_s, NULL) &&
-        g_ascii_string_to_signed(words[3], 10, 0, INT64_MAX, &identity.expires_s, NULL) &&
-        g_ascii_string_to_unsigned(words[4], 10, 0, UINT64_MAX, &identity.authority_version, NULL);
-    return good ? identity : nobody;
+    if (identity.role == TLS_NOBODY) return nobody;
+    if (strspn(words[1], "0123456789abcdef") != strlen(words[1])) return nobody;
+    if (!g_ascii_string_to_signed(words[2], 10, 0, INT64_MAX, &identity.issued_s, NULL))
+        return nobody;
+    if (!g_ascii_string_to_signed(words[3], 10, 0, INT64_MAX, &identity.expires_s, NULL))
+        return nobody;
+    if (!g_ascii_string_to_unsigned(words[4], 10, 0, UINT64_MAX, &identity.authority_version, NULL))
+        return nobody;
+    return identity;
 }

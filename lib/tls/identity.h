@@ -23,6 +23,12 @@ struct tls_identity {
     char key[TLS_KEY_ID_SIZE]; /* the SHA-256 of its public key, in lower-case hexadecimal */
 };
 
+/* Whether the certificate is a node's, and from the cluster's own CA, which can renew it. */
+static inline bool tls_identity_is_managed_node(const struct tls_identity *identity)
+{
+    return identity->role == TLS_AGENT && identity->authority_version != 0;
+}
+
 /* The DNS name for a role other than TLS_NOBODY; for g_free. */
 char *tls_identity_dns_name(enum tls_role role, const char *name);
 /* The role and name that a certificate's names (NULL at the end) give it. Only a server may have

@@ -5,6 +5,8 @@
 #include "lib/tls/verify.h"
 
 #define TLS_BACKDATED_S 300 /* for machines whose clock is behind; see also LIMIT_BACKDATED_MS */
+/* As tls_subject.lifetime_s: the certificate is valid whenever its CA is. */
+#define TLS_LIFETIME_OF_AUTHORITY INT64_MAX
 
 /* Begins zeroed, and is cleared by the caller after an error too. */
 typedef struct tls_pair {
@@ -18,6 +20,7 @@ struct tls_subject {
     enum tls_role role;
     const char *name;
     const char *const *hosts;   /* a server's DNS names and addresses, NULL at the end; or NULL */
+    int64_t now_s;              /* the date of issue, since 1970; 0: by the local clock */
     int64_t lifetime_s;         /* limited to the CA's remaining lifetime */
     uint64_t authority_version; /* see tls_identity */
 };

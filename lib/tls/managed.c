@@ -6,6 +6,6 @@ bool tls_directory_store(const char *directory, const char *bundle, const char *
 {
     g_autofree char *bundle_path = g_build_filename(directory, TLS_DIRECTORY_BUNDLE, NULL);
     g_autofree char *path = g_build_filename(directory, TLS_DIRECTORY_CERTIFICATE, NULL);
-    return tls_write_certificate(bundle_path, bundle, error) &&
-           tls_write_certificate(path, certificate, error);
+    if (!tls_write_certificate(bundle_path, bundle, error)) return false;
+    return tls_write_certificate(path, certificate, error);
 }

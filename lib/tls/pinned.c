@@ -8,9 +8,11 @@ static int verify_pinned_key(gnutls_session_t session)
     g_auto(gnutls_x509_crt_t) certificate = NULL;
     unsigned char digest[32];
     size_t size = sizeof digest;
-    if (chain == NULL || count == 0 || gnutls_x509_crt_init(&certificate) < 0 ||
-        gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER) < 0 ||
-        gnutls_x509_crt_get_key_id(certificate, GNUTLS_KEYID_USE_SHA256, digest, &size) < 0)
+    if (chain == NULL || count == 0) return GNUTLS_E_CERTIFICATE_ERROR;
+    if (gnutls_x509_crt_init(&certificate) < 0) return GNUTLS_E_CERTIFICATE_ERROR;
+    if (gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER) < 0)
+        return GNUTLS_E_CERTIFICATE_ERROR;
+    if (gnutls_x509_crt_get_key_id(certificate, GNUTLS_KEYID_USE_SHA256, digest, &size) < 0)
         return GNUTLS_E_CERTIFICATE_ERROR;
     g_autofree char *key = g_base64_encode(digest, size);
     return g_strcmp0(key, gnutls_session_get_ptr(session)) == 0 ? 0 : GNUTLS_E_CERTIFICATE_ERROR;

@@ -8,6 +8,7 @@
 #define NAMES_MAX 256
 #define NAME_BYTES 256
 #define KEY_ID_BYTES 64
+#define IGNORE_DATES (GNUTLS_VERIFY_DISABLE_TIME_CHECKS | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS)
 
 /* ---- names */
 
@@ -59,9 +60,9 @@ static void digest_key(gnutls_pubkey_t key, char id[TLS_KEY_ID_SIZE])
 {
     unsigned char digest[TLS_KEY_ID_SIZE / 2];
     size_t size = sizeof digest, id_size = TLS_KEY_ID_SIZE;
-    if (gnutls_pubkey_get_key_id(key, GNUTLS_KEYID_USE_SHA256, digest, &size) < 0 ||
-        gnutls_hex_encode(&(gnutls_datum_t){digest, sizeof digest}, id, &id_size) < 0)
-        id[0] = '\0';
+    int code = gnutls_pubkey_get_key_id(key, GNUTLS_KEYID_USE_SHA256, digest, &size);
+    if (code >= 0) code = gnutls_hex_encode(&(gnutls_datum_t){digest, sizeof digest}, id, &id_size);
+    if (code < 0) id[0] = '\0';
 }
 
 void tls_key_id(const char *pem, char id[TLS_KEY_ID_SIZE])
@@ -69,8 +70,8 @@ void tls_key_id(const char *pem, char id[TLS_KEY_ID_SIZE])
     const gnutls_datum_t text = {(unsigned char *)pem, (unsigned)strlen(pem)};
     gnutls_pubkey_t key = NULL;
     id[0] = '\0';
-    if (gnutls_pubkey_init(&key) == 0 && gnutls_pubkey_import(key, &text, GNUTLS_X509_FMT_PEM) == 0)
-        digest_key(key, id);
+    if (gnutls_pubkey_init(&key) != 0) return;
+    if (gnutls_pubkey_import(key, &text, GNUTLS_X509_FMT_PEM) == 0) digest_key(key, id);
     gnutls_pubkey_deinit(key);
 }
 
@@ -82,8 +83,8 @@ static struct tls_identity identity_of(gnutls_x509_crt_t certificate)
     identity.issued_s = gnutls_x509_crt_get_activation_time(certificate);
     identity.expires_s = gnutls_x509_crt_get_expiration_time(certificate);
     gnutls_pubkey_t key = NULL;
-    if (gnutls_pubkey_init(&key) == 0 && gnutls_pubkey_import_x509(key, certificate, 0) == 0)
-        digest_key(key, identity.key);
+    if (gnutls_pubkey_init(&key) != 0) return identity;
+    if (gnutls_pubkey_import_x509(key, certificate, 0) == 0) digest_key(key, identity.key);
     gnutls_pubkey_deinit(key);
     return identity;
 }
@@ -100,9 +101,9 @@ bool tls_certificate_has_key(gnutls_x509_crt_t certificate, gnutls_x509_privkey_
 {
     unsigned char one[KEY_ID_BYTES], other[KEY_ID_BYTES];
     size_t one_size = sizeof one, other_size = sizeof other;
-    return gnutls_x509_crt_get_key_id(certificate, 0, one, &one_size) == 0 &&
-           gnutls_x509_privkey_get_key_id(key, 0, other, &other_size) == 0 &&
-           memcmp(one, other, one_size) == 0;
+    if (gnutls_x509_crt_get_key_id(certificate, 0, one, &one_size) != 0) return false;
+    if (gnutls_x509_privkey_get_key_id(key, 0, other, &other_size) != 0) return false;
+    return memcmp(one, other, one_size) == 0;
 }
 
 /* ---- chains */
@@ -114,10 +115,10 @@ static int64_t expiry_of(gnutls_x509_crt_t certificate)
 
 static bool is_signed_by(gnutls_x509_crt_t certificate, gnutls_x509_crt_t issuer)
 {
-    unsigned flags = GNUTLS_VERIFY_DISABLE_TIME_CHECKS | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS;
     unsigned faults = 0;
-    return gnutls_x509_crt_check_issuer(certificate, issuer) != 0 &&
-           gnutls_x509_crt_verify(certificate, &issuer, 1, flags, &faults) == 0 && faults == 0;
+    if (gnutls_x509_crt_check_issuer(certificate, issuer) == 0) return false;
+    if (gnutls_x509_crt_verify(certificate, &issuer, 1, IGNORE_DATES, &faults) != 0) return false;
+    return faults == 0;
 }
 
 /* The time until which the trusted CAs validate `certificate`; 0 if none has signed it. Several may
@@ -188,8 +189,9 @@ char *tls_describe_period(gnutls_certificate_credentials_t trust, const gnutls_d
     gnutls_x509_trust_list_t authorities = NULL;
     unsigned imported = 0;
     if (trust != NULL) gnutls_certificate_get_trust_list(trust, &authorities);
-    while (imported < MIN(count, TLS_CHAIN_MAX) && gnutls_x509_crt_init(&chain[imported]) == 0 &&
-           gnutls_x509_crt_import(chain[imported], &encoded[imported], format) == 0) {
+    while (imported < MIN(count, TLS_CHAIN_MAX)) {
+        if (gnutls_x509_crt_init(&chain[imported]) != 0) break;
+        if (gnutls_x509_crt_import(chain[imported], &encoded[imported], format) != 0) break;
         imported++;
     }
     char *text = imported > 0 ? describe_period(authorities, chain, imported) : NULL;
@@ -235,7 +237,8 @@ static bool verify_for(const char *purpose, gnutls_x509_trust_list_t authorities
     if ((faults & GNUTLS_CERT_SIGNER_NOT_FOUND) != 0)
         return error_set(error, ERROR_FAILED,
                          "has a certificate that is not signed by a CA in --tls-ca");
-    return faults == 0 || fail_with_status(faults, error);
+    if (faults != 0) return fail_with_status(faults, error);
+    return true;
 }
 
 bool tls_verify_chain(gnutls_certificate_credentials_t trust, gnutls_x509_crt_t *chain,
@@ -252,4 +255,54 @@ bool tls_verify_chain(gnutls_certificate_credentials_t trust, gnutls_x509_crt_t 
     found.expires_s = find_expiry(authorities, chain, count);
     *identity = found;
     return true;
+}
+
+struct tls_identity tls_claimed_identity(gnutls_certificate_credentials_t trust,
+                                         gnutls_x509_crt_t *chain, unsigned count)
+{
+    gnutls_x509_trust_list_t authorities;
+    gnutls_certificate_get_trust_list(trust, &authorities);
+    gnutls_typed_vdata_st wanted = {.type = GNUTLS_DT_KEY_PURPOSE_OID,
+                                    .data = (unsigned char *)GNUTLS_KP_TLS_WWW_CLIENT};
+    unsigned faults = 0;
+    int code = gnutls_x509_trust_list_verify_crt2(authorities, chain, count, &wanted, 1,
+                                                  IGNORE_DATES, &faults, NULL);
+    struct tls_identity claim = identity_of(chain[0]);
+    if (code < 0 || faults != 0) claim.issued_s = claim.expires_s = 0;
+    return claim;
+}
+
+/* ---- missed rotations */
+
+/* Walks back from the newest CA, until one is signed by a trusted CA or a signature is wrong. */
+static bool descends_from(gnutls_x509_trust_list_t authorities, gnutls_x509_crt_t *lineage,
+                          unsigned count)
+{
+    for (unsigned left = count; left > 0; left--) {
+        gnutls_x509_crt_t certificate = lineage[left - 1];
+        if (gnutls_x509_crt_get_ca_status(certificate, NULL) <= 0) return false;
+        if (find_trust_expiry(authorities, certificate, 0) != 0) return true;
+        if (left == 1 || !is_signed_by(certificate, lineage[left - 2])) return false;
+    }
+    return false;
+}
+
+char *tls_follow_lineage(gnutls_certificate_credentials_t trust, const char *lineage)
+{
+    const gnutls_datum_t text = {(unsigned char *)lineage, (unsigned)strlen(lineage)};
+    gnutls_x509_crt_t parsed[TLS_LINEAGE_MAX + 1];
+    unsigned count = G_N_ELEMENTS(parsed);
+    if (gnutls_x509_crt_list_import(parsed, &count, &text, GNUTLS_X509_FMT_PEM, 0) <= 0)
+        return NULL;
+    gnutls_x509_trust_list_t authorities;
+    gnutls_certificate_get_trust_list(trust, &authorities);
+    /* The result is encoded anew, so that no other part of the text becomes trusted. */
+    gnutls_datum_t pem = {0};
+    if (descends_from(authorities, parsed, count))
+        gnutls_x509_crt_export2(parsed[count - 1], GNUTLS_X509_FMT_PEM, &pem);
+    char *newest = g_strndup((char *)pem.data, pem.size);
+    gnutls_free(pem.data);
+    for (unsigned i = 0; i < count; i++)
+        gnutls_x509_crt_deinit(parsed[i]);
+    return newest;
 }

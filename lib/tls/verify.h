@@ -7,7 +7,8 @@
 #include <glib.h>
 #include <gnutls/x509.h>
 
-#define TLS_CHAIN_MAX 8 /* certificates */
+#define TLS_CHAIN_MAX 8     /* certificates */
+#define TLS_LINEAGE_MAX 100 /* CA rotations that a node can miss */
 /* The part of a certificate's subject that holds tls_identity.authority_version. */
 #define TLS_VERSION_OID GNUTLS_OID_X520_ORGANIZATIONAL_UNIT_NAME
 #define TLS_VERSION_PREFIX "brood CA version "
@@ -26,6 +27,18 @@ bool tls_certificate_is_for(gnutls_x509_crt_t certificate, enum tls_role role, c
  * errors  a sentence about the holder, without its subject: "has a certificate that …" */
 bool tls_verify_chain(gnutls_certificate_credentials_t trust, gnutls_x509_crt_t *chain,
                       unsigned count, struct tls_identity *identity, GError **error);
+
+/* Returns the identity that a chain claims, after tls_verify_chain has rejected it. It grants
+ * nothing: only the key is certain, if the holder has used it in a handshake. Both dates are 0
+ * unless the chain is signed by `trust` and has no fault other than its dates. */
+struct tls_identity tls_claimed_identity(gnutls_certificate_credentials_t trust,
+                                         gnutls_x509_crt_t *chain, unsigned count);
+
+/* Follows CA rotations that the holder of `trust` has missed. `lineage` is untrusted PEM text: up
+ * to TLS_LINEAGE_MAX cross-certificates, the oldest first, and then the current CA. Dates are
+ * ignored. Returns that CA in PEM, for g_free, if signatures lead to it from a CA in `trust`; else
+ * NULL. */
+char *tls_follow_lineage(gnutls_certificate_credentials_t trust, const char *lineage);
 
 /* For an error about a chain that is expired or not valid yet: "valid from … to …, and the clock
  * here says …". `encoded` has the certificates as a peer sent them. `trust` may be NULL.

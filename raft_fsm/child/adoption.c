@@ -41,7 +41,7 @@ static bool is_newest(const struct state *state, const struct child_record *chil
                       const Brood__LiveChild *live)
 {
     if (child == NULL || !live->has_spec_digest || live->epoch < MAX(child->epoch, 1) ||
-        live->epoch >= state->revision)
+        live->epoch >= state->index)
         return false;
     const Brood__ChildRecovery *recovery = child->rare->recovery;
     if (recovery == NULL) return child->epoch == 0;
@@ -80,7 +80,7 @@ static struct child_record *reassign(struct state *state, const char *node,
             older.epoch = child->epoch;
             state_put_stray(state, child->node, &older, FATE(STOP));
         }
-        child_release(state, child, RELEASE_NOT_FOUND, NULL);
+        child_unassign(state, child, UNASSIGN_NOT_FOUND, NULL);
     }
     struct child_record *next = child_copy(state_child(state, live->name));
     Brood__ChildRecovery *recovery = edit_recovery(next);
@@ -125,13 +125,14 @@ bool adoption_claim(struct state *state, const char *node, const Brood__LiveChil
     compare_spec(next, live);
     if (next->rare->recovery->differs) child_set_prefetch(next, NULL);
     next->rare->recovery->found = true;
-    next->rare->ends = MAX(next->rare->ends, live->ends); /* they have been counted before */
+    next->rare->failed_exits =
+        MAX(next->rare->failed_exits, live->failed_exits); /* they have been counted before */
     next->held = next->held || must_hold(next, live);
     child_store(state, next, is_known ? NULL : "adopted");
     return true;
 }
 
-void adoption_note_idle(struct state *state, const Brood__LiveChild *idle)
+void adoption_record_idle(struct state *state, const Brood__LiveChild *idle)
 {
     const struct child_record *child = state_child(state, idle->name);
     if (!is_newest(state, child, idle) || child_is_found(child)) return;
@@ -146,7 +147,7 @@ bool adoption_doubts_spec(const struct state *state, const char *name, const str
                           const struct child_record *except)
 {
     const struct service_record *service = state_service(state, name);
-    bool is_recovered = service != NULL && service->lineage.deployment < state->era.index;
+    bool is_recovered = service != NULL && service->lineage.rollout < state->era.index;
     if (service != NULL && !is_recovered && spec_equal(service->spec, spec)) return false;
     g_autoptr(GPtrArray) peers = workload_children(state, name);
     EACH_POINTER (const struct child_record, peer, peers) {
@@ -161,9 +162,9 @@ void adoption_confirm_service(struct state *state, const char *name)
 {
     const struct service_record *service = state_service(state, name);
     if (state->era.number == 1 || service == NULL) return;
-    if (service->spec->bound && service->lineage.deployment < state->era.index) {
+    if (service->spec->bound && service->lineage.rollout < state->era.index) {
         struct service_record *next = service_copy(service);
-        next->lineage.deployment = state->revision;
+        next->lineage.rollout = state->index;
         state_store_service(state, next, "updated");
     }
     sleepers_confirm(state, name); /* the other replicas have steps */
@@ -197,7 +198,7 @@ bool adoption_confirm(struct state *state, const struct child_record *child)
     if (child_lost_spec_is(next, next->spec)) {
         recovery->differs = false;
         if (next->node != NULL) {
-            next->wanted_index = state->revision;
+            next->wanted_index = state->index;
             next->assigned_generation = next->generation;
             next->held = must_hold(next, recovery->seen);
             data_follow_assignment(state, next);

@@ -1,7 +1,8 @@
 /* adoption.h — a recovered state adopts the processes that the lost history started. Pure.
  *
  * A node reports only a digest of each spec. If it is not that of the stored spec, the node keeps
- * running its own spec until an operator writes one. See raft_fsm/store/era.h and decision 62. */
+ * running its own spec until an operator writes one. See raft_fsm/store/era.h and
+ * docs/design/recovery.md. */
 #ifndef BROOD_RAFT_FSM_CHILD_ADOPTION_H
 #define BROOD_RAFT_FSM_CHILD_ADOPTION_H
 
@@ -13,7 +14,7 @@ void adoption_begin_era(struct state *state);
  * nothing, if there is no such child, or if the state knows of a newer process. */
 bool adoption_claim(struct state *state, const char *node, const Brood__LiveChild *live);
 /* Records the spec of an epoch that has no process, as evidence of what ran last. */
-void adoption_note_idle(struct state *state, const Brood__LiveChild *idle);
+void adoption_record_idle(struct state *state, const Brood__LiveChild *idle);
 /* Whether `spec` may be older than the bound data of the workload `name`. An apply confirms a
  * template, and so do confirmed replicas that have it, other than `except` (may be NULL). */
 bool adoption_doubts_spec(const struct state *state, const char *name, const struct spec *spec,

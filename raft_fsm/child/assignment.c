@@ -15,8 +15,8 @@
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments_internal.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -30,7 +30,7 @@ bool child_was_displaced(const struct state *state, const struct child_record *c
            child->rare->not_before_ms + EXHAUSTED_FORGET_MS >= state->steady_ms;
 }
 
-/* The effects of a release other than the child's new record. */
+/* The effects of an unassignment other than the child's new record. */
 struct consequence {
     enum restart_limit limit;
     bool restart;     /* of its siblings, by its supervisor's strategy */
@@ -39,11 +39,11 @@ struct consequence {
 };
 
 /* The child used up its local restart budget, or has none because it restarts with its siblings. */
-static void release_to_restart(struct state *state, struct child_record *next, uint32_t ends,
-                               struct consequence *consequence)
+static void unassign_to_restart(struct state *state, struct child_record *next,
+                                uint32_t failed_exits, struct consequence *consequence)
 {
     shared_string_set(&next->reason, next->reported_reason);
-    consequence->limit = child_count_restarts(state, next, ends);
+    consequence->limit = child_count_restarts(state, next, failed_exits);
     if (consequence->limit != RESTARTS_KEPT) {
         consequence->reason = g_strdup(next->rare->given_up);
         child_give_up(state, next, consequence->reason);
@@ -57,7 +57,7 @@ static void release_to_restart(struct state *state, struct child_record *next, u
     uint32_t streak = next->rare->streak;
     if (next->ordered) {
         message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-        child_transition(next, ON_RELEASED);
+        child_transition(next, ON_UNASSIGNED);
         consequence->restart = true;
         consequence->wait_ms = child_restart_delay_ms(next, streak, 0);
         if (restart_is_looping(spec, streak))
@@ -73,9 +73,9 @@ static void release_to_restart(struct state *state, struct child_record *next, u
 }
 
 /* The agent ended the assignment: the child completed, failed, spent its budget or was fenced. */
-static void release_by_status(struct state *state, struct child_record *next,
-                              const Brood__ChildStatus *status, uint32_t ends,
-                              struct consequence *consequence)
+static void unassign_by_status(struct state *state, struct child_record *next,
+                               const Brood__ChildStatus *status, uint32_t failed_exits,
+                               struct consequence *consequence)
 {
     const char *reason = next->reported_reason;
     if (status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED) {
@@ -89,13 +89,13 @@ static void release_by_status(struct state *state, struct child_record *next,
         return;
     }
     if (status->limit_reached && status->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED) {
-        child_transition(next, ON_RELEASED);
+        child_transition(next, ON_UNASSIGNED);
         shared_string_set(&next->reason, reason);
         consequence->restart = next->ordered;
         return;
     }
     if (status->limit_reached) {
-        release_to_restart(state, next, ends, consequence);
+        unassign_to_restart(state, next, failed_exits, consequence);
         return;
     }
     if (status->state == BROOD__CHILD_STATE__COMPLETED) {
@@ -107,14 +107,14 @@ static void release_by_status(struct state *state, struct child_record *next,
     }
     if (status->state == BROOD__CHILD_STATE__FAILED) {
         if (child_tries_elsewhere(state, next, status)) {
-            child_transition(next, ON_RELEASED);
+            child_transition(next, ON_UNASSIGNED);
             shared_string_set(&next->reason, reason);
             return;
         }
         if (child_may_start_later(next)) {
             STRINGS_CLEAR(next->rare, tried_nodes);
-            if (ends == 0) next->rare->streak += 1; /* a failed start counts too */
-            release_to_restart(state, next, MAX(ends, 1), consequence);
+            if (failed_exits == 0) next->rare->streak += 1; /* a failed start counts too */
+            unassign_to_restart(state, next, MAX(failed_exits, 1), consequence);
             return;
         }
         g_autofree char *text = child_tried_reason(next, reason);
@@ -125,17 +125,17 @@ static void release_by_status(struct state *state, struct child_record *next,
         child_give_up(state, next, "its agent was stopped");
         return;
     }
-    child_transition(next, ON_RELEASED); /* for example, its agent shut down */
+    child_transition(next, ON_UNASSIGNED); /* for example, its agent shut down */
     shared_string_set(&next->reason, "");
 }
 
-static void release_with_node(struct state *state, struct child_record *next,
-                              enum release_reason why, const char *node,
-                              struct consequence *consequence)
+static void unassign_with_node(struct state *state, struct child_record *next,
+                               enum unassign_reason why, const char *node,
+                               struct consequence *consequence)
 {
     g_autofree char *reason =
-        g_strdup_printf(why == RELEASE_NODE_LOST ? "its node '%s' was lost"
-                                                 : "its node '%s' has restarted or is gone",
+        g_strdup_printf(why == UNASSIGN_NODE_LOST ? "its node '%s' was lost"
+                                                  : "its node '%s' has restarted or is gone",
                         node);
     next->failure = BROOD__CHILD_STATUS__FAILURE__LOST;
     if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
@@ -149,14 +149,14 @@ static void release_with_node(struct state *state, struct child_record *next,
 
 /* After a restart, move, update or drain, the child is placed again at once. If a move or a drain
  * interrupted its back-off, it waits for the rest of that first. */
-static void release_to_place(const struct state *state, const struct child_record *old,
-                             struct child_record *next)
+static void unassign_to_place(const struct state *state, const struct child_record *old,
+                              struct child_record *next)
 {
     bool waits = old->reported_state == BROOD__CHILD_STATE__BACKOFF && next->rare->streak > 0 &&
                  old->rare->restart_steady_ms > state->steady_ms;
     if (old->assigned_generation != old->generation && child_was_displaced(state, old))
         shared_string_set(&next->previous_node, NULL);
-    child_transition(next, waits ? ON_CRASHED : ON_RELEASED);
+    child_transition(next, waits ? ON_CRASHED : ON_UNASSIGNED);
     next->rare->exhausted = 0;
     STRINGS_CLEAR(next->rare, tried_nodes);
     if (!waits) {
@@ -174,8 +174,8 @@ static void release_to_place(const struct state *state, const struct child_recor
 }
 
 /* The child has stopped during a restart of its siblings. */
-static void release_with_siblings(struct state *state, struct child_record *next,
-                                  const Brood__ChildStatus *status, bool was_wanted)
+static void unassign_with_siblings(struct state *state, struct child_record *next,
+                                   const Brood__ChildStatus *status, bool was_wanted)
 {
     bool by_itself = was_wanted && status != NULL && !status->limit_reached &&
                      !child_may_start_later(next) &&
@@ -183,7 +183,7 @@ static void release_with_siblings(struct state *state, struct child_record *next
                       status->state == BROOD__CHILD_STATE__FAILED);
     struct consequence none = {0};
     if (by_itself) { /* and its policy does not restart it */
-        release_by_status(state, next, status, 0, &none);
+        unassign_by_status(state, next, status, 0, &none);
     } else if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
         child_give_up(state, next, "it was stopped with its siblings");
     } else {
@@ -191,7 +191,7 @@ static void release_with_siblings(struct state *state, struct child_record *next
             state_supervisor(state, next->spec->supervisor);
         g_autofree char *reason =
             g_strdup_printf("waiting for its turn to start: %s", supervisor->restart_reason);
-        child_transition(next, ON_RELEASED);
+        child_transition(next, ON_UNASSIGNED);
         next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
         shared_string_set(&next->reason, reason);
     }
@@ -199,53 +199,52 @@ static void release_with_siblings(struct state *state, struct child_record *next
 
 static const char *hook_error(const Brood__ChildStatus *status)
 {
-    return status != NULL && status->runner != NULL ? status->runner->hook_trouble : NULL;
+    return status != NULL && status->runner != NULL ? status->runner->hook_error : NULL;
 }
 
 static void record_stop_failure(struct state *state, const struct child_record *child,
                                 const char *reason)
 {
-    state_note_child(state, child, "stop_failed", reason);
+    state_record_child(state, child, "stop_failed", reason);
     const struct step *step = state_step(state, child->name);
     if (step == NULL || step->state == STEP(WAITING)) return;
-    if (step->change->deployment->head->stop_failure != NULL) return;
-    Brood__Deployment *head = deployment_edit(state, step->change->deployment)->head;
+    if (step->change->rollout->head->stop_failure != NULL) return;
+    Brood__Rollout *head = rollout_edit(state, step->change->rollout)->head;
     head->stop_failure = g_strdup_printf(STOP_FAILURE_FORMAT, child->name, reason);
 }
 
 /* A reload, a failed hook of a stop, and processes that a stop had to end get events, because
  * the child's reason is soon overwritten or removed. Returns whether the child was killed. */
-static bool note_outcomes(struct state *state, const struct child_record *child,
-                          const Brood__ChildStatus *status)
+static bool record_outcomes(struct state *state, const struct child_record *child,
+                            const Brood__ChildStatus *status)
 {
     if (status == NULL) return false;
     bool has_result = status->reloaded_index > child->assigned->reloaded_index ||
-                      (status->reload_trouble != NULL &&
-                       g_strcmp0(status->reload_trouble, child->assigned->reload_error) != 0);
+                      (status->reload_error != NULL &&
+                       g_strcmp0(status->reload_error, child->assigned->reload_error) != 0);
     if (has_result) {
-        const char *error = status->reload_trouble;
-        state_note_child(state, child, error != NULL ? "reload_failed" : "reloaded",
-                         error != NULL ? error : "");
+        const char *error = status->reload_error;
+        state_record_child(state, child, error != NULL ? "reload_failed" : "reloaded",
+                           error != NULL ? error : "");
     }
     if (status->last_exit == NULL ||
         (child->has_exit && child->exit_at_ms == status->last_exit->at))
         return false;
     if (hook_error(status) != NULL)
-        state_note_child(state, child, "hook_failed", hook_error(status));
+        state_record_child(state, child, "hook_failed", hook_error(status));
     if (status->leftovers != NULL) {
         g_autofree char *text =
             g_strconcat("subprocesses outlived the main process and were sent the stop signal: ",
                         status->leftovers, NULL);
-        state_note_child(state, child, "leftovers_stopped", text);
+        state_record_child(state, child, "leftovers_stopped", text);
     }
     if (status->stop_failure != NULL) record_stop_failure(state, child, status->stop_failure);
-    if (status->stop_trouble == NULL) return false;
+    if (status->stop_error == NULL) return false;
     state->kills += 1;
-    state_note_child(state, child, "killed", status->stop_trouble);
+    state_record_child(state, child, "killed", status->stop_error);
     const struct step *step = state_step(state, child->name);
-    if (step != NULL && step->state != STEP(WAITING) &&
-        step->change->deployment->head->killed == NULL)
-        deployment_edit(state, step->change->deployment)->head->killed = g_strdup(child->name);
+    if (step != NULL && step->state != STEP(WAITING) && step->change->rollout->head->killed == NULL)
+        rollout_edit(state, step->change->rollout)->head->killed = g_strdup(child->name);
     return true;
 }
 
@@ -257,15 +256,15 @@ static bool may_run_twice(const struct child_record *child)
 static void record_kill(const struct state *state, const struct child_record *child,
                         struct child_record *next, const Brood__ChildStatus *status)
 {
-    next->rare->killed_index = state->revision;
-    string_set(&next->rare->killed_reason, status->stop_trouble);
-    if (may_run_twice(child)) child_note_incident(state, next, status->stop_trouble);
+    next->rare->killed_index = state->index;
+    string_set(&next->rare->killed_reason, status->stop_error);
+    if (may_run_twice(child)) child_record_incident(state, next, status->stop_error);
 }
 
-static void release_stopped(const struct child_record *child, struct child_record *next,
-                            const Brood__ChildStatus *status)
+static void unassign_stopped(const struct child_record *child, struct child_record *next,
+                             const Brood__ChildStatus *status)
 {
-    const char *error = status != NULL ? status->stop_trouble : NULL;
+    const char *error = status != NULL ? status->stop_error : NULL;
     const char *warning = error != NULL ? error : hook_error(status);
     if (warning == NULL && status != NULL) warning = status->stop_failure;
     if (warning == NULL && may_run_twice(child)) warning = DAEMON_CLIENT_DOUBT;
@@ -294,19 +293,19 @@ static void copy_status(const struct state *state, struct child_record *next,
 
 /* A copy of the record without its assignment. The caller sets its state. */
 static struct child_record *without_node(struct state *state, const struct child_record *child,
-                                         enum release_reason why, const Brood__ChildStatus *status,
-                                         uint32_t *ends, bool *was_wanted)
+                                         enum unassign_reason why, const Brood__ChildStatus *status,
+                                         uint32_t *failed_exits, bool *was_wanted)
 {
     struct child_record *next = child_copy(child);
-    *ends = 0;
+    *failed_exits = 0;
     if (status != NULL) {
-        *ends = child_note_ends(next, child, status);
+        *failed_exits = child_record_failed_exits(next, child, status);
         copy_status(state, next, status);
-        run_note_status(next, status);
+        run_record_status(next, status);
     }
     handoff_apply_end(state, next, status);
     data_apply_end(next, status);
-    if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
+    if (why == UNASSIGN_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_clear_assignment(next);
     next->rare->restart_at_ms = 0; /* from now on, the servers decide when it restarts */
@@ -314,8 +313,8 @@ static struct child_record *without_node(struct state *state, const struct child
 }
 
 /* Its data location is kept, so that must be up to date. */
-static void release_removed(struct state *state, const struct child_record *child,
-                            const Brood__ChildStatus *status)
+static void unassign_removed(struct state *state, const struct child_record *child,
+                             const Brood__ChildStatus *status)
 {
     if (child->rare->data != NULL) {
         struct child_record *next = child_copy(child);
@@ -327,12 +326,12 @@ static void release_removed(struct state *state, const struct child_record *chil
 }
 
 /* A job that was being stopped for a drain. It may have completed before its node learned that. */
-static void release_drained(struct state *state, const struct child_record *child,
-                            struct child_record *next, const Brood__ChildStatus *status)
+static void unassign_drained(struct state *state, const struct child_record *child,
+                             struct child_record *next, const Brood__ChildStatus *status)
 {
     if (status != NULL && status->state == BROOD__CHILD_STATE__COMPLETED) {
-        if (child->assigned_generation != child->generation) release_to_place(state, child, next);
-        else release_by_status(state, next, status, 0, &(struct consequence){0});
+        if (child->assigned_generation != child->generation) unassign_to_place(state, child, next);
+        else unassign_by_status(state, next, status, 0, &(struct consequence){0});
         return;
     }
     next->failure = BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
@@ -343,22 +342,22 @@ static void release_drained(struct state *state, const struct child_record *chil
                     BROOD__NODE_STATE__NODE_DRAINING, -1, text);
 }
 
-void child_release(struct state *state, const struct child_record *child, enum release_reason why,
-                   const Brood__ChildStatus *status)
+void child_unassign(struct state *state, const struct child_record *child, enum unassign_reason why,
+                    const Brood__ChildStatus *status)
 {
-    g_assert(child->node != NULL && (why == RELEASE_ENDED) == (status != NULL));
+    g_assert(child->node != NULL && (why == UNASSIGN_ENDED) == (status != NULL));
     struct consequence consequence = {.limit = RESTARTS_KEPT};
-    uint32_t ends;
-    bool was_killed = note_outcomes(state, child, status);
+    uint32_t failed_exits;
+    bool was_killed = record_outcomes(state, child, status);
     if (child->removing) {
-        release_removed(state, child, status);
+        unassign_removed(state, child, status);
         return;
     }
     bool was_wanted;
-    struct child_record *next = without_node(state, child, why, status, &ends, &was_wanted);
+    struct child_record *next = without_node(state, child, why, status, &failed_exits, &was_wanted);
     if (was_killed) record_kill(state, child, next, status);
     if (next->desired == BROOD__DESIRED__DESIRED_STOPPED) {
-        release_stopped(child, next, status);
+        unassign_stopped(child, next, status);
     } else if (next->rare->given_up != NULL) {
         g_autofree char *reason = g_strdup(next->rare->given_up);
         child_give_up(state, next, reason);
@@ -368,19 +367,19 @@ void child_release(struct state *state, const struct child_record *child, enum r
                status->state == BROOD__CHILD_STATE__COMPLETED) {
         worker_apply_exit(state, child, next, status);
     } else if (next->rare->turn == TURN(WAITS)) {
-        release_with_siblings(state, next, status, was_wanted);
+        unassign_with_siblings(state, next, status, was_wanted);
     } else if (run_is_interrupted(next)) {
-        release_drained(state, child, next, status);
-    } else if (!was_wanted || why == RELEASE_NOT_FOUND) {
-        release_to_place(state, child, next);
-    } else if (why == RELEASE_ENDED) {
-        release_by_status(state, next, status, ends, &consequence);
+        unassign_drained(state, child, next, status);
+    } else if (!was_wanted || why == UNASSIGN_NOT_FOUND) {
+        unassign_to_place(state, child, next);
+    } else if (why == UNASSIGN_ENDED) {
+        unassign_by_status(state, next, status, failed_exits, &consequence);
     } else {
-        release_with_node(state, next, why, child->node, &consequence);
+        unassign_with_node(state, next, why, child->node, &consequence);
     }
-    penalties_note(state, child, next, status);
+    penalties_record(state, child, next, status);
     run_end_attempt(state, child, next, status);
-    child_store(state, next, "released");
+    child_store(state, next, "unassigned");
     if (consequence.limit == RESTARTS_STOP_ALL) {
         supervisor_stop_all(state, next->spec->supervisor, consequence.reason);
     } else if (consequence.restart) {
@@ -390,18 +389,18 @@ void child_release(struct state *state, const struct child_record *child, enum r
     g_free(consequence.reason);
 }
 
-void node_release_children(struct state *state, const char *node, enum release_reason why,
-                           bool held_too)
+void node_unassign_children(struct state *state, const char *node, enum unassign_reason why,
+                            bool held_too)
 {
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     EACH_CHILD (child, walk_assigned(state, node, 0))
         g_ptr_array_add(names, g_strdup(child->name));
     for (guint i = 0; i < names->len; i++) {
-        /* Look it up again: releasing one child can begin a restart that changes its siblings. */
+        /* Look it up again: unassigning one child can begin a restart that changes its siblings. */
         const struct child_record *child = state_child(state, g_ptr_array_index(names, i));
         bool still = child != NULL && g_strcmp0(child->node, node) == 0;
         if (still && (held_too || !child_is_held(state, child)))
-            child_release(state, child, why, NULL);
+            child_unassign(state, child, why, NULL);
     }
 }
 
@@ -447,7 +446,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     /* Accept the end even from an agent that has forgotten the incarnation: it reports the end only
      * once. */
     if (status->ended) {
-        child_release(state, child, RELEASE_ENDED, status);
+        child_unassign(state, child, UNASSIGN_ENDED, status);
         return true;
     }
     if (status->incarnation < child->incarnation) return false; /* a stale status */
@@ -457,14 +456,14 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
         g_strcmp0(child->assigned->replaced_file, status->replaced_file) == 0 &&
         !data_has_changes(child, status) && !data_search_has_changes(child, status))
         return false;
-    bool was_killed = note_outcomes(state, child, status);
+    bool was_killed = record_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
     if (was_killed) record_kill(state, child, next, status);
-    uint32_t ends = child_note_ends(next, child, status);
+    uint32_t failed_exits = child_record_failed_exits(next, child, status);
     enum restart_limit limit = RESTARTS_KEPT;
     copy_status(state, next, status);
-    run_note_status(next, status);
-    if (!next->want_down) limit = child_count_restarts(state, next, ends);
+    run_record_status(next, status);
+    if (!next->want_down) limit = child_count_restarts(state, next, failed_exits);
     if (limit != RESTARTS_KEPT) {
         shared_string_set(&next->reason, next->rare->given_up);
         child_want_down(state, next, -1);
@@ -490,15 +489,17 @@ void child_begin_assignment(struct state *state, struct child_record *next, cons
 {
     next->restarts = child_restarts(next);
     if (next->failure != BROOD__CHILD_STATUS__FAILURE__NONE) next->restarts += 1;
+    /* Crashes under an earlier spec must not make a healthy canary look unstable. */
+    if (next->assigned_generation != next->generation) next->restarts = 0;
     shared_string_set(&next->node, node);
     next->no_node_fits = false;
     next->epoch = epoch;
-    next->wanted_index = state->revision;
+    next->wanted_index = state->index;
     next->assigned_generation = next->generation;
     next->memory_bytes = next->spec->memory_bytes;
     next->held = next->spec->partition == BROOD__PARTITION_POLICY__HOLD;
     next->incarnation = 0;
-    next->rare->ends = 0;
+    next->rare->failed_exits = 0;
     next->reported_state = BROOD__CHILD_STATE__STARTING;
     shared_string_set(&next->reported_reason, "");
     next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;

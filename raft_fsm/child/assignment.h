@@ -1,4 +1,4 @@
-/* assignment.h — an assignment from start to end: placement, the agent's reports, release. */
+/* assignment.h — an assignment from start to end: placement, the agent's reports, unassignment. */
 #ifndef BROOD_RAFT_FSM_CHILD_ASSIGNMENT_H
 #define BROOD_RAFT_FSM_CHILD_ASSIGNMENT_H
 
@@ -14,16 +14,16 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
  * new program has no reason to prefer the current node. */
 bool child_was_displaced(const struct state *state, const struct child_record *child);
 /* Ends an assignment whose processes are gone. What happens next depends on why. */
-enum release_reason {
-    RELEASE_ENDED,     /* the agent reported it, in `status` */
-    RELEASE_NODE_LOST, /* the lease has expired */
-    RELEASE_NODE_GONE, /* its node rebooted, left, or was confirmed dead */
-    RELEASE_NOT_FOUND, /* after a recovery, its agent does not have it */
+enum unassign_reason {
+    UNASSIGN_ENDED,     /* the agent reported it, in `status` */
+    UNASSIGN_NODE_LOST, /* the lease has expired */
+    UNASSIGN_NODE_GONE, /* its node rebooted, left, or was confirmed dead */
+    UNASSIGN_NOT_FOUND, /* after a recovery, its agent does not have it */
 };
-void child_release(struct state *state, const struct child_record *child, enum release_reason why,
-                   const Brood__ChildStatus *status);
-/* The same for all of a node's children. Held children are released only with `held_too`. */
-void node_release_children(struct state *state, const char *node, enum release_reason why,
-                           bool held_too);
+void child_unassign(struct state *state, const struct child_record *child, enum unassign_reason why,
+                    const Brood__ChildStatus *status);
+/* The same for all of a node's children. Held children are unassigned only with `held_too`. */
+void node_unassign_children(struct state *state, const char *node, enum unassign_reason why,
+                            bool held_too);
 
 #endif

@@ -1,4 +1,5 @@
 #include "raft_fsm/child/budget.h"
+#include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/availability.h"
@@ -13,9 +14,10 @@ struct peers {
     char first_excused[LIMIT_NAME_SIZE + 1];
 };
 
-void budget_open(struct budget *budget, const struct state *state, absence_judge judge, void *data)
+void budget_open(struct budget *budget, const struct state *state, absence_evaluate evaluate,
+                 void *data)
 {
-    *budget = (struct budget){state, judge, data,
+    *budget = (struct budget){state, evaluate, data,
                               g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free)};
 }
 
@@ -39,7 +41,7 @@ static void add_missed(struct peers *peers, const char *name)
  * A rollout does not wait for that, because it may bring the fix for a failing surge replica. */
 static bool delays_other_moves(const struct budget *budget, const struct child_record *peer)
 {
-    if (!peer->rare->surge || peer->removing || child_serves(peer) || budget->judge != NULL)
+    if (!peer->rare->surge || peer->removing || child_serves(peer) || budget->evaluate != NULL)
         return false;
     const struct child_record *original = surge_counterpart(budget->state, peer);
     return original != NULL && child_serves(original) && original->assigned->move_surges;
@@ -52,8 +54,8 @@ static enum absence absence_of(const struct budget *budget, const struct child_r
     if (peer->rare->surge || is_surplus(budget->state, peer)) return ABSENCE_IGNORED;
     /* Nobody knows yet whether a reloading peer will go on serving. */
     if (child_serves(peer)) return child_is_reloading(peer) ? ABSENCE_COUNTS : ABSENCE_IGNORED;
-    if (child_is_missed(peer))
-        return budget->judge != NULL ? budget->judge(peer, budget->data) : ABSENCE_COUNTS;
+    if (child_is_unavailable(peer))
+        return budget->evaluate != NULL ? budget->evaluate(peer, budget->data) : ABSENCE_COUNTS;
     /* A quorum also misses a member that was stopped on purpose. */
     return is_service && !spec_is_job(peer->spec) && !peer->removing ? ABSENCE_EXCUSED
                                                                      : ABSENCE_IGNORED;
@@ -72,12 +74,16 @@ static struct peers *peers_of(struct budget *budget, const char *name, bool is_s
         enum absence absence = absence_of(budget, peer, is_service);
         /* A missing member may already have a new spec that is not bound. */
         bool may_be_member = is_service || peer->spec->bound;
-        if (absence == ABSENCE_COUNTS || absence == ABSENCE_UNPLACED) add_missed(peers, peer->name);
-        else if (absence != ABSENCE_IGNORED && may_be_member && peers->excused++ == 0)
-            g_strlcpy(peers->first_excused, peer->name, sizeof peers->first_excused);
-        peers->stranded += absence == ABSENCE_UNPLACED;
-        if (absence == ABSENCE_STRANDED && peers->stranded++ == 0 && peers->missed == 0)
+        if (absence == ABSENCE_COUNTS || absence == ABSENCE_UNPLACED) {
+            add_missed(peers, peer->name);
+        } else if (absence != ABSENCE_IGNORED && may_be_member) {
+            if (peers->excused == 0)
+                g_strlcpy(peers->first_excused, peer->name, sizeof peers->first_excused);
+            peers->excused += 1;
+        }
+        if (absence == ABSENCE_STRANDED && peers->stranded == 0 && peers->missed == 0)
             g_strlcpy(peers->awaited, peer->name, sizeof peers->awaited);
+        if (absence == ABSENCE_STRANDED || absence == ABSENCE_UNPLACED) peers->stranded += 1;
     }
     g_hash_table_insert(budget->sets, g_steal_pointer(&key), peers);
     return peers;
@@ -158,11 +164,14 @@ bool budget_check_member(const struct state *state, const struct child_record *c
     struct budget budget;
     budget_open(&budget, state, count_others, (void *)child);
     const char *peer = ask(&budget, child, budget_limit(state, child), false);
-    bool is_spare = peer == NULL ||
-                    fault_set(fault, FAULT_CONFLICT, "/force",
-                              "stopping '%s' would exceed the availability budget of '%s', because "
-                              "'%s' is not ready; confirm with --force ('force' in the API)",
-                              child->name, child->spec->service, peer);
+    bool is_spare = peer == NULL;
+    if (!is_spare) {
+        fault_set(
+            fault, FAULT_CONFLICT, "/force",
+            "stopping '%s' would exceed the availability budget of '%s', because '%s' is not ready",
+            child->name, child->spec->service, peer);
+        fault_advise(fault, ADVICE_FORCE, NULL, NULL);
+    }
     budget_close(&budget);
     return is_spare;
 }

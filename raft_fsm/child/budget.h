@@ -16,17 +16,18 @@ enum absence {
     ABSENCE_STRANDED, /* it is excused, but the last peer that serves must stay */
     ABSENCE_UNPLACED, /* it uses up a place, and the last peer that serves must stay too */
 };
-typedef enum absence (*absence_judge)(const struct child_record *peer, void *data);
+typedef enum absence (*absence_evaluate)(const struct child_record *peer, void *data);
 
 /* One round of decisions. It counts each set of peers once, so between opening and closing it, only
  * the stops that it has allowed may take a child out of service. */
 struct budget {
     const struct state *state;
-    absence_judge judge; /* NULL: every absence counts */
+    absence_evaluate evaluate; /* NULL: every absence counts */
     void *data;
     GHashTable *sets;
 };
-void budget_open(struct budget *budget, const struct state *state, absence_judge judge, void *data);
+void budget_open(struct budget *budget, const struct state *state, absence_evaluate evaluate,
+                 void *data);
 void budget_close(struct budget *budget);
 
 /* Decides whether `child` may be stopped. It may if that leaves at most `max_unavailable` of each
@@ -43,7 +44,7 @@ const char *budget_peek(struct budget *budget, const struct child_record *child,
 /* Whether the service can spare none of its serving replicas, other than surplus ones. */
 bool budget_is_spent(struct budget *budget, const char *service, uint32_t max_unavailable);
 
-/* The limit that applies to a child outside of a deployment: update.max_parallel of its service, or
+/* The limit that applies to a child outside of a rollout: update.max_parallel of its service, or
  * 1 if that has no update policy. 0 for a child that is no replica. */
 uint32_t budget_limit(const struct state *state, const struct child_record *child);
 /* For a stop that cannot wait. Returns false with FAULT_CONFLICT if the child is a member that its

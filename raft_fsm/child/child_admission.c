@@ -1,4 +1,5 @@
 #include "raft_fsm/child/child_admission.h"
+#include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workload.h"
@@ -27,8 +28,8 @@ bool check_coupled_children(const Brood__SupervisorSpec *spec, size_t count, con
                      spec->name, count, LIMIT_COUPLED_CHILDREN);
 }
 
-bool check_supervisor_room(const struct state *state, const struct room_request *request,
-                           struct fault *fault)
+bool check_supervisor_capacity(const struct state *state, const struct capacity_request *request,
+                               struct fault *fault)
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, request->supervisor);
     if (slot == NULL && request->spec == NULL)
@@ -46,25 +47,25 @@ bool check_supervisor_room(const struct state *state, const struct room_request 
                      request->supervisor, count, spec->max_children);
 }
 
-bool check_cluster_room(const struct state *state, size_t count, const char *field,
-                        struct fault *fault)
+bool check_cluster_capacity(const struct state *state, size_t count, const char *field,
+                            struct fault *fault)
 {
     size_t total = state_child_count(state) + count;
-    return count == 0 || total <= LIMIT_CHILDREN ||
-           fault_set(fault, FAULT_LIMIT, field,
+    if (count == 0 || total <= LIMIT_CHILDREN) return true;
+    return fault_set(fault, FAULT_LIMIT, field,
                      "the cluster would have %zu children, which exceeds the limit of %d", total,
                      LIMIT_CHILDREN);
 }
 
-bool check_child_room(const struct state *state, const char *name, const struct spec *spec,
-                      struct fault *fault)
+bool check_child_capacity(const struct state *state, const char *name, const struct spec *spec,
+                          struct fault *fault)
 {
-    struct room_request room = {.supervisor = spec->supervisor, .field = ""};
-    if (!check_supervisor_room(state, &room, fault)) return false;
+    struct capacity_request room = {.supervisor = spec->supervisor, .field = ""};
+    if (!check_supervisor_capacity(state, &room, fault)) return false;
     if (state_child(state, name) != NULL) return true;
     /* The service of that name is the one that this child replaces. */
     bool replaces_service = state_change(state, name) != NULL && state_service(state, name) != NULL;
-    return check_cluster_room(state, 1, "", fault) &&
+    return check_cluster_capacity(state, 1, "", fault) &&
            (replaces_service || check_name_free(state, name, "", fault));
 }
 
@@ -85,6 +86,44 @@ bool check_name_free(const struct state *state, const char *name, const char *fi
                      record->spec->address);
 }
 
+/* Whether the default supervisor has a workload of this name, or a rollout may give it one. */
+static bool is_single_workload(const struct state *state, const char *name)
+{
+    struct workload workload;
+    const struct change *change = state_change(state, name);
+    const struct spec *specs[] = {
+        state_workload(state, name, &workload) ? workload.newest.spec : NULL,
+        change != NULL ? change->target : NULL,
+        change != NULL && change->rollout->head->kind != ROLLOUT_KIND(REMOVE) ? change->before
+                                                                              : NULL};
+    for (size_t i = 0; i < G_N_ELEMENTS(specs); i++)
+        if (specs[i] != NULL && strcmp(specs[i]->supervisor, "default") == 0) return true;
+    return false;
+}
+
+bool check_application_name(const struct state *state, const Brood__ChildSpec *spec,
+                            bool creates_supervisor, const char *field, struct fault *fault)
+{
+    if (strcmp(spec->supervisor, "default") != 0 || strcmp(spec->name, "default") == 0) return true;
+    if (!creates_supervisor && state_supervisor(state, spec->name) == NULL) return true;
+    /* It was to move into that supervisor, and the release has been rolled back. */
+    if (is_single_workload(state, spec->name)) return true;
+    return fault_set(fault, FAULT_EXISTS, field,
+                     "'%s' is the name of a supervisor, so a workload without a supervisor cannot "
+                     "use it: choose another name, or set 'supervisor'",
+                     spec->name);
+}
+
+bool check_supervisor_name(const struct state *state, const char *name, const char *field,
+                           struct fault *fault)
+{
+    if (state_supervisor(state, name) != NULL || !is_single_workload(state, name)) return true;
+    return fault_set(fault, FAULT_EXISTS, field,
+                     "'%s' is the name of a workload without a supervisor: choose another name, or "
+                     "apply a manifest that adopts that workload into the new supervisor",
+                     name);
+}
+
 bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,
                        struct fault *fault)
 {
@@ -92,10 +131,9 @@ bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, 
         const char *sum = spec->artifacts[i]->blob;
         if (sum == NULL || state_blob(state, sum) != NULL) continue;
         g_autofree char *own = g_strdup_printf("/artifacts/%zu/blob", i);
-        return fault_set(fault, FAULT_NOT_FOUND, field != NULL ? field : own,
-                         "'%s' refers to blob %.64s, which was not found: upload the file with "
-                         "'brood artifact push' first",
-                         spec->name, sum);
+        fault_set(fault, FAULT_NOT_FOUND, field != NULL ? field : own,
+                  "'%s' refers to blob %.64s, which was not found", spec->name, sum);
+        return fault_advise(fault, ADVICE_PUSH_ARTIFACT, NULL, NULL);
     }
     return true;
 }
@@ -110,14 +148,14 @@ bool check_owner(const struct state *state, const char *name, const char *owner,
     if (old == NULL) return true;
     const char *what = old->service != NULL ? "service" : "child";
     if (old->owner != NULL) {
-        return g_strcmp0(old->owner, owner) == 0 ||
-               fault_set(fault, FAULT_CONFLICT, field,
+        if (g_strcmp0(old->owner, owner) == 0) return true;
+        return fault_set(fault, FAULT_CONFLICT, field,
                          "the %s '%s' has the owner '%s': specify that owner, or set adopt to take "
                          "it over",
                          what, name, old->owner);
     }
-    return strcmp(old->supervisor, supervisor) == 0 ||
-           fault_set(fault, FAULT_CONFLICT, field,
+    if (strcmp(old->supervisor, supervisor) == 0) return true;
+    return fault_set(fault, FAULT_CONFLICT, field,
                      "the %s '%s' belongs to the supervisor '%s', not to '%s': choose another "
                      "name, or set adopt to take it over",
                      what, name, old->supervisor, supervisor);
@@ -131,8 +169,8 @@ bool check_not_managed(const struct child_record *child, const char *field, stru
                          "'%s' is a replica of the service '%s', and cannot be changed or removed "
                          "on its own: change, scale or remove '%s'",
                          child->name, child->spec->service, child->spec->service);
-    return !child->rare->surge ||
-           fault_set(fault, FAULT_CONFLICT, field,
+    if (!child->rare->surge) return true;
+    return fault_set(fault, FAULT_CONFLICT, field,
                      "'%s' is a surge replica (an extra replica during a "
                      "planned stop) and cannot be changed or removed on its own",
                      child->name);

@@ -9,28 +9,28 @@
 /* Refuses a supervisor that is being removed. Accepts NULL. */
 bool check_supervisor_stays(const struct supervisor_record *supervisor, const char *field,
                             struct fault *fault);
-struct room_request {
+struct capacity_request {
     const char *supervisor;
     const Brood__SupervisorSpec *spec; /* set by the same command; NULL: the stored one counts */
     size_t joining, leaving;           /* children */
     const char *field;                 /* the field to report if there are too many children */
 };
 /* The supervisor exists, is not being removed, and stays within its max_children. */
-bool check_supervisor_room(const struct state *state, const struct room_request *request,
-                           struct fault *fault);
+bool check_supervisor_capacity(const struct state *state, const struct capacity_request *request,
+                               struct fault *fault);
 /* Checks LIMIT_COUPLED_CHILDREN for a supervisor with this spec and `count` children. */
 bool check_coupled_children(const Brood__SupervisorSpec *spec, size_t count, const char *field,
                             struct fault *fault);
-/* May a deployment or a service give this spec to that name now? max_children is not checked: surge
+/* May a rollout or a service give this spec to that name now? max_children is not checked: surge
  * replicas and the children that are deleted last may exceed it for a while. */
-bool check_child_room(const struct state *state, const char *name, const struct spec *spec,
-                      struct fault *fault);
+bool check_child_capacity(const struct state *state, const char *name, const struct spec *spec,
+                          struct fault *fault);
 /* Whether `count` more children fit within the cluster's limit. */
-bool check_cluster_room(const struct state *state, size_t count, const char *field,
-                        struct fault *fault);
+bool check_cluster_capacity(const struct state *state, size_t count, const char *field,
+                            struct fault *fault);
 /* Whether a spec with this owner (may be NULL) and supervisor may be written to `name` without
  * `adopt`. A workload belongs to its owner, or to its supervisor if it has none. A name that a
- * deployment is about to write belongs to that deployment's spec. */
+ * rollout is about to write belongs to that rollout's spec. */
 bool check_owner(const struct state *state, const char *name, const char *owner,
                  const char *supervisor, const char *field, struct fault *fault);
 /* Refuses a replica or a surge replica, unless it is being removed. Accepts NULL. */
@@ -41,5 +41,12 @@ bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, 
 /* Whether a child or service may be created with this name. Does not check existing children. */
 bool check_name_free(const struct state *state, const char *name, const char *field,
                      struct fault *fault);
+/* A workload of the default supervisor is an application, and so is every other supervisor. These
+ * two refuse a new one that would have the name of one of the other kind. With
+ * `creates_supervisor`, the same command creates a supervisor with the workload's name. */
+bool check_application_name(const struct state *state, const Brood__ChildSpec *spec,
+                            bool creates_supervisor, const char *field, struct fault *fault);
+bool check_supervisor_name(const struct state *state, const char *name, const char *field,
+                           struct fault *fault);
 
 #endif

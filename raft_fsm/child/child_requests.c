@@ -1,5 +1,6 @@
 #include "raft_fsm/child/child_requests.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/child_admission.h"
@@ -21,8 +22,8 @@ static bool check_destination(struct fit *fit, const char *to, struct fault *fau
     const struct child_record *child = fit->stored;
     if (to == NULL) {
         const char *from = child_binding(child) != NULL ? child_binding(child)->node : child->node;
-        return from == NULL || fit_find(fit, from, NULL) != NULL ||
-               fault_set(fault, FAULT_CONFLICT, "", "no node other than '%s' can run '%s'", from,
+        if (from == NULL || fit_find(fit, from, NULL) != NULL) return true;
+        return fault_set(fault, FAULT_CONFLICT, "", "no node other than '%s' can run '%s'", from,
                          child->name);
     }
     const struct node_record *node = state_node(fit->state, to);
@@ -39,11 +40,11 @@ static bool check_binding(const struct state *state, const struct child_record *
 {
     const Brood__DataLocation *binding = child_binding(child);
     if (binding == NULL || (to != NULL && data_is_on(binding, state_node(state, to)))) return true;
-    return fault_set(fault, FAULT_CONFLICT, "/rebind",
-                     "'%s' is bound to its data on '%s', and brood does not move data; run 'brood "
-                     "child move %s%s%s --rebind' to start it with whatever data the new node has",
-                     child->name, binding->node, child->name, to != NULL ? " " : "",
-                     to != NULL ? to : "");
+    fault_set(fault, FAULT_CONFLICT, "/rebind",
+              "'%s' is bound to its data on '%s', and brood does not move data", child->name,
+              binding->node);
+    if (to == NULL) return fault_advise(fault, ADVICE_REBIND, child->name, NULL);
+    return fault_advise(fault, ADVICE_REBIND_TO_NODE, child->name, to);
 }
 
 /* This must be possible while the node of the data is unavailable, as it usually is then. */
@@ -59,11 +60,12 @@ static bool check_move(const struct state *state, const struct child_record *chi
 {
     const char *to = command->node;
     if (cancels_rebind(child, command)) return true;
-    if (command->rebind && child->node != NULL && node_is_gone(state_node(state, child->node)))
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "cannot rebind '%s': it may still be running on the lost node "
-                         "'%s'; " ADVICE_CONFIRM_DEAD " first",
-                         child->name, child->node, child->node);
+    if (command->rebind && child->node != NULL && node_is_gone(state_node(state, child->node))) {
+        fault_set(fault, FAULT_CONFLICT, "",
+                  "cannot rebind '%s': it may still be running on the lost node '%s'", child->name,
+                  child->node);
+        return fault_advise(fault, ADVICE_CONFIRM_DEAD_FIRST, child->node, NULL);
+    }
     bool ends_wait = command->rebind &&
                      (child_awaits_data(child) || (child->spec->bound && child->no_node_fits));
     if (ends_wait && to != NULL && g_strcmp0(to, child->rare->pinned_node) == 0) return true;
@@ -80,7 +82,7 @@ static bool check_move(const struct state *state, const struct child_record *chi
     if (child->spec->follows != NULL) {
         const char *node = state_target_node(state, child->spec->follows);
         if (to != NULL ? g_strcmp0(to, node) != 0
-                       : !follower_is_left_behind(state, child) && !ends_wait)
+                       : !sidecar_is_left_behind(state, child) && !ends_wait)
             return fault_set(fault, FAULT_CONFLICT, "",
                              "'%s' must run on the same node as '%s': move that child instead, and "
                              "both will move",
@@ -284,12 +286,12 @@ bool child_request_apply(struct state *state, const struct child_record *old,
     case BROOD__CHILD_REQUEST__KIND__MOVE: event = apply_move(state, old, next, command); break;
     case BROOD__CHILD_REQUEST__KIND__SIGNAL:
         string_set(&next->assigned->signal, command->signal);
-        next->assigned->signal_index = state->revision;
-        next->wanted_index = state->revision;
+        next->assigned->signal_index = state->index;
+        next->wanted_index = state->index;
         event = "signal";
         break;
     case BROOD__CHILD_REQUEST__KIND__RELOAD:
-        next->assigned->reload_index = next->wanted_index = state->revision;
+        next->assigned->reload_index = next->wanted_index = state->index;
         event = "reload";
         break;
     case BROOD__CHILD_REQUEST__KIND__REPLACE_STATE:

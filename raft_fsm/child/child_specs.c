@@ -13,49 +13,29 @@
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/dynamic_users.h"
+#include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/stop_settings.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
 
-/* `next` has its new spec. A spec from a deployment is not yet known to run well. */
-static void begin_generation(const struct state *state, struct child_record *next,
-                             struct history *history)
+/* `next` has its new spec. A spec that is written directly is assumed to be good, unless it
+ * replaces a deployed daemon, whose next release may roll back to it. */
+static void begin_generation(const struct state *state, struct child_record *next)
 {
-    uint64_t deployment = state->deployments->acting;
+    uint64_t rollout = state->rollouts->acting;
     const struct service_record *service = state_service_of(state, next);
-    const struct change *change = history != NULL ? state_change(state, next->name) : NULL;
-    history_unref(next->lineage.history);
+    const struct service_record *replaced = state_service(state, next->name);
+    if (replaced != NULL && service == NULL)
+        next->generation = MAX(next->generation, replaced->revision);
     next->generation += 1;
-    next->lineage = (struct lineage){.history = history,
-                                     .at_ms = state->stamp_ms,
+    bool needs_proof = next->deployed && !next->spec->scheduled && !spec_is_job(next->spec);
+    next->lineage = (struct lineage){.at_ms = state->stamp_ms,
                                      .steady_ms = state->steady_ms,
-                                     .deployment = deployment,
-                                     .ran_well = deployment == 0 && service == NULL};
-    if (change != NULL && change->target == next->spec && change->returns_to < next->generation)
-        next->lineage.returns_to = (uint32_t)change->returns_to;
+                                     .rollout = rollout,
+                                     .ran_well = rollout == 0 && service == NULL && !needs_proof};
     if (service != NULL) child_set_revision(next, service->revision);
-}
-
-/* The same if the workload's latest revision is not the child's: it is pending, or belongs to the
- * service that the child replaces. */
-static void continue_history(const struct state *state, struct child_record *next)
-{
-    g_auto(generation_scope) latest = workload_latest(state, next->name);
-    next->generation = latest.number;
-    if (spec_equal(latest.spec, next->spec)) {
-        history_unref(next->lineage.history);
-        next->lineage = latest.lineage;
-        history_ref(next->lineage.history);
-    } else {
-        begin_generation(state, next, history_extend(&latest, next->spec));
-        next->lineage.ran_well = false;
-    }
-    /* The process of a removed child with the same name may have had this number. */
-    if (next->assigned_generation >= next->generation)
-        next->assigned_generation = next->generation - 1;
 }
 
 /* Takes ownership of `spec`. */
@@ -90,7 +70,7 @@ static struct child_record *successor_of(struct state *state, const struct child
     next->rare->start_first = false;
     g_clear_pointer(&next->rare->update, message_free);
     next->restarts = 0;
-    next->wanted_index = state->revision;
+    next->wanted_index = state->index;
     next->rare->order_index = 0;
     STRINGS_CLEAR(next->rare, joined);
     STRINGS_CLEAR(next->rare, kept_folders);
@@ -125,7 +105,7 @@ static void set_initial_state(const struct state *state, struct child_record *ne
     } else if (origin->completed) {
         child_transition(next, ON_IMPORTED);
         next->rare->ended_at_ms = MAX(state->steady_ms, 1);
-        shared_string_set(&next->reason, "it was created as completed, and has not run");
+        shared_string_set(&next->reason, "it was created as completed, without a new run");
     }
 }
 
@@ -140,9 +120,8 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     if (origin->key != NULL) next->rare->key_number = dynamic_users_number_key(state);
     PARAMETERS_SET(next->rare, origin->parameters);
     next->rare->falls_asleep = false;
-    if (origin->deployed && state_service(state, name) != NULL) continue_history(state, next);
-    else begin_generation(state, next, NULL);
-    next->create_index = state->revision;
+    begin_generation(state, next);
+    next->create_index = state->index;
     child_set_stored(next, stored_state_ref(origin->stored));
     next->place = state->made++;
     set_initial_state(state, next, origin);
@@ -161,7 +140,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     if (live != NULL && spec_equal(live->spec, spec))
         child_set_revision(next, child_revision(live));
     else if (live != NULL && spec->service == NULL)
-        child_set_revision(next, MAX(child_revision(live) + 1, child_pending_revision(live)));
+        child_set_revision(next, child_revision(live) + 1);
     next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
     if (!next->ordered) next->rare->turn = TURN(NONE);
     if (live != NULL) STRINGS_SET(next->rare, joined, live->rare->joined, live->rare->n_joined);
@@ -169,28 +148,6 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     if (next->ordered && next->state == BROOD__CHILD_STATE__PENDING)
         sibling_restart_admit(state, next);
     adoption_admit(state, name);
-}
-
-/* A spec that is written directly is assumed to be good, unless it replaces a deployed daemon,
- * whose next release may roll back to it. A change of only the secrets does not mark a release as
- * good. */
-static void update_lineage(const struct state *state, struct child_record *next,
-                           const struct child_record *old)
-{
-    struct workload workload;
-    if (next->spec->service != NULL || !state_workload(state, old->name, &workload)) {
-        begin_generation(state, next, NULL);
-        return;
-    }
-    if (workload.child == NULL || child_pending_revision(old) != 0) {
-        continue_history(state, next);
-        return;
-    }
-    bool ran_well = workload.newest.lineage.ran_well = workload_ran_well(state, &workload);
-    begin_generation(state, next, history_extend(&workload.newest, next->spec));
-    if (!ran_well && spec_is_same_release(old->spec, next->spec)) next->lineage.ran_well = false;
-    if (old->deployed && !next->spec->scheduled && !spec_is_job(next->spec))
-        next->lineage.ran_well = false;
 }
 
 /* Failures under the old spec say nothing about the new one. */
@@ -225,7 +182,7 @@ static void update_idle(struct state *state, struct child_record *next, const Br
 static void update_assigned(struct state *state, struct child_record *next,
                             const Brood__PlanStep *step, bool restarts)
 {
-    next->wanted_index = state->revision; /* a new shutdown_ms applies even during a stop */
+    next->wanted_index = state->index; /* a new shutdown_ms applies even during a stop */
     if (next->want_down || next->prefetch != NULL) return;
     /* A runner that waits for the data does not learn that the child is no longer bound. */
     if (restarts || (child_awaits_data(next) && !next->spec->bound)) {
@@ -233,7 +190,7 @@ static void update_assigned(struct state *state, struct child_record *next,
         return;
     }
     next->assigned_generation = next->generation; /* the agent adopts the new policies */
-    if (step->reloads) next->assigned->reload_index = state->revision;
+    if (step->reloads) next->assigned->reload_index = state->index;
     if (step->moves) child_plan_stop(state, next, STOP_FOR(PLACEMENT), step->reason);
 }
 
@@ -244,7 +201,7 @@ static void request_health_check(const struct state *state, struct child_record 
 {
     if (next->node == NULL || next->want_down) return;
     bool is_probed = health != NULL && health->type != BROOD__HEALTH__TYPE__NOTIFY;
-    next->assigned->check_index = is_probed ? state->revision : 0;
+    next->assigned->check_index = is_probed ? state->index : 0;
 }
 
 void child_update(struct state *state, const struct child_record *old,
@@ -269,7 +226,7 @@ void child_update(struct state *state, const struct child_record *old,
     else if (!old->want_down) g_clear_pointer(&next->assigned->stop_settings, message_free);
     if (old->assigned->stop_settings != NULL && !spec_needs_restart(stored, message))
         stop_settings_update(next, stored, message);
-    update_lineage(state, next, old);
+    begin_generation(state, next);
     if (restarts) next->rare->falls_asleep = false; /* the rollout counts on it to try the spec */
     if (restarts) child_keep_folder(next, before);
     prefetch_review(state, next, old, before, message);

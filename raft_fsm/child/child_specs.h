@@ -9,10 +9,10 @@
  * `message`. */
 void child_update(struct state *state, const struct child_record *old,
                   const Brood__ChildSpec *message, struct spec *spec);
-/* Gives a child the spec of its deployment, which it then shares. */
+/* Gives a child the spec of its rollout, which it then shares. */
 void child_change_spec(struct state *state, const struct child_record *child,
                        const struct spec *spec);
-/* What a deployment or a service knows of a new child besides its spec. */
+/* What a rollout or a service knows of a new child besides its spec. */
 struct child_origin {
     const struct child_record *stands_in_for; /* it is the surge replica of this child; or NULL */
     const char *pinned_node;                  /* or NULL */
@@ -23,7 +23,7 @@ struct child_origin {
     bool stopped;
     bool paused;    /* its schedule, if it has one */
     bool completed; /* it has run in the cluster that it was exported from */
-    /* For a workload without a count that a deployment creates: see child_set_policy. */
+    /* For a workload without a count that a rollout creates: see child_set_policy. */
     bool deployed, start_first;
     const Brood__UpdatePolicy *update;
 };

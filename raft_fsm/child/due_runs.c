@@ -1,5 +1,6 @@
 #include "raft_fsm/child/due_runs.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/store/runs.h"
@@ -144,7 +145,7 @@ void schedule_advance(struct state *state, const struct child_record *child,
         handle_newest(state, next, item->due_at);
         mark_handled(record, item->due_at);
     }
-    record->version = state->revision;
+    record->version = state->index;
     record->next_due_at = item->next_due_at;
     record->utc_offset_s = item->utc_offset_s;
     string_set(&record->error, item->error);
@@ -181,7 +182,7 @@ void schedule_reset(struct state *state, struct child_record *next)
     }
     if (record == NULL)
         record = next->rare->schedule = message_new(&brood__schedule_record__descriptor);
-    record->version = state->revision;
+    record->version = state->index;
     record->handled_until_at = MAX(record->handled_until_at, state->stamp_ms);
     record->next_due_at = record->retry_at = 0;
     string_set(&record->error, NULL);
@@ -207,12 +208,13 @@ void schedule_follow_spec(struct state *state, struct child_record *next,
 static bool check_trigger(const struct child_record *child, struct fault *fault)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
-        return fault_set(fault, FAULT_CONFLICT, "", "'%s' is stopped: run 'brood start %s' first",
-                         child->name, child->name);
+    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
+        fault_set(fault, FAULT_CONFLICT, "", "'%s' is stopped", child->name);
+        return fault_advise(fault, ADVICE_START_FIRST, child->name, NULL);
+    }
     const char *refusal = overlap_refusal(child, spec->schedule);
-    return refusal == NULL ||
-           fault_set(fault, FAULT_CONFLICT, "", "'%s' was not triggered: %s", child->name, refusal);
+    if (refusal == NULL) return true;
+    return fault_set(fault, FAULT_CONFLICT, "", "'%s' was not triggered: %s", child->name, refusal);
 }
 
 bool check_schedule_request(const struct child_record *child, Brood__ChildRequest__Kind kind,
@@ -220,13 +222,14 @@ bool check_schedule_request(const struct child_record *child, Brood__ChildReques
 {
     bool needs_schedule =
         kind == REQUEST(TRIGGER) || kind == REQUEST(PAUSE) || kind == REQUEST(RESUME);
-    if (!child->spec->scheduled)
-        return !needs_schedule ||
-               fault_set(fault, FAULT_CONFLICT, "", "'%s' has no schedule", child->name);
-    if (kind == REQUEST(RESTART))
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' has a schedule: run 'brood job trigger %s' to start it now",
-                         child->name, child->name);
+    if (!child->spec->scheduled) {
+        if (!needs_schedule) return true;
+        return fault_set(fault, FAULT_CONFLICT, "", "'%s' has no schedule", child->name);
+    }
+    if (kind == REQUEST(RESTART)) {
+        fault_set(fault, FAULT_CONFLICT, "", "'%s' has a schedule", child->name);
+        return fault_advise(fault, ADVICE_TRIGGER, child->name, NULL);
+    }
     return kind != REQUEST(TRIGGER) || check_trigger(child, fault);
 }
 

@@ -1,4 +1,5 @@
 #include "raft_fsm/child/lifecycle.h"
+#include "lib/model/advice.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/overlap.h"
 #include "raft_fsm/child/prefetch.h"
@@ -9,9 +10,9 @@
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/worker_health.h"
-#include "raft_fsm/store/workload.h"
 
 void child_store(struct state *state, struct child_record *next, const char *type)
 {
@@ -22,8 +23,8 @@ void child_store(struct state *state, struct child_record *next, const char *typ
     if (stays || next->node == NULL) next->rare->falls_asleep = false;
     if (next->is_worker) worker_update_record(state, next);
     const struct child_record *old = state_child(state, next->name);
-    stop_plan_note_child(state, old, next);
-    workloads_note_child(state, old, next);
+    stop_plan_record_child(state, old, next);
+    serving_record_child(state, old, next);
     state_store_child(state, next, type);
 }
 
@@ -41,10 +42,10 @@ static char *unreachable_reason(const struct state *state, const struct child_re
             "its node '%s' is silent, so it is unknown whether the child is still running",
             node->name);
     if (!child_is_held(state, child)) return g_strdup_printf("its node '%s' is lost", node->name);
-    return g_strdup_printf(
-        "its node '%s' is lost; the child is held there, because it may still be "
-        "running; " ADVICE_CONFIRM_DEAD,
-        node->name, node->name);
+    g_autofree char *reason = g_strdup_printf(
+        "its node '%s' is lost; the child is held there, because it may still be running",
+        node->name);
+    return advice_append(reason, ADVICE_CONFIRM_DEAD, node->name, NULL);
 }
 
 void child_settle(const struct state *state, struct child_record *next)
@@ -100,10 +101,8 @@ void child_settle(const struct state *state, struct child_record *next)
         shared_string_set(&next->reason, reason);
     } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->reason[0] == '\0') {
         g_autofree char *overlap = overlap_reason(next);
-        shared_string_set(&next->reason, overlap != NULL ? overlap
-                                         : next->assigned->misplaced != NULL
-                                             ? next->assigned->misplaced
-                                             : "");
+        const char *reason = overlap != NULL ? overlap : next->assigned->misplaced;
+        shared_string_set(&next->reason, reason != NULL ? reason : "");
     }
 }
 
@@ -152,8 +151,7 @@ void child_give_up(const struct state *state, struct child_record *next, const c
     bool request_retries = next->is_worker && !next->rare->stopped_by_supervisor;
     bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY && !request_retries;
     g_autofree char *text =
-        stays ? g_strdup_printf("%s; run 'brood restart %s' to try again", reason, next->name)
-              : g_strdup(reason);
+        stays ? advice_append(reason, ADVICE_RESTART, next->name, NULL) : g_strdup(reason);
     shared_string_set(&next->reason, text);
     string_set(&next->rare->given_up, NULL);
 }

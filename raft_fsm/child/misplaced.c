@@ -4,19 +4,24 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/state_internal.h"
 
+#include "lib/model/advice.h"
 #include "lib/model/arena.h"
 #include <string.h>
 
 char *place_refusal_text(const char *node, const char *unmet, const char *apart_from,
                          const char *target)
 {
-    const char *entry = unmet != NULL ? unmet : apart_from != NULL ? apart_from : target;
+    const char *rule = REFUSAL_FOLLOWS;
+    const char *entry = target;
+    if (unmet != NULL) {
+        rule = "constraint not met";
+        entry = unmet;
+    } else if (apart_from != NULL) {
+        rule = "conflicts with apart_from";
+        entry = apart_from;
+    }
     g_assert(entry != NULL);
-    return g_strdup_printf("its placement rules exclude node '%s': %s '%s'", node,
-                           unmet != NULL        ? "constraint not met"
-                           : apart_from != NULL ? "conflicts with apart_from"
-                                                : REFUSAL_FOLLOWS,
-                           entry);
+    return g_strdup_printf("its placement rules exclude node '%s': %s '%s'", node, rule, entry);
 }
 
 /* The entry of apart_from that a child on the same node matches, or NULL. Scans the smaller set:
@@ -37,6 +42,20 @@ static const char *find_neighbour(const struct state *state, const struct child_
     return NULL;
 }
 
+/* Adds to `why` what keeps the child on its node, or else how to move it. For g_free. */
+static char *explain_stay(const struct child_record *child, const char *why, bool is_with_target)
+{
+    const char *obstacle;
+    if (child->rare->pinned_node != NULL)
+        obstacle = "it is this node's replica of a per-node service";
+    else if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        obstacle = "its restart policy is temporary";
+    else if (child->spec->bound) obstacle = "it is bound to its data";
+    else if (is_with_target) obstacle = "it follows another child (same_node_as)";
+    else return advice_append(why, ADVICE_MOVE, child->name, NULL);
+    return g_strdup_printf("%s; not moved because %s", why, obstacle);
+}
+
 /* For g_free. NULL if the node is allowed, or the child is already leaving. `*cause` is a hash of
  * the facts that the text states, or 0 without one. */
 static char *misplaced_reason(const struct state *state, const struct child_record *child,
@@ -51,25 +70,16 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
     const char *unmet = node_unmet_constraint(state_node(state, child->node), spec);
     const char *entry =
         unmet == NULL && child->spec->apart ? find_neighbour(state, child, spec->placement) : NULL;
-    const char *target = follower_is_left_behind(state, child) ? child->spec->follows : NULL;
+    const char *target = sidecar_is_left_behind(state, child) ? child->spec->follows : NULL;
     if (unmet != NULL || entry != NULL || target != NULL) {
         g_autofree char *why = place_refusal_text(child->node, unmet, entry, target);
         bool tied = target == NULL && child->spec->follows != NULL;
-        bool pinned = child->rare->pinned_node != NULL;
         bool stays = child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
         const uint8_t kind[] = {unmet != NULL, stays, tied, child->spec->bound};
-        const char *subject = unmet != NULL ? unmet : entry != NULL ? entry : target;
+        const char *subject = unmet != NULL ? unmet : entry;
+        if (subject == NULL) subject = target;
         *cause = hash_string(hash_bytes(HASH_INIT, kind, sizeof kind), subject) | 1;
-        reason =
-            pinned
-                ? g_strdup_printf(
-                      "%s; not moved because it is this node's replica of a per-node service", why)
-            : stays ? g_strdup_printf("%s; not moved because its restart policy is temporary", why)
-            : child->spec->bound
-                ? g_strdup_printf("%s; not moved because it is bound to its data", why)
-            : tied ? g_strdup_printf(
-                         "%s; not moved because it follows another child (same_node_as)", why)
-                   : g_strdup_printf("%s; run 'brood child move %s' to move it", why, child->name);
+        reason = explain_stay(child, why, tied);
     }
     arena_end(&arena);
     return reason;

@@ -9,8 +9,8 @@
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -54,7 +54,7 @@ char *move_wait_reason(const struct state *state, const struct child_record *chi
 }
 
 /* Whether a drain may stop the child only if it fits on another node. A bound child has no other
- * node by design, and a follower leaves with its target. */
+ * node by design, and a sidecar leaves with its target. */
 static bool needs_destination(const struct state *state, const struct child_record *child)
 {
     return child_binding(child) == NULL && child->spec->follows == NULL &&
@@ -70,7 +70,7 @@ static GHashTable *searches_new(void)
                                  g_free);
 }
 
-/* Another node with room for the child and its followers, or NULL. Plans the move in `loads`.
+/* Another node with room for the child and its sidecars, or NULL. Plans the move in `loads`.
  * Either table may be NULL. */
 static const struct node_record *find_destination(const struct state *state,
                                                   const struct child_record *child,
@@ -78,7 +78,7 @@ static const struct node_record *find_destination(const struct state *state,
 {
     g_autoptr(child_scope) moved = child_copy_with_spec(child, spec_ref(child->spec));
     g_auto(fit_scope) fit = fit_open(state, child, moved);
-    fit.memory_bytes += state_following(state, child).memory_bytes;
+    fit.memory_bytes += state_sidecar_load(state, child).memory_bytes;
     GBytes *demands = searches != NULL ? fit_demands(&fit) : NULL;
     const struct node_cursor *earlier =
         demands != NULL ? g_hash_table_lookup(searches, demands) : NULL;
@@ -147,15 +147,16 @@ static struct clearance ask_to_move(struct budget *budget, const struct child_re
 static void begin_move(struct state *state, struct child_record *next, const char *reason)
 {
     const struct node_record *node = state_node(state, next->node);
-    bool follows = follower_is_left_behind(state, next);
-    g_autofree char *usual =
-        follows ? g_strdup_printf(REFUSAL_FOLLOWS " '%s' to another node", next->spec->follows)
-                : g_strdup(node->draining ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE);
+    bool follows = sidecar_is_left_behind(state, next);
+    g_autofree char *usual = NULL;
+    if (follows)
+        usual = g_strdup_printf(REFUSAL_FOLLOWS " '%s' to another node", next->spec->follows);
+    else usual = g_strdup(node->draining ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE);
     if (node->draining && spec_is_job(child_assigned_spec(next)) && next->rare->move_to == NULL)
         run_interrupt(next);
-    Brood__PlannedStop__Cause cause = node->draining ? STOP_FOR(DRAIN)
-                                      : follows      ? STOP_FOR(PLACEMENT)
-                                                     : STOP_FOR(MOVE);
+    Brood__PlannedStop__Cause cause = STOP_FOR(MOVE);
+    if (node->draining) cause = STOP_FOR(DRAIN);
+    else if (follows) cause = STOP_FOR(PLACEMENT);
     child_plan_stop(state, next, cause, reason != NULL ? reason : usual);
 }
 
@@ -232,46 +233,51 @@ void moves_advance(struct state *state)
             continue;
         struct child_record *next = child_copy(child);
         move_or_wait(state, next, clearance);
+        const char *type = node->draining ? "drain" : "move";
         /* With an event for each change of the peer, n replicas would cause n² of them. */
-        child_store(state, next, !is_news ? NULL : node->draining ? "drain" : "move");
+        child_store(state, next, is_news ? type : NULL);
     }
     budget_close(&budget);
 }
 
-/* --------------------------------------------------------------- followers */
+/* --------------------------------------------------------------- sidecars */
 
-static bool follower_must_leave(const struct state *state, const struct child_record *child)
+static bool sidecar_must_leave(const struct state *state, const struct child_record *child)
 {
-    if (state_node(state, child->node)->draining) return !follower_is_with_target(state, child);
+    if (state_node(state, child->node)->draining) return !sidecar_is_with_target(state, child);
     const Brood__DataLocation *binding = child_binding(child);
-    return follower_is_left_behind(state, child) && (binding == NULL || binding->rebind) &&
+    return sidecar_is_left_behind(state, child) && (binding == NULL || binding->rebind) &&
            child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
 }
 
-static void review_follower(struct state *state, struct budget *budget,
-                            const struct child_record *child)
+static void review_sidecar(struct state *state, struct budget *budget,
+                           const struct child_record *child)
 {
     const struct node_record *node = state_node(state, child->node);
     if (child->want_down || child->rare->handoff_index != 0 || child->rare->turn == TURN(WAITS) ||
         child->rare->pinned_node != NULL || node->leaving)
         return;
-    bool leaves = follower_must_leave(state, child);
-    if (!leaves && (child->assigned->misplaced != NULL || follower_is_left_behind(state, child)))
-        place_touch(state, child->node, PLACE_TERMS);
+    bool leaves = sidecar_must_leave(state, child);
+    if (!leaves && (child->assigned->misplaced != NULL || sidecar_is_left_behind(state, child)))
+        place_touch(state, child->node, PLACE_CONSTRAINTS);
     if (leaves == child->assigned->move_waits) return;
     struct child_record *next = child_copy(child);
-    if (leaves) move_or_wait(state, next, ask_to_move(budget, child, NULL, NULL));
-    else child_cancel_move(state, next);
-    child_store(state, next, !leaves ? "state" : node->draining ? "drain" : "move");
+    if (leaves) {
+        move_or_wait(state, next, ask_to_move(budget, child, NULL, NULL));
+        child_store(state, next, node->draining ? "drain" : "move");
+    } else {
+        child_cancel_move(state, next);
+        child_store(state, next, "state");
+    }
 }
 
-void followers_advance(struct state *state)
+void sidecars_advance(struct state *state)
 {
-    if (g_tree_nnodes(state->touched_followers) == 0) return;
+    if (g_tree_nnodes(state->touched_sidecars) == 0) return;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    EACH_TREE_KEY (const char, name, state->touched_followers)
+    EACH_TREE_KEY (const char, name, state->touched_sidecars)
         g_ptr_array_add(names, g_strdup(name));
-    g_tree_remove_all(state->touched_followers);
+    g_tree_remove_all(state->touched_sidecars);
     struct budget budget;
     budget_open(&budget, state, NULL, NULL);
     /* Replicas come last, because the others may be in a group with them, whose budget they use. */
@@ -280,7 +286,7 @@ void followers_advance(struct state *state)
             const struct child_record *child = state_child(state, names->pdata[i]);
             if (child != NULL && child->node != NULL && child->spec->follows != NULL &&
                 (child->spec->service != NULL) == replicas)
-                review_follower(state, &budget, child);
+                review_sidecar(state, &budget, child);
         }
     }
     budget_close(&budget);
@@ -337,7 +343,7 @@ static void drain_child(struct state *state, struct drain *drain, const struct c
     child_store(state, next, waited ? NULL : "drain");
 }
 
-static void note_overridden(struct state *state, const struct drain *drain)
+static void record_overridden(struct state *state, const struct drain *drain)
 {
     if (drain->overridden > NAMED_MAX)
         g_string_append_printf(drain->names, " and %u more", drain->overridden - NAMED_MAX);
@@ -355,11 +361,11 @@ static bool is_undecided(const struct child_record *child)
     return !replica_leaves_with_node(child) && !child->want_down && child->rare->handoff_index == 0;
 }
 
-/* A follower leaves with its target. A per-node member stays until the children that may rely on it
+/* A sidecar leaves with its target. A per-node member stays until the children that may rely on it
  * have left. */
 static bool leaves_later(const struct state *state, const struct child_record *child)
 {
-    if (child->rare->pinned_node == NULL) return follower_is_with_target(state, child);
+    if (child->rare->pinned_node == NULL) return sidecar_is_with_target(state, child);
     EACH_CHILD (other, walk_assigned(state, child->node, 0))
         if (other->rare->pinned_node == NULL) return true;
     return false;
@@ -407,7 +413,7 @@ void drain_children(struct state *state, const char *node, bool force)
         if (is_undecided(children->pdata[i]) && (force || !leaves_later(state, children->pdata[i])))
             drain_child(state, &drain, children->pdata[i]);
     budget_close(&drain.budget);
-    if (drain.overridden > 0) note_overridden(state, &drain);
+    if (drain.overridden > 0) record_overridden(state, &drain);
 }
 
 static void begin_sleep_waits(struct state *state, const char *node)
@@ -439,7 +445,7 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
     EACH_POINTER (const struct child_record, child, children) {
         if (is_undecided(child)) continue;
         if (child->want_down ? deadline_ms < 0 : replica_leaves_with_node(child)) continue;
-        if (!child->want_down && follower_is_with_target(state, child)) continue; /* for now */
+        if (!child->want_down && sidecar_is_with_target(state, child)) continue; /* for now */
         bool may_stay_awake =
             !child->want_down && !command->force && drain_waits_for_sleep(state, child) &&
             drain_due_ms(state_node(state, command->name), child) > state->steady_ms;
@@ -481,7 +487,7 @@ static bool surge_blocks_drain(const struct state *state, const struct child_rec
     return surge_check(state, child, SURGE_FOR_DRAIN_PLAN) == SURGE_REFUSED;
 }
 
-/* A follower is decided afterwards, by inherit_action. */
+/* A sidecar is decided afterwards, by inherit_action. */
 static Brood__DrainStep__Action plan_action(const struct state *state,
                                             const struct child_record *child, bool overrides,
                                             GHashTable *loads, GHashTable *searches)
@@ -507,7 +513,7 @@ static const char *step_reason(const struct child_record *child, const Brood__Dr
     return child->spec->follows != NULL ? "it follows another child" : "no other node fits";
 }
 
-/* A follower that could move shares the fate of its target. `steps` maps names to their steps. */
+/* A sidecar that could move shares the fate of its target. `steps` maps names to their steps. */
 static Brood__DrainStep__Action inherit_action(const struct state *state,
                                                const struct child_record *child, GHashTable *steps)
 {
@@ -522,7 +528,7 @@ static Brood__DrainStep__Action inherit_action(const struct state *state,
 }
 
 /* A peer that is starting, or leaving the node itself, delays the drain but does not block it. */
-static enum absence judge_for_plan(const struct child_record *peer, void *data)
+static enum absence evaluate_for_plan(const struct child_record *peer, void *data)
 {
     (void)data;
     if (peer->state == BROOD__CHILD_STATE__UNKNOWN) return ABSENCE_EXCUSED;
@@ -560,7 +566,7 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
     Brood__DrainPlan *plan = message_new(&brood__drain_plan__descriptor);
     plan->steps = g_new(Brood__DrainStep *, children->len);
     struct budget budget;
-    budget_open(&budget, state, judge_for_plan, NULL);
+    budget_open(&budget, state, evaluate_for_plan, NULL);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = children->pdata[i];
         Brood__DrainStep *step = plan->steps[plan->n_steps++] =

@@ -29,9 +29,9 @@ void child_end_move_wait(struct child_record *next);
 void child_cancel_move(const struct state *state, struct child_record *next);
 /* The reason to show while its move waits for a peer. For g_free. */
 char *move_wait_reason(const struct state *state, const struct child_record *child);
-/* After each command: moves the followers that their targets have left behind, or no longer keep on
+/* After each command: moves the sidecars that their targets have left behind, or no longer keep on
  * a draining node. */
-void followers_advance(struct state *state);
+void sidecars_advance(struct state *state);
 /* After each command: begins the waiting moves that the command has made possible. */
 void moves_advance(struct state *state);
 /* After a cancelled stop: if the node is draining, the child moves or waits to move again. */

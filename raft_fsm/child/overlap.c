@@ -21,7 +21,7 @@ void overlap_begin(struct state *state, struct child_record *next, const char *n
 {
     if (next->spec->partition != BROOD__PARTITION_POLICY__OVERLAP || next->incarnation == 0) return;
     child_add_overlap(next, node, next->epoch);
-    state_note_child(state, next, "overlap", "it may still be running on the node that was lost");
+    state_record_child(state, next, "overlap", "it may still be running on the node that was lost");
 }
 
 bool overlap_conflicts(const struct state *state, const char *node, const Brood__LiveChild *live)
@@ -51,7 +51,7 @@ void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const
         if (child_overlap_on(child, node) != 0) g_ptr_array_add(children, child_ref(child));
     EACH_POINTER (const struct child_record, child, children) {
         if (g_hash_table_contains(lives, child->name))
-            state_note_child(state, child, "conflict", "the older process is still running");
+            state_record_child(state, child, "conflict", "the older process is still running");
         else store_without(state, child, node);
     }
 }
@@ -80,14 +80,14 @@ bool overlap_apply_response(struct state *state, const char *node, const Brood__
     if (has_state && next->rare->conflict_state == NULL) {
         next->rare->conflict_state = message_new(&brood__conflict_state__descriptor);
         next->rare->conflict_state->text = g_strdup(response->state);
-        MESSAGE_SET(next->rare->conflict_state, index, state->revision);
-        next->wanted_index = next->node != NULL ? state->revision : next->wanted_index;
+        MESSAGE_SET(next->rare->conflict_state, index, state->index);
+        next->wanted_index = next->node != NULL ? state->index : next->wanted_index;
         why = "the older process has handed over its state";
     } else if (has_state) {
         why = "the older process's state was discarded because an earlier one is pending";
     }
     if (next->node != NULL) child_settle(state, next);
     child_store(state, next, "state");
-    state_note_child(state, next, "conflict_resolved", why);
+    state_record_child(state, next, "conflict_resolved", why);
     return true;
 }

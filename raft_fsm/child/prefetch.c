@@ -4,8 +4,8 @@
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -19,7 +19,7 @@ void prefetch_review(struct state *state, struct child_record *next, const struc
                      const Brood__ChildSpec *before, const Brood__ChildSpec *after)
 {
     struct prefetch prefetch = {.outgoing = child_assigned_spec(old),
-                                .index = state->revision,
+                                .index = state->index,
                                 .revision = child_assigned_revision(old)};
     if (child_is_left_to_finish(old)) {
         child_set_prefetch(next, spec_needs_restart(before, after) ? &prefetch : NULL);
@@ -42,15 +42,14 @@ bool prefetch_has_changes(const struct child_record *child, const Brood__ChildSt
     const struct prefetch *prefetch = child->prefetch;
     return prefetch != NULL && !spec_is_job(prefetch->outgoing) && !prefetch->done &&
            status->fetched == prefetch->index &&
-           (status->fetch_trouble == NULL ||
-            g_strcmp0(status->fetch_trouble, prefetch->error) != 0);
+           (status->fetch_error == NULL || g_strcmp0(status->fetch_error, prefetch->error) != 0);
 }
 
-/* A prefetch that a rollout left unfinished waits for the next deployment. Nothing paces it
+/* A prefetch that a rollout left unfinished waits for the next rollout. Nothing paces it
  * meanwhile, so all replicas would restart at once when the source becomes available again. */
 static bool waits_for_rollout(const struct state *state, const struct child_record *child)
 {
-    return state_step(state, child->name) != NULL || child->lineage.deployment != 0;
+    return state_step(state, child->name) != NULL || child->lineage.rollout != 0;
 }
 
 void prefetch_apply_status(struct state *state, struct child_record *next,
@@ -61,7 +60,7 @@ void prefetch_apply_status(struct state *state, struct child_record *next,
     Brood__Machine__Condition condition = state_node(state, next->node)->condition;
     bool leaves = (condition == MACHINE(LOW_SPACE) || condition == MACHINE(LOW_INODES)) &&
                   child_fits_healthy_node(state, state_child(state, next->name));
-    const char *error = leaves ? NULL : status->fetch_trouble;
+    const char *error = leaves ? NULL : status->fetch_error;
     if (error == NULL && !waits_for_rollout(state, next)) {
         child_plan_stop(state, next, STOP_FOR(RELEASE), REASON_UPDATED);
         return;
@@ -69,7 +68,7 @@ void prefetch_apply_status(struct state *state, struct child_record *next,
     string_set(&next->prefetch->error, error);
     next->prefetch->done = error == NULL;
     child_settle(state, next);
-    if (error != NULL) state_note_child(state, next, "fetch_failed", error);
+    if (error != NULL) state_record_child(state, next, "fetch_failed", error);
 }
 
 bool prefetch_has_failed(const struct child_record *child)
@@ -80,7 +79,7 @@ bool prefetch_has_failed(const struct child_record *child)
 void prefetch_retry(struct state *state, const struct child_record *child)
 {
     struct child_record *next = child_copy(child);
-    next->prefetch->index = next->wanted_index = state->revision;
+    next->prefetch->index = next->wanted_index = state->index;
     string_set(&next->prefetch->error, NULL);
     next->prefetch->done = false;
     child_settle(state, next);
@@ -90,13 +89,12 @@ void prefetch_retry(struct state *state, const struct child_record *child)
 char *prefetch_reason(const struct child_record *child)
 {
     const char *error = child->prefetch->error;
-    return g_strdup_printf("revision %" G_GUINT64_FORMAT " keeps running %s%s",
-                           child->prefetch->revision,
-                           spec_is_job(child->prefetch->outgoing) ? "until it has finished"
-                           : error != NULL         ? "because the new artifacts cannot be fetched: "
-                           : child->prefetch->done ? "until the rollout replaces it"
-                                                   : "while the new artifacts are fetched",
-                           error != NULL ? error : "");
+    const char *why;
+    if (spec_is_job(child->prefetch->outgoing)) why = "until it has finished";
+    else if (error != NULL) why = "because the new artifacts cannot be fetched: ";
+    else if (child->prefetch->done) why = "until the rollout replaces it";
+    else why = "while the new artifacts are fetched";
+    return g_strdup_printf("the previous spec keeps running %s%s", why, error != NULL ? error : "");
 }
 
 void child_keep_folder(struct child_record *next, const Brood__ChildSpec *before)

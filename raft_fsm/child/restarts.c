@@ -1,4 +1,5 @@
 #include "raft_fsm/child/restarts.h"
+#include "lib/base/exit_text.h"
 #include "lib/base/message.h"
 #include "lib/model/arena.h"
 #include "lib/model/restart_policy.h"
@@ -27,13 +28,13 @@ void child_reset_restarts(struct state *state, struct child_record *next)
 
 /* ------------------------------------------------------------------- ends */
 
-uint32_t child_note_ends(struct child_record *next, const struct child_record *old,
-                         const Brood__ChildStatus *status)
+uint32_t child_record_failed_exits(struct child_record *next, const struct child_record *old,
+                                   const Brood__ChildStatus *status)
 {
     /* The program that exited has been replaced, so its exits do not count against the new one. */
     if (old->assigned_generation != old->generation) return 0;
-    uint32_t added = status->failures - MIN(next->rare->ends, status->failures);
-    next->rare->ends += added;
+    uint32_t added = status->failures - MIN(next->rare->failed_exits, status->failures);
+    next->rare->failed_exits += added;
     /* The agent does not know when a request or a new spec has reset the streak. */
     next->rare->streak = MIN(status->streak, next->rare->streak + added);
     return added;
@@ -64,8 +65,7 @@ static char *last_end(const struct child_record *child)
         return g_strdup(child->reported_reason);
     }
     if (!child->has_exit) return g_strdup(child->reported_reason);
-    return child->exit_signal != NULL ? g_strdup_printf("killed by signal %s", child->exit_signal)
-                                      : g_strdup_printf("exited with code %d", child->exit_code);
+    return g_strdup(exit_text(child->exit_code, 0, child->exit_signal).text);
 }
 
 char *child_out_of_retries(const struct child_record *child)

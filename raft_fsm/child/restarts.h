@@ -9,8 +9,8 @@
  * spec. */
 void child_reset_restarts(struct state *state, struct child_record *next);
 /* Takes over the failure counts of `status`, and returns the number of new failures. */
-uint32_t child_note_ends(struct child_record *next, const struct child_record *old,
-                         const Brood__ChildStatus *status);
+uint32_t child_record_failed_exits(struct child_record *next, const struct child_record *old,
+                                   const Brood__ChildStatus *status);
 /* restart_delay_ms for the child's spec, with a jitter that is the same on every server. */
 uint64_t child_restart_delay_ms(const struct child_record *child, uint32_t streak,
                                 uint32_t reschedules);

@@ -24,7 +24,7 @@ static Brood__Run *add_run(const struct state *state, struct child_record *next,
     Brood__Run *run = message_new(&brood__run__descriptor);
     run->number = rare->n_runs > 0 ? last_record(next)->number + 1 : 1;
     run->state = RUN(PENDING);
-    run->create_index = state->revision;
+    run->create_index = state->index;
     if (due_at_ms != 0) MESSAGE_SET(run, due_at, due_at_ms);
     MESSAGE_APPEND(rare, runs, run);
     return run;
@@ -64,7 +64,8 @@ static void trim(struct child_record *next)
         if (!run_is_omission(rare->runs[i])) executed = rare->runs[i];
     }
     EACH_REPEATED (Brood__Run, run, rare, runs) {
-        bool is_old = !run_is_open(run) && ended-- > next->spec->keep_runs && !ran_early(next, run);
+        bool is_old = !run_is_open(run) && ended > next->spec->keep_runs && !ran_early(next, run);
+        if (!run_is_open(run)) ended -= 1;
         if (is_old && run != executed && run->number != rare->failed_run)
             discard(rare->schedule, run);
         else rare->runs[kept++] = run;
@@ -119,7 +120,7 @@ static void announce(struct state *state, const struct child_record *next, const
         g_strdup_printf("run %" G_GUINT64_FORMAT " %s%s%s", run->number,
                         json_enum_name(&brood__run__state__descriptor, (int)run->state),
                         run->reason[0] != '\0' ? ": " : "", run->reason);
-    state_note_child(state, next, "run_ended", text);
+    state_record_child(state, next, "run_ended", text);
 }
 
 /* ----------------------------------------------------------------- requests */
@@ -200,8 +201,10 @@ static void cancel_withdrawn(const struct state *state, struct child_record *nex
 {
     Brood__Run *run = child_open_run(next, 0);
     if (run == NULL || !run->withdrawn || next->node != NULL || !child_wants_to_run(next)) return;
-    while ((run = child_open_run(next, 0)) != NULL && run->withdrawn)
+    while (run != NULL && run->withdrawn) {
         end_run(state, next, run, RUN(STOPPED), reason);
+        run = child_open_run(next, 0);
+    }
     if (run != NULL) return; /* it was requested later */
     child_set_idle(next, ON_STARTED);
     child_give_up(state, next, reason);
@@ -301,7 +304,7 @@ bool run_is_interrupted(const struct child_record *child)
 
 /* -------------------------------------------------------- following the child */
 
-void run_note_status(struct child_record *next, const Brood__ChildStatus *status)
+void run_record_status(struct child_record *next, const Brood__ChildStatus *status)
 {
     Brood__Run *run = child_open_run(next, 0);
     if (run == NULL || run->state != RUN(RUNNING)) return;
@@ -356,11 +359,10 @@ static void await_retry(const struct state *state, struct child_record *next, co
 
 static void end_with_child(const struct state *state, struct child_record *next, Brood__Run *run)
 {
-    end_run(state, next, run,
-            next->state == BROOD__CHILD_STATE__COMPLETED ? RUN(SUCCEEDED)
-            : next->state == BROOD__CHILD_STATE__FAILED  ? RUN(FAILED)
-                                                         : RUN(STOPPED),
-            next->reason);
+    Brood__Run__State outcome = RUN(STOPPED);
+    if (next->state == BROOD__CHILD_STATE__COMPLETED) outcome = RUN(SUCCEEDED);
+    else if (next->state == BROOD__CHILD_STATE__FAILED) outcome = RUN(FAILED);
+    end_run(state, next, run, outcome, next->reason);
 }
 
 /* Whether the child has received a spec that calls for another run while this one was running. */
@@ -427,7 +429,8 @@ void runs_follow_child(const struct state *state, struct child_record *next)
         /* Whatever made the child pending, only a due time or a trigger begins a run. */
         if (next->node == NULL) schedule_set_idle(state, next);
     } else if (child_wants_to_run(next)) {
-        if ((run = child_open_run(next, 0)) == NULL) run = add_run(state, next, 0);
+        run = child_open_run(next, 0);
+        if (run == NULL) run = add_run(state, next, 0);
         if (run->state == RUN(PENDING) && next->node != NULL && !next->want_down)
             begin_attempt(next, run);
     } else if (next->node == NULL) {

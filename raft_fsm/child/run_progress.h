@@ -49,7 +49,7 @@ void runs_follow_spec(struct state *state, const struct child_record *old,
 void run_interrupt(struct child_record *next);
 bool run_is_interrupted(const struct child_record *child);
 /* Takes the start and the exit of the current attempt from an agent's report. */
-void run_note_status(struct child_record *next, const Brood__ChildStatus *status);
+void run_record_status(struct child_record *next, const Brood__ChildStatus *status);
 /* The assignment of `old` has ended, and `next` has the state that its restart policy gives it.
  * Ends the run or schedules a retry, and makes the child pending if another run is to follow.
  * `status` is NULL if no agent has reported the end. */

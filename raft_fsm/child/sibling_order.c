@@ -8,7 +8,8 @@ static int compare_positions(const void *a, const void *b)
 {
     const struct sibling *left = a, *right = b;
     int supervisors = strcmp(left->supervisor, right->supervisor);
-    return supervisors != 0 ? supervisors : left->position < right->position ? -1 : 1;
+    if (supervisors != 0) return supervisors;
+    return left->position < right->position ? -1 : 1;
 }
 
 static int compare_places(const void *a, const void *b)
@@ -56,7 +57,7 @@ void siblings_set_order(struct state *state, char *const *names)
         struct child_record *next = child_copy(given->child);
         next->rare->order_index = child_order_index(had[i].child);
         next->place = had[i].child->place;
-        if (next->node != NULL) next->wanted_index = state_revision(state);
+        if (next->node != NULL) next->wanted_index = state_index(state);
         g_ptr_array_add(changed, next);
     }
     for (guint i = 0; i < changed->len; i++) /* last, because storing frees the old records */

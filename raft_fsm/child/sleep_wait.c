@@ -1,7 +1,7 @@
 #include "raft_fsm/child/sleep_wait.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/changes.h"
-#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/state_internal.h"
 
 static bool serves_or_falls_asleep(const struct state *state, const struct child_record *worker)
@@ -34,10 +34,9 @@ void sleep_wait_track(struct state *state, const struct child_record *old,
         next->assigned->sleep_overdue = true;
         child_settle(state, next);
     }
-    /* Whatever the deployment does next has its whole deadline. */
+    /* Whatever the rollout does next has its whole deadline. */
     const struct step *step = state_step(state, old->name);
-    if (step != NULL)
-        deployment_edit(state, step->change->deployment)->progress_index = state->revision;
+    if (step != NULL) rollout_edit(state, step->change->rollout)->progress_index = state->index;
 }
 
 void sleep_wait_expire(struct state *state, const struct child_record *worker)

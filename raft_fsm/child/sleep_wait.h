@@ -1,5 +1,5 @@
 /* sleep_wait.h — on_demand.wait_for_sleep: a release or a drain leaves a worker running until it
- * falls asleep (docs/decisions/0085-use-keeps-a-worker-awake.md). Pure.
+ * falls asleep (docs/design/workers.md#sleep). Pure.
  *
  * The wait is a deadline in the worker's record, in steady time, which a release and a drain share.
  * They hold back their step or move while child_is_left_to_sleep. As in lifecycle.h, `next` is an

@@ -6,9 +6,9 @@
 #include "lib/model/spec/spec_diff.h"
 #include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/child/misplaced.h"
+#include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
-#include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/placement_warnings.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
@@ -189,9 +189,9 @@ static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step
                                        step->restarts ? "cannot start again" : "is not moved");
         return;
     }
-    const char *other = left_behind      ? target_node
-                        : target == NULL ? find_other_node(puts, put, apart)
-                                         : NULL;
+    const char *other = NULL;
+    if (left_behind) other = target_node;
+    else if (target == NULL) other = find_other_node(puts, put, apart);
     if (other == NULL) {
         step->reason = g_strdup_printf("%s; no other node fits%s", why,
                                        step->restarts ? "" : ", so it is not moved");
@@ -280,9 +280,7 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     Brood__PlanStep *step = plan_step_new(put->spec->name, changes[0] != NULL ? "update" : "none");
     step->n_changes = g_strv_length(changes);
     step->changes = changes; /* freed with the step, string by string */
-    MESSAGE_SET(step, revision,
-                step->n_changes > 0 ? MAX(old->generation, child_pending_revision(old)) + 1
-                                    : old->generation);
+    MESSAGE_SET(step, revision, step->n_changes > 0 ? old->generation + 1 : old->generation);
     if (step->n_changes > 0) {
         MESSAGE_SET(step, before, copy_bytes(old->spec));
         MESSAGE_SET(step, after, ((ProtobufCBinaryData){size, g_steal_pointer(&packed)}));
@@ -325,6 +323,10 @@ void plan_add_warnings(const struct state *state, Brood__ChildSpec *const *specs
     for (size_t i = 0; i < count; i++) {
         Brood__PlanStep *step = plan->pdata[i];
         placement_warnings(&survey, specs[i], &step->warnings, &step->n_warnings);
+        /* For any other workload, the release fails when it cannot place a child. */
+        bool starts_nothing = (step->service && step->count == 0) || specs[i]->schedule != NULL;
+        if (starts_nothing && placement_matches_no_node(&survey, specs[i]))
+            MESSAGE_APPEND(step, warnings, g_strdup("no node satisfies 'placement.require'"));
         string_set(&step->privileged_field, spec_privileged_field(specs[i]));
     }
     node_survey_clear(&survey);

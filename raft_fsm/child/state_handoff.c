@@ -2,8 +2,8 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
-#include "raft_fsm/store/deployments_internal.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/state_internal.h"
 
 #define RESPONSE(kind) BROOD__HANDOFF_RESPONSE__KIND__##kind
@@ -12,7 +12,7 @@ static void end_request(const struct state *state, struct child_record *next)
 {
     next->rare->handoff_index = 0;
     next->rare->handoff_cause = STOP_FOR(MOVE);
-    next->wanted_index = state->revision;
+    next->wanted_index = state->index;
 }
 
 void handoff_skip(struct state *state, struct child_record *next)
@@ -25,13 +25,13 @@ static void overwrite_state(struct state *state, struct child_record *next, cons
 {
     handoff_skip(state, next);
     next->assigned->state_replaced = next->want_down;
-    child_set_stored(next, stored_state_with_text(next->stored, text, state->revision));
+    child_set_stored(next, stored_state_with_text(next->stored, text, state->index));
     string_set(&next->rare->handoff_error, NULL);
 }
 
 void handoff_discard(struct state *state, struct child_record *next)
 {
-    if (next->stored != NULL) state_note_child(state, next, "handoff_discarded", NULL);
+    if (next->stored != NULL) state_record_child(state, next, "handoff_discarded", NULL);
     overwrite_state(state, next, NULL);
 }
 
@@ -47,7 +47,7 @@ void child_replace_state(struct state *state, struct child_record *next, const c
 bool handoff_is_unwanted(const struct state *state, const struct child_record *child)
 {
     const struct step *step = state_step(state, child->name);
-    return step != NULL && step->change->deployment->head->discard_state &&
+    return step != NULL && step->change->rollout->head->discard_state &&
            (step->state == STEP(WAITING) ||
             (step->state == STEP(STARTING) && child->epoch < step->since_index));
 }
@@ -73,23 +73,23 @@ static void lose_state(struct state *state, struct child_record *next, const cha
                            : "its state was lost: ";
     g_autofree char *text = g_strconcat(loss, why, NULL);
     string_set(&next->rare->handoff_error, text);
-    next->rare->state_lost_index = state->revision;
-    child_note_incident(state, next, text);
-    state_note_child(state, next, "handoff_failed", text);
+    next->rare->state_lost_index = state->index;
+    child_record_incident(state, next, text);
+    state_record_child(state, next, "handoff_failed", text);
     const struct step *step = state_step(state, next->name);
     if (step != NULL && step->state != STEP(WAITING) &&
-        step->change->deployment->head->state_lost == NULL)
-        deployment_edit(state, step->change->deployment)->head->state_lost = g_strdup(next->name);
+        step->change->rollout->head->state_lost == NULL)
+        rollout_edit(state, step->change->rollout)->head->state_lost = g_strdup(next->name);
 }
 
 static void cancel_stop(struct state *state, struct child_record *next, const char *event,
                         const char *why)
 {
-    if (next->rare->handoff_cause == STOP_FOR(MOVE)) next->rare->stayed_index = state->revision;
+    if (next->rare->handoff_cause == STOP_FOR(MOVE)) next->rare->stayed_index = state->index;
     end_request(state, next);
     child_cancel_move(state, next);
     string_set(&next->rare->handoff_error, why);
-    state_note_child(state, next, event, why);
+    state_record_child(state, next, event, why);
     drain_resume(state, next);
 }
 
@@ -99,7 +99,7 @@ static void cancel_failed_stop(struct state *state, struct child_record *next, c
     if (next->rare->handoff_cause == STOP_FOR(IDLE)) {
         g_autofree char *text =
             g_strconcat("it could not sleep, because its hand-off failed: ", why, NULL);
-        child_note_incident(state, next, text);
+        child_record_incident(state, next, text);
     }
     cancel_stop(state, next, "handoff_failed", why);
 }
@@ -128,7 +128,7 @@ void handoff_finish(struct state *state, struct child_record *next, bool has_sta
 {
     end_request(state, next);
     if (!next->want_down) child_want_down(state, next, -1);
-    if (has_state) state_note_child(state, next, "handoff_exported", NULL);
+    if (has_state) state_record_child(state, next, "handoff_exported", NULL);
 }
 
 static void apply_response(struct state *state, struct child_record *next,
@@ -148,7 +148,7 @@ static void apply_response(struct state *state, struct child_record *next,
     else if (declined) cancel_stop(state, next, "handoff_ignored", failure);
     else cancel_failed_stop(state, next, failure);
     if (response->kind == RESPONSE(RESTART))
-        state_note_child(state, next, "handoff_restart", "it has no state to hand over");
+        state_record_child(state, next, "handoff_restart", "it has no state to hand over");
 }
 
 static bool is_conflict_delivered(const struct child_record *child,
@@ -176,7 +176,7 @@ void handoff_apply_status(struct state *state, struct child_record *next,
 {
     if (is_conflict_delivered(next, status)) {
         g_clear_pointer(&next->rare->conflict_state, message_free);
-        state_note_child(state, next, "conflict_delivered", NULL);
+        state_record_child(state, next, "conflict_delivered", NULL);
     }
     if (is_response(next, status)) apply_response(state, next, status);
 }

@@ -8,7 +8,7 @@
 #define MOVE_REASON_MOVE "it is being moved"
 #define MOVE_REASON_DRAIN "its node is being drained"
 
-/* Whether a deployment that discards states has yet to replace the child's process. */
+/* Whether a rollout that discards states has yet to replace the child's process. */
 bool handoff_is_unwanted(const struct state *state, const struct child_record *child);
 /* Whether the pending request is for a state, and not only for the consent of the agent. */
 bool handoff_asks_child(const struct state *state, const struct child_record *next);

@@ -3,7 +3,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/workers.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/state_internal.h"
 
@@ -53,7 +53,7 @@ bool state_replacement_check(const struct state *state, const struct spec *spec,
     Brood__StoredState change = BROOD__STORED_STATE__INIT;
     change.text = (char *)text;
     if (!stored_state_check(&change, fault)) return false;
-    g_autoptr(stored_state_scope) stored = stored_state_with_text(old, text, state->revision);
+    g_autoptr(stored_state_scope) stored = stored_state_with_text(old, text, state->index);
     if (!exceeds_limit(state, spec, old, stored)) return true;
     return fault_set(fault, FAULT_THROTTLED, "",
                      "the service '%s' would exceed its on_demand.max_state_bytes; delete workers, "
@@ -78,8 +78,8 @@ static void record_limit(struct state *state, const struct child_record *child)
 {
     const char *text = "its state was not stored, because on_demand.max_state_bytes is reached";
     struct child_record *next = child_copy(child);
-    child_note_incident(state, next, text);
-    state_note_child(state, next, "state_refused", text);
+    child_record_incident(state, next, text);
+    state_record_child(state, next, "state_refused", text);
     child_store(state, next, NULL);
 }
 
@@ -93,7 +93,7 @@ static void store(struct state *state, const struct child_record *child,
         handoff_finish(state, next, true);
         child_store(state, next, "state");
     } else if (is_first) {
-        next->wanted_index = state->revision; /* Assignment.has_state has changed */
+        next->wanted_index = state->index; /* Assignment.has_state has changed */
         child_store(state, next, "state_stored");
     } else {
         /* No decision depends on the state, so a write neither wakes watchers nor fails a request
@@ -108,7 +108,7 @@ static Brood__StateResponse__Refusal apply_change(struct state *state,
                                                   bool disk_is_low)
 {
     Brood__StoredState change = *request->change;
-    MESSAGE_SET(&change, index, state->revision);
+    MESSAGE_SET(&change, index, state->index);
     /* The hand-off has brought a state that no reply had stored. */
     if (request->handoff && !change.from_reply) MESSAGE_SET(&change, from_reply, false);
     g_autoptr(stored_state_scope) stored = stored_state_apply(child->stored, &change);

@@ -1,5 +1,5 @@
 /* state_writes.h — the changes to children's stored states that agents send in their reports
- * (docs/decisions/0080-stored-state.md). Pure.
+ * (docs/design/workers.md#stored-state). Pure.
  *
  * A write is fenced by the child's epoch and by its node's session. Within a session, reports are
  * applied in order, and the agent orders the writes of an epoch's processes. */

@@ -21,7 +21,7 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
     child_end_move_wait(next);
     next->assigned->restart_waits = false;
     next->want_down = true;
-    next->wanted_index = state->revision;
+    next->wanted_index = state->index;
     /* The deadline of a drain bounds every stop on its node, whatever has caused the stop. */
     int64_t left_ms = drain_left_ms(state, state_node(state, next->node));
     if (left_ms >= 0 && (stop_within_ms < 0 || left_ms < stop_within_ms)) stop_within_ms = left_ms;
@@ -52,9 +52,9 @@ void child_plan_stop(struct state *state, struct child_record *next,
         return;
     }
     if (next->rare->handoff_index == 0) {
-        next->rare->handoff_index = next->wanted_index = state->revision;
+        next->rare->handoff_index = next->wanted_index = state->index;
         string_set(&next->rare->handoff_error, NULL);
-        if (hands_off) state_note_child(state, next, "handoff_begun", reason);
+        if (hands_off) state_record_child(state, next, "handoff_begun", reason);
     }
     if (cause != STOP_FOR(MOVE) && cause != STOP_FOR(IDLE)) child_want_down(state, next, -1);
     next->rare->handoff_cause = cause;
@@ -62,13 +62,13 @@ void child_plan_stop(struct state *state, struct child_record *next,
     child_settle(state, next);
 }
 
-void stop_plan_note_child(const struct state *state, const struct child_record *old,
-                          struct child_record *next)
+void stop_plan_record_child(const struct state *state, const struct child_record *old,
+                            struct child_record *next)
 {
     bool becomes_final = next->want_down && (old == NULL || !old->want_down);
     if (!child_is_stopping(next)) next->assigned->stop_index = 0;
     else if (becomes_final || next->assigned->stop_index == 0)
-        next->assigned->stop_index = state->revision;
+        next->assigned->stop_index = state->index;
     if (!next->want_down) string_set(&next->assigned->stop_after, NULL);
 }
 
@@ -137,8 +137,8 @@ static void review_stop(struct state *state, const struct child_record *child)
     if (dependent == NULL && child->assigned->stop_after == NULL) return;
     struct child_record *next = child_copy(child);
     string_set(&next->assigned->stop_after, dependent != NULL ? dependent->name : NULL);
-    /* A wait begins in the same revision as its stop, so only its end is news to the agent. */
-    if (dependent == NULL) next->wanted_index = state->revision;
+    /* A wait begins in the same index as its stop, so only its end is news to the agent. */
+    if (dependent == NULL) next->wanted_index = state->index;
     child_store(state, next, dependent == NULL ? "state" : NULL);
 }
 

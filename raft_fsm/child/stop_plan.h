@@ -6,7 +6,7 @@
  *   4. Order. The agent extends that delay for as long as `assigned->stop_after` names a dependent
  *      that is stopping too, on any node. stops_advance maintains that field.
  *   5. Signal. After the hand-off, the process is stopped as store/stop_settings.h describes.
- *   6. Result. child_release records a kill or an unsuccessful exit.
+ *   6. Result. child_unassign records a kill or an unsuccessful exit.
  *
  * An operation only chooses the children and the time, and calls child_plan_stop or
  * child_want_down. It gets the right order if it stops dependents no later than their dependencies:
@@ -33,8 +33,8 @@ void child_plan_stop(struct state *state, struct child_record *next,
 void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms);
 
 /* Records when the stop of `next` began. Called by child_store; `old` may be NULL. */
-void stop_plan_note_child(const struct state *state, const struct child_record *old,
-                          struct child_record *next);
+void stop_plan_record_child(const struct state *state, const struct child_record *old,
+                            struct child_record *next);
 
 /* The engine for step 4. It must run after the other engines have settled, so that it sees all the
  * stops that the command begins. */

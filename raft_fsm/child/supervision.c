@@ -45,7 +45,7 @@ static void set_order(struct state *state, const char *supervisor, bool ordered)
             next->no_node_fits = false;
         }
         if (!ordered) next->rare->turn = TURN(NONE);
-        if (next->node != NULL) next->wanted_index = state->revision;
+        if (next->node != NULL) next->wanted_index = state->index;
         child_store(state, next, waited || next->node != NULL ? "strategy" : NULL);
     }
 }
@@ -64,7 +64,7 @@ void supervisor_put(struct state *state, const Brood__SupervisorSpec *spec, bool
     const struct supervisor_slot *slot = state_supervisor_slot(state, spec->name);
     struct supervisor_record *next =
         slot != NULL ? supervisor_copy(slot->record) : supervisor_record_new(spec);
-    if (slot == NULL) next->create_index = state->revision;
+    if (slot == NULL) next->create_index = state->index;
     bool was_ordered = supervisor_is_ordered(next);
     next->by_manifest = by_manifest;
     set_spec(next, spec);

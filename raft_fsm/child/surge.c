@@ -1,5 +1,6 @@
 #include "raft_fsm/child/surge.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/child_admission.h"
@@ -9,9 +10,9 @@
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/availability.h"
-#include "raft_fsm/store/deployments.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 
@@ -70,7 +71,7 @@ static bool may_create(const struct state *state, const struct child_record *chi
     g_autofree char *name = surge_name(child->name);
     if (surge_name_is_taken(state, child))
         return fault_set(fault, FAULT_EXISTS, "", "the name '%s' is in use", name);
-    return check_child_room(state, name, child->spec, fault);
+    return check_child_capacity(state, name, child->spec, fault);
 }
 
 /* Adds the child's next process to `loads`. Returns false if that fits nowhere. */
@@ -81,7 +82,7 @@ static bool plan_successor(const struct state *state, const struct child_record 
     g_auto(fit_scope) fit = fit_open(state, child, moved);
     if (purpose == SURGE_FOR_RESTART && fit_allows(&fit, state_node(state, child->node)))
         return true;
-    fit.memory_bytes += state_following(state, child).memory_bytes;
+    fit.memory_bytes += state_sidecar_load(state, child).memory_bytes;
     const struct node_record *node = NULL;
     if (child->rare->move_to != NULL) node = state_node(state, child->rare->move_to);
     if (node == NULL || !fit_allows(&fit, node)) node = fit_find(&fit, child->node, NULL);
@@ -93,9 +94,9 @@ static bool plan_successor(const struct state *state, const struct child_record 
 }
 
 /* A node for a new surge replica, or NULL. It must not take the child's only destination. */
-static const struct node_record *find_room(const struct state *state,
-                                           const struct child_record *child,
-                                           const struct spec *spec, enum surge_purpose purpose)
+static const struct node_record *find_capacity(const struct state *state,
+                                               const struct child_record *child,
+                                               const struct spec *spec, enum surge_purpose purpose)
 {
     if (!may_create(state, child, &(struct fault){0})) return NULL;
     g_autoptr(GHashTable) loads = node_loads_new();
@@ -110,7 +111,7 @@ static const struct node_record *find_room(const struct state *state,
 bool surge_fits_move(const struct state *state, const struct child_record *child,
                      const struct spec *spec)
 {
-    return find_room(state, child, spec, SURGE_FOR_MOVE) != NULL;
+    return find_capacity(state, child, spec, SURGE_FOR_MOVE) != NULL;
 }
 
 /* For g_free. */
@@ -130,7 +131,7 @@ static char *describe_refusal(const struct state *state, const struct child_reco
 
 void surge_start(struct state *state, const struct child_record *child, enum surge_purpose purpose)
 {
-    const struct node_record *node = find_room(state, child, child->spec, purpose);
+    const struct node_record *node = find_capacity(state, child, child->spec, purpose);
     g_assert(node != NULL);
     surge_create(state, child, child->spec);
     if (child->spec->memory_bytes == 0 && !child->spec->apart) return;
@@ -138,7 +139,7 @@ void surge_start(struct state *state, const struct child_record *child, enum sur
     child_book_node(next, node);
     /* Otherwise the two could exchange their nodes, so the scheduler is free to choose. */
     if (child->rare->move_to != NULL || child->rare->avoid_node != NULL ||
-        state_following(state, child).memory_bytes > 0)
+        state_sidecar_load(state, child).memory_bytes > 0)
         string_set(&next->rare->move_to, node->name);
     child_store(state, next, NULL);
 }
@@ -166,8 +167,8 @@ static bool wants_surge(const struct state *state, const struct child_record *ch
     if (child_runs_lost_spec(child) || child_risks_downgrade(child)) return false;
     if (purpose != SURGE_FOR_RESTART) {
         if (child->rare->pinned_node != NULL) return false;
-        /* A follower has nowhere to go until its target has moved. */
-        if (child->spec->follows != NULL && !follower_is_left_behind(state, child)) return false;
+        /* A sidecar has nowhere to go until its target has moved. */
+        if (child->spec->follows != NULL && !sidecar_is_left_behind(state, child)) return false;
     }
     return !spec_is_job(child->spec) && surge_is_possible(child, child->spec);
 }
@@ -185,13 +186,14 @@ enum surge_need surge_check(const struct state *state, const struct child_record
 {
     if (child->rare->surge) {
         const struct child_record *original = surge_counterpart(state, child);
-        bool stands_in = original != NULL && child_is_missed(original) && may_serve(state, child);
+        bool stands_in =
+            original != NULL && child_is_unavailable(original) && may_serve(state, child);
         return stands_in && purpose == SURGE_FOR_MOVE ? SURGE_AWAITED : SURGE_SATISFIED;
     }
     if (!wants_surge(state, child, purpose)) return SURGE_SATISFIED;
     const struct child_record *surge = surge_counterpart(state, child);
     if (surge == NULL) {
-        if (find_room(state, child, child->spec, purpose) != NULL) return SURGE_MISSING;
+        if (find_capacity(state, child, child->spec, purpose) != NULL) return SURGE_MISSING;
         /* The availability budget still applies, and a full cluster can still be drained. */
         return has_serving_peer(state, child) ? SURGE_SATISFIED : SURGE_REFUSED;
     }
@@ -260,9 +262,8 @@ bool surge_check_restart(const struct state *state, const struct child_record *c
     enum surge_need need = surge_check(state, child, SURGE_FOR_RESTART);
     if (!is_hopeless(state, child, need)) return true;
     g_autofree char *refusal = describe_refusal(state, child);
-    return fault_set(fault, FAULT_CONFLICT, "/force",
-                     "cannot restart '%s': %s; use --force ('force' in the API) to stop it first",
-                     child->name, refusal);
+    fault_set(fault, FAULT_CONFLICT, "/force", "cannot restart '%s': %s", child->name, refusal);
+    return fault_advise(fault, ADVICE_FORCE_STOP_FIRST, NULL, NULL);
 }
 
 /* A new process would probably fail as the surge replica did, so the old one keeps running. */
@@ -271,11 +272,11 @@ static void cancel_restart(struct state *state, const struct child_record *child
     g_autofree char *text = g_strconcat("its restart was cancelled because ", why, NULL);
     struct child_record *next = child_copy(child);
     next->assigned->restart_waits = false;
-    next->assigned->restart_cancelled_index = state->revision;
+    next->assigned->restart_cancelled_index = state->index;
     string_set(&next->assigned->restart_cancelled_reason, text);
-    child_note_incident(state, next, text);
+    child_record_incident(state, next, text);
     child_settle(state, next);
-    state_note_child(state, next, "restart_cancelled", text);
+    state_record_child(state, next, "restart_cancelled", text);
     child_store(state, next, "state");
 }
 

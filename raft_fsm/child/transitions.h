@@ -10,7 +10,7 @@ enum child_event {
     ON_REPORTED,     /* its agent's last report applies */
     ON_UNREACHABLE,  /* its node is silent or lost */
     ON_STOP_BEGUN,   /* its node is to stop it */
-    ON_RELEASED,     /* its assignment has ended, and it is placed again at once */
+    ON_UNASSIGNED,   /* its assignment has ended, and it is placed again at once */
     ON_CRASHED,      /* the same, after a delay */
     ON_NODE_LOST,    /* its node's lease has ended */
     ON_SUCCEEDED,    /* it has exited successfully, and is not restarted */

@@ -6,9 +6,9 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/changes.h"
-#include "raft_fsm/store/deployments.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workload.h"
 
@@ -75,7 +75,7 @@ void worker_delay_retry(const struct state *state, struct child_record *next, ui
     child_set_restart_time(state, next, at_ms);
 }
 
-void worker_note_request(struct state *state, struct child_record *next)
+void worker_record_request(struct state *state, struct child_record *next)
 {
     extend_demand(state, next);
     next->rare->woken_for_trial = false;
@@ -101,7 +101,7 @@ static const char *failure_text(const struct child_record *worker)
     return "it did not become ready while it was requested";
 }
 
-static void note_success(const struct child_record *old, struct child_record *next)
+static void record_success(const struct child_record *old, struct child_record *next)
 {
     next->rare->worked_revision = (uint32_t)child_assigned_revision(old);
     next->rare->worker_retries = 0;
@@ -140,7 +140,7 @@ static bool is_rescued(const struct state *state, const struct child_record *wor
 {
     const struct change *change = state_change(state, worker->spec->service);
     uint32_t worked = worker->rare->worked_revision;
-    return change != NULL && deployment_is_rollback(change->deployment) &&
+    return change != NULL && rollout_is_rollback(change->rollout) &&
            worker->rare->worker_failure == NULL && worked != 0 && worked != child_revision(worker);
 }
 
@@ -148,7 +148,7 @@ void worker_track(const struct state *state, const struct child_record *old,
                   struct child_record *next)
 {
     if (old != NULL && has_worked(state, old, next)) {
-        note_success(old, next);
+        record_success(old, next);
         next->rare->exits_at_once &=
             !worker_has_served_for(old, WORKER_SETTLE_MS, state->steady_ms);
     }
@@ -193,11 +193,11 @@ void worker_apply_exit(struct state *state, const struct child_record *old,
     }
     uint64_t alarm_at_ms = next->stored != NULL ? next->stored->alarm_at_ms : 0;
     if (alarm_at_ms != 0 && alarm_at_ms + ALARM_OVERDUE_MS < state->stamp_ms)
-        child_note_incident(state, next, "it exited without replying to its overdue alarm");
-    note_success(old, next);
-    /* A revision on trial must not set the standard by which it is judged. */
+        child_record_incident(state, next, "it exited without replying to its overdue alarm");
+    record_success(old, next);
+    /* A revision on trial must not set the standard by which it is evaluated. */
     const struct change *change = state_change(state, old->spec->service);
-    bool is_on_trial = change != NULL && spec_is_same_release(change->target, old->spec);
+    bool is_on_trial = change != NULL && spec_equal(change->target, old->spec);
     if (is_usual || !is_on_trial)
         next->rare->exits_at_once = was_never_ready || status->ran_ms < WORKER_SETTLE_MS;
     worker_fall_asleep(next);
@@ -224,7 +224,7 @@ uint64_t worker_unwanted_at_ms(const struct child_record *child)
     if (!child->is_worker || !can_retire(child) || child->want_down) return 0;
     if (child->rare->woken_for_trial) { /* it stays only until its health is known */
         if (child_serves(child)) return child->started_steady_ms + WORKER_SETTLE_MS;
-        if (child_difference(child) == DIFFERENCE_FAILING) return child->since_ms;
+        if (child_drift(child) == DRIFT_FAILING) return child->since_ms;
     }
     if (child->state == CHILD(STOPPING)) return 0;
     /* Nothing renews the demand of an alarm. The readiness timeout limits this first attempt. */
@@ -289,8 +289,8 @@ static bool gives_way_before(const struct child_record *worker, const struct chi
 }
 
 /* Sets `*displaced` to the worker that must give way, or to NULL. */
-static bool find_room(const struct state *state, const struct service_record *service,
-                      const struct child_record **displaced)
+static bool find_capacity(const struct state *state, const struct service_record *service,
+                          const struct child_record **displaced)
 {
     uint32_t limit = state_key_table(state, service->name)->max_running;
     uint32_t awake = state_key_totals(state, service->name).awake;
@@ -323,15 +323,15 @@ static bool find_room(const struct state *state, const struct service_record *se
     return *displaced != NULL;
 }
 
-bool service_has_room_to_wake(const struct state *state, const struct service_record *service)
+bool service_has_capacity_to_wake(const struct state *state, const struct service_record *service)
 {
     const struct child_record *displaced;
-    return find_room(state, service, &displaced);
+    return find_capacity(state, service, &displaced);
 }
 
-void service_make_room(struct state *state, const struct service_record *service)
+void service_free_capacity(struct state *state, const struct service_record *service)
 {
     const struct child_record *displaced;
-    find_room(state, service, &displaced);
+    find_capacity(state, service, &displaced);
     if (displaced != NULL) worker_retire(state, displaced);
 }

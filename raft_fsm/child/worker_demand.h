@@ -1,5 +1,5 @@
 /* worker_demand.h — keeps a worker that does not serve awake only while it is requested
- * (docs/decisions/0082-failing-workers.md). Pure.
+ * (docs/design/workers.md#failing-workers). Pure.
  *
  * The agent reports when a serving worker is idle. Any other worker is wanted until a time in its
  * record, which requests extend. All times are steady times in milliseconds. As in lifecycle.h,
@@ -16,7 +16,7 @@
  * is needed at most once a second, besides once for each failed attempt to start it. */
 bool worker_needs_request(const struct child_record *worker, uint64_t now_ms);
 /* Records a request for a worker that is awake. One that has failed gets another attempt. */
-void worker_note_request(struct state *state, struct child_record *next);
+void worker_record_request(struct state *state, struct child_record *next);
 /* If the last attempt of a pending worker failed, makes it wait for up to four seconds from
  * `failed_ms`, so that requests cannot restart it in a tight loop. */
 void worker_delay_retry(const struct state *state, struct child_record *next, uint64_t failed_ms);
@@ -41,8 +41,8 @@ void worker_retire(struct state *state, const struct child_record *worker);
 bool worker_has_given_way(const struct child_record *worker);
 /* Whether max_running allows one more worker, if necessary in the place of a failing one. Cost:
  * O(1) below the limit, else O(unconverged workers of the service). */
-bool service_has_room_to_wake(const struct state *state, const struct service_record *service);
+bool service_has_capacity_to_wake(const struct state *state, const struct service_record *service);
 /* Retires that failing worker, if there is one and its place is needed. */
-void service_make_room(struct state *state, const struct service_record *service);
+void service_free_capacity(struct state *state, const struct service_record *service);
 
 #endif

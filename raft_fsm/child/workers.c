@@ -6,8 +6,8 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
 
 Brood__OnDemand worker_limits(const struct service_record *service)
@@ -27,8 +27,8 @@ bool worker_check_name(const struct state *state, const char *name, const char *
                        ? g_strcmp0(child_key(child), key) == 0
                        : state_name(state, name) == NULL && state_service(state, name) == NULL &&
                              state_change(state, name) == NULL;
-    return is_free ||
-           fault_set(fault, FAULT_EXISTS, "/key",
+    if (is_free) return true;
+    return fault_set(fault, FAULT_EXISTS, "/key",
                      "the worker for this key needs the name '%s', which is in use", name);
 }
 
@@ -103,7 +103,7 @@ void worker_start(struct state *state, const char *name, const struct spec *spec
         child_make_pending(state, next);
         worker_delay_retry(state, next, worker->since_ms);
     }
-    worker_note_request(state, next);
+    worker_record_request(state, next);
     bool only_renews = next->state == worker->state && next->desired == worker->desired &&
                        !worker->rare->falls_asleep &&
                        next->rare->not_before_ms == worker->rare->not_before_ms;

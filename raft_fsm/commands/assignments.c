@@ -80,7 +80,7 @@ static void node_leaves(struct state *state, const char *name)
     rebalance_on_leave(state);
     overlaps_end(state, name, NULL, 0);
     state_end_strays(state, name);
-    node_release_children(state, name, RELEASE_NODE_GONE, true);
+    node_unassign_children(state, name, UNASSIGN_NODE_GONE, true);
 }
 
 void apply_report(struct state *state, const Brood__Report *command, struct apply_result *result)
@@ -130,7 +130,7 @@ static bool may_assign(const struct state *state, const struct child_record *chi
 
 /* Otherwise two children whose placements have been swapped would each wait for the other.
  * A bound child has no other node to wait for. */
-static void release_forbidden_memory(const struct state *state, struct child_record *next)
+static void drop_forbidden_memory(const struct state *state, struct child_record *next)
 {
     const char *name = child_reserved_node(next);
     const struct node_record *node = name != NULL ? state_node(state, name) : NULL;
@@ -159,7 +159,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
                 continue;
             struct child_record *next = child_copy(child);
             adoption_end(state, next);
-            child_begin_assignment(state, next, item->node, state->revision);
+            child_begin_assignment(state, next, item->node, state->index);
             child_store(state, next, "assigned");
             result->changed = true;
         } else if (g_strcmp0(child->reason, item->reason) != 0 ||
@@ -169,7 +169,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
             shared_string_set(&next->reason, item->reason != NULL ? item->reason : "");
             next->no_node_fits = item->no_node_fits;
             string_set(&next->rare->booked_node, NULL);
-            release_forbidden_memory(state, next);
+            drop_forbidden_memory(state, next);
             child_store(state, next, "state");
             result->changed = true;
         }

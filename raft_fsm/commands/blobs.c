@@ -29,8 +29,8 @@ void apply_put_blob(struct state *state, const Brood__PutBlob *command, struct a
     blob.sha256 = command->sha256;
     MESSAGE_SET(&blob, size_bytes, command->size_bytes);
     MESSAGE_SET(&blob, pushed_at, state->stamp_ms);
-    MESSAGE_SET(&blob, create_index, old != NULL ? old->create_index : state->revision);
-    MESSAGE_SET(&blob, modify_index, state->revision);
+    MESSAGE_SET(&blob, create_index, old != NULL ? old->create_index : state->index);
+    MESSAGE_SET(&blob, modify_index, state->index);
     blobs_insert(state->blobs, &blob);
     result->changed = true;
     state_add_event(state, BROOD__EVENT__TOPIC__BLOB, result->created ? "created" : "updated",
@@ -57,7 +57,7 @@ void apply_delete_blob(struct state *state, const Brood__DeleteBlob *command,
 {
     if (!check_delete_blob(state, command, result)) return;
     g_tree_remove(state->blobs->records, command->sha256);
-    state->blobs->removed_index = state->revision;
+    state->blobs->removed_index = state->index;
     result->changed = true;
     state_add_event(state, BROOD__EVENT__TOPIC__BLOB, "removed", command->sha256, -1, -1, NULL);
 }

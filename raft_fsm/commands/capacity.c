@@ -1,5 +1,6 @@
 #include "raft_fsm/commands/capacity.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/tokens.h"
@@ -24,11 +25,10 @@ char *capacity_describe_shortage(const struct state *state)
     check(text, "registered names", state_name_count(state), LIMIT_NAMES);
     check(text, "tokens", (size_t)g_tree_nnodes(state->tokens->by_id), LIMIT_TOKENS);
     check(text, "blobs", (size_t)g_tree_nnodes(state->blobs->records), LIMIT_BLOBS);
-    check(text, "active rollouts", rollout_count(state), LIMIT_ROLLOUTS);
-    check(text, "removals that can be undone", (size_t)g_tree_nnodes(state->deployments->removals),
-          LIMIT_DEPLOYMENTS);
+    check(text, "active rollouts", rollout_count(state), LIMIT_ACTIVE_ROLLOUTS);
+    check(text, "removals that can be undone", removal_count(state), LIMIT_KEPT_ROLLOUTS);
     check(text, "bindings of removed children", data_retained_count(state),
           LIMIT_RETAINED_LOCATIONS);
-    check(text, "indexes", state->revision, LIMIT_REVISION);
+    check(text, "indexes", state->index, LIMIT_INDEX);
     return g_string_free(text, text->len == 0);
 }

@@ -1,5 +1,6 @@
 /* children.c — the commands for one child. */
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/adoption.h"
@@ -15,13 +16,16 @@
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/commands/secrets.h"
+#include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/trial.h"
+#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
@@ -47,26 +51,23 @@ static bool check_no_run(const struct child_record *old, const Brood__ChildSpec 
 
 /* Only a release follows the update policy, so it alone changes a deployed workload. */
 static bool check_spec_change(const struct child_record *old, const Brood__PutChild *command,
-                              struct fault *fault)
+                              bool changes_secrets, struct fault *fault)
 {
     bool needs_release = old->deployed && !command->adopt;
     if (!needs_release && !command->keeps_spec) return true;
     g_autoptr(spec_scope) spec = spec_new(command->spec);
-    bool is_same = spec_equal(old->spec, spec);
-    if (!is_same && needs_release)
-        return fault_set(fault, FAULT_EXISTS, "/name",
-                         "'%s' is a deployed workload: change it with 'brood apply' or PUT "
-                         "/v1/services/%s, or set adopt to bypass its update policy",
-                         old->name, old->name);
+    bool is_same = spec_equal(old->spec, spec) && !changes_secrets;
+    if (!is_same && needs_release) {
+        fault_set(fault, FAULT_EXISTS, "/name", "'%s' is a deployed workload", old->name);
+        return fault_advise(fault, ADVICE_APPLY, old->name, NULL);
+    }
     /* After a recovery, even the stored spec would replace the newer one that the node has. */
     if (command->keeps_spec && child_is_in_doubt(old) && old->rare->recovery->differs)
         is_same = false;
-    return is_same ||
-           fault_set(
-               fault, FAULT_EXISTS, "/name",
-               "child '%s' already exists with a different spec: use --replace to replace it, or "
-               "'brood run --like %s' to run a command beside it",
-               old->name, old->name);
+    if (is_same) return true;
+    fault_set(fault, FAULT_EXISTS, "/name", "child '%s' already exists with a different spec",
+              old->name);
+    return fault_advise(fault, ADVICE_REPLACE, old->name, NULL);
 }
 
 Brood__ChildSpec *put_child_inherit(const struct state *state, const Brood__PutChild *command,
@@ -81,7 +82,7 @@ Brood__ChildSpec *put_child_inherit(const struct state *state, const Brood__PutC
                       : "");
         return NULL;
     }
-    g_autoptr(spec_scope) accepted = trial_accepted_spec(state, &source, NULL);
+    g_autoptr(spec_scope) accepted = canary_accepted_spec(state, &source, NULL);
     if (adoption_doubts_spec(state, source.name, accepted, NULL)) {
         fault_set(fault, FAULT_CONFLICT, "/like", "'%s': " REASON_DOWNGRADE, source.name);
         return NULL;
@@ -100,9 +101,9 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
     if (old != NULL) result->child = child_ref(old);
     if (!creates && command->create_only)
         return fault_set(fault, FAULT_EXISTS, "/name", "child '%s' already exists", old->name);
-    if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, fault) ||
-        !check_not_managed(old, "", fault))
+    if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, fault))
         return false;
+    if (!check_not_managed(old, "", fault)) return false;
     if (command->begins_run && spec->restart == BROOD__RESTART_POLICY__PERMANENT)
         return fault_set(fault, FAULT_INVALID, "/restart",
                          "cannot start a run of a permanent child: set 'restart' to 'temporary'");
@@ -118,19 +119,22 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
         return fault_set(
             fault, FAULT_INVALID, "/service",
             "this field is set by the servers; to create a service, set 'count' in a manifest");
-    struct room_request room = {.supervisor = spec->supervisor,
-                                .joining = old == NULL ||
-                                           strcmp(old->spec->supervisor, spec->supervisor) != 0,
-                                .field = "/supervisor"};
-    if ((creates && !check_name_free(state, spec->name, "/name", fault)) ||
-        !check_blobs_exist(state, spec, NULL, fault) ||
-        !check_targets(state, &command->spec, 1, "/placement/same_node_as", fault) ||
-        ((creates || room.joining > 0) && !check_supervisor_room(state, &room, fault)) ||
-        (!command->adopt &&
-         !check_owner(state, spec->name, spec->owner, spec->supervisor, "", fault)) ||
-        (!creates && !check_spec_change(old, command, fault)) ||
-        !check_cluster_room(state, old == NULL, "", fault))
+    if (!check_application_name(state, spec, false, "/name", fault)) return false;
+    bool changes_secrets = secrets_change_spec(state, result->secrets, spec);
+    struct capacity_request room = {.supervisor = spec->supervisor,
+                                    .joining = old == NULL ||
+                                               strcmp(old->spec->supervisor, spec->supervisor) != 0,
+                                    .field = "/supervisor"};
+    if (creates && !check_name_free(state, spec->name, "/name", fault)) return false;
+    if (!check_blobs_exist(state, spec, NULL, fault)) return false;
+    if (!check_targets(state, &command->spec, 1, "/placement/same_node_as", fault)) return false;
+    if ((creates || room.joining > 0) && !check_supervisor_capacity(state, &room, fault))
         return false;
+    if (!command->adopt &&
+        !check_owner(state, spec->name, spec->owner, spec->supervisor, "", fault))
+        return false;
+    if (!creates && !check_spec_change(old, command, changes_secrets, fault)) return false;
+    if (!check_cluster_capacity(state, old == NULL, "", fault)) return false;
     result->created = creates;
     return true;
 }
@@ -142,6 +146,7 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     result->plan = g_ptr_array_new_with_free_func(message_free);
     plan_puts(state, (Brood__ChildSpec *const *)&command->spec, 1, result->plan);
     plan_add_warnings(state, &command->spec, 1, NULL, result->plan);
+    secrets_describe(state, &command->spec, 1, result);
     return true;
 }
 
@@ -152,6 +157,7 @@ static void child_put_spec(struct state *state, const Brood__ChildSpec *message,
     const struct child_record *old = state_child(state, message->name);
     result->created = old == NULL || old->removing;
     result->changed = result->created || !spec_equal(old->spec, spec);
+    if (result->changed && !result->created) releases_record_put(state, old, spec);
     if (result->created) child_create(state, message->name, spec, &(struct child_origin){0});
     else if (result->changed) child_update(state, old, message, spec);
     else spec_unref(spec);
@@ -170,14 +176,35 @@ static bool start_again(struct state *state, const struct child_record *child)
     return true;
 }
 
+/* A PUT restarts its own child at once. The other `users` of its secrets need a rollout. */
+static void deliver_secrets(struct state *state, const char *name, GTree *users,
+                            struct apply_result *result)
+{
+    if (!secrets_have_changes(result->secrets)) return;
+    result->changed = true;
+    /* A child whose artifacts are being fetched is restarted when they have arrived. */
+    const struct child_record *child = state_child(state, name);
+    if (child->prefetch == NULL && rotation_restarts_child(state, child))
+        rollout_request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
+    g_tree_remove(users, name);
+    if (g_tree_nnodes(users) == 0) return;
+    g_autofree char *supervisor = g_strdup(state_child(state, name)->spec->supervisor);
+    secrets_rotate(state, supervisor, users, NULL);
+}
+
 void apply_put_child(struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
     if (!may_put(state, command, result)) return;
+    g_autoptr(GTree) users = secrets_store(state, result->secrets, &command->spec, 1);
     child_put_spec(state, command->spec, spec_new(command->spec), result);
-    if (command->begins_run && start_again(state, state_child(state, command->spec->name))) {
-        adoption_confirm(state, state_child(state, command->spec->name));
-        result->changed = true;
+    if (result->secrets != NULL) deliver_secrets(state, command->spec->name, users, result);
+    if (command->begins_run) {
+        bool has_started = start_again(state, state_child(state, command->spec->name));
+        if (has_started) {
+            adoption_confirm(state, state_child(state, command->spec->name));
+            result->changed = true;
+        }
     }
     child_unref(result->child);
     result->child = child_ref(state_child(state, command->spec->name));
@@ -202,10 +229,13 @@ static bool check_restart(const struct state *state, const struct child_record *
 static bool check_replace_state(const struct state *state, const struct child_record *child,
                                 const Brood__ChildRequest *command, struct fault *fault)
 {
-    return check_condition(command->condition, stored_state_text_index(child->stored), fault) &&
-           child_request_check(state, child, command, fault) &&
-           state_replacement_check(state, child->spec, child->stored, command->state, fault) &&
-           budget_check_member(state, child, fault) && check_restart(state, child, fault);
+    if (!check_condition(command->condition, stored_state_text_index(child->stored), fault))
+        return false;
+    if (!child_request_check(state, child, command, fault)) return false;
+    if (!state_replacement_check(state, child->spec, child->stored, command->state, fault))
+        return false;
+    if (!budget_check_member(state, child, fault)) return false;
+    return check_restart(state, child, fault);
 }
 
 bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
@@ -221,14 +251,17 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
                  command->kind == BROOD__CHILD_REQUEST__KIND__RESTART;
     bool may_surge = command->kind == BROOD__CHILD_REQUEST__KIND__RESTART && !command->force &&
                      !command->discard_state;
-    return check_condition(command->condition, child->modify_index, &result->fault) &&
-           (command->kind != BROOD__CHILD_REQUEST__KIND__REMOVE ||
-            check_removal_room(state, command->name, &result->fault)) &&
-           child_request_check(state, child, command, &result->fault) &&
-           (!stops || command->force || budget_check_member(state, child, &result->fault)) &&
-           (command->kind != BROOD__CHILD_REQUEST__KIND__RESTART ||
-            check_restart(state, child, &result->fault)) &&
-           (!may_surge || surge_check_restart(state, child, &result->fault));
+    struct fault *fault = &result->fault;
+    if (!check_condition(command->condition, child->modify_index, fault)) return false;
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE &&
+        !check_removal_capacity(state, command->name, fault))
+        return false;
+    if (!child_request_check(state, child, command, fault)) return false;
+    if (stops && !command->force && !budget_check_member(state, child, fault)) return false;
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__RESTART && !check_restart(state, child, fault))
+        return false;
+    if (!may_surge) return true;
+    return surge_check_restart(state, child, fault);
 }
 
 void apply_child_request(struct state *state, const Brood__ChildRequest *command,
@@ -236,11 +269,11 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
 {
     if (!check_child_request(state, command, result)) return;
     if (command->kind == BROOD__CHILD_REQUEST__KIND__STOP)
-        deployments_note_stop(state, command->name);
+        rollouts_record_stop(state, command->name);
     struct workload workload;
     if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE &&
         state_workload(state, command->name, &workload) && workload.child != NULL) {
-        result->deployment = workload_remove(state, command->name);
+        result->rollout = workload_remove(state, command->name);
         result->changed = true;
     } else {
         result->changed = child_request_apply(state, sleeper_load(state, command->name), command);

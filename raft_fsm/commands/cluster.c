@@ -1,9 +1,14 @@
 /* cluster.c — the cluster's servers and settings. The leader makes Raft's configuration follow the
  * list of servers: see controlplane/decide/membership.h. */
+#include "lib/base/address.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/limits.h"
+#include "lib/model/server_settings.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/store/key_rotation.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 /* The server with this address, ignoring the one that is being replaced. */
@@ -51,10 +56,10 @@ static bool check_new_server(const struct state *state, const Brood__AddServer *
     const Brood__ServerRecord *there = find_by_address(state, command->replaces, command->raft);
     if (there == NULL) there = find_by_address(state, command->replaces, command->http);
     if (there != NULL) {
-        return fault_set(fault, FAULT_EXISTS, "",
-                         "server %" G_GUINT64_FORMAT
-                         " already has this address: remove that server first",
-                         there->id);
+        g_autofree char *machine = server_machine_name(there);
+        fault_set(fault, FAULT_EXISTS, "", "server %" G_GUINT64_FORMAT " already has this address",
+                  there->id);
+        return fault_advise(fault, ADVICE_REMOVE_MACHINE, machine, NULL);
     }
     return true;
 }
@@ -96,7 +101,11 @@ void apply_add_server(struct state *state, const Brood__AddServer *command,
     if (!check_add_server(state, command, result)) return;
     result->created = there == NULL;
     if (there != NULL && (!there->awaited || command->token == NULL)) return; /* a retry */
+    const Brood__ServerRecord *earlier =
+        there != NULL ? there : state_find_server(state, command->replaces);
+    g_autofree char *name = g_strdup(earlier != NULL ? earlier->machine : NULL);
     next.id = command->id;
+    next.machine = name;
     next.raft = command->raft;
     next.http = command->http;
     next.token = command->token;
@@ -109,40 +118,88 @@ void apply_add_server(struct state *state, const Brood__AddServer *command,
     result->changed = true;
 }
 
-bool check_put_server_release(const struct state *state, const Brood__PutServerRelease *command,
-                              struct apply_result *result)
+/* Another server's record may have the same address: two servers that have exchanged theirs report
+ * one after the other. */
+static bool check_reported_address(const char *address, const char *field, struct fault *fault)
+{
+    if (address == NULL || address_is_reachable(address)) return true;
+    return fault_set(fault, FAULT_INVALID, field, "the address must be a reachable host:port");
+}
+
+static bool move_server(struct state *state, const Brood__PutServerReport *command)
+{
+    const Brood__ServerRecord *there = state_find_server(state, command->id);
+    Brood__ServerRecord next = *there;
+    if (command->report->raft != NULL) next.raft = command->report->raft;
+    if (command->report->http != NULL) next.http = command->report->http;
+    if (g_strcmp0(next.raft, there->raft) == 0 && g_strcmp0(next.http, there->http) == 0)
+        return false;
+    state_put_server(state, &next, "moved");
+    return true;
+}
+
+bool check_put_server_report(const struct state *state, const Brood__PutServerReport *command,
+                             struct apply_result *result)
 {
     if (state_find_server(state, command->id) == NULL) {
         return fault_set(&result->fault, FAULT_NOT_FOUND, "",
                          "server %" G_GUINT64_FORMAT " not found", command->id);
     }
-    if (command->release->n_secrets_keys > LIMIT_SECRET_KEYS) {
+    if (!check_reported_address(command->report->raft, "/raft", &result->fault)) return false;
+    if (!check_reported_address(command->report->http, "/http", &result->fault)) return false;
+    const char *name = command->report->machine;
+    if (name != NULL && !name_check(name, "/machine", &result->fault)) return false;
+    if (command->report->n_secrets_keys > LIMIT_SECRET_KEYS) {
         return fault_set(&result->fault, FAULT_INVALID, "/secrets_keys",
                          "the number of secrets keys must not exceed %d", LIMIT_SECRET_KEYS);
     }
-    if (command->release->format < state->format) {
+    const char *key_file_error = command->report->key_file_error;
+    if (key_file_error != NULL && strlen(key_file_error) > LIMIT_KEY_FILE_ERROR_BYTES) {
+        return fault_set(&result->fault, FAULT_INVALID, "/key_file_error",
+                         "'key_file_error' must not exceed %d bytes", LIMIT_KEY_FILE_ERROR_BYTES);
+    }
+    const char *hash = command->report->admin_sha256;
+    if (hash != NULL && !token_hash_is_valid(hash)) {
+        return fault_set(&result->fault, FAULT_INVALID, "/admin_sha256",
+                         "the hash must have 64 hexadecimal digits");
+    }
+    if (command->report->format < state->format) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
-                         "this cluster uses format %u, but this release supports only formats up "
-                         "to %u: install a newer release",
-                         state->format, command->release->format);
+                         "this cluster uses format %u, but this version supports only formats up "
+                         "to %u: install a newer version",
+                         state->format, command->report->format);
     }
     return true;
 }
 
-void apply_put_server_release(struct state *state, const Brood__PutServerRelease *command,
-                              struct apply_result *result)
+void apply_put_server_report(struct state *state, const Brood__PutServerReport *command,
+                             struct apply_result *result)
 {
-    if (!check_put_server_release(state, command, result)) return;
+    if (!check_put_server_report(state, command, result)) return;
+    result->changed = move_server(state, command);
+    if (state_server_may_take_name(state, command->id, command->report->machine)) {
+        state_name_server(state, command->id, command->report->machine);
+        result->changed = true;
+    }
     Brood__ServerRecord next = *state_find_server(state, command->id);
-    const Brood__ServerRelease *release = command->release;
-    if (next.format == release->format && g_strcmp0(next.version, release->version) == 0 &&
-        server_has_same_keys(&next, release->secrets_keys, release->n_secrets_keys)) {
+    const Brood__ServerReport *report = command->report;
+    bool has_new_token =
+        report->admin_sha256 != NULL && g_strcmp0(next.admin_sha256, report->admin_sha256) != 0;
+    if (!has_new_token && next.format == report->format &&
+        g_strcmp0(next.version, report->version) == 0 &&
+        g_strcmp0(next.key_file_error, report->key_file_error) == 0 &&
+        server_has_same_keys(&next, report->secrets_keys, report->n_secrets_keys)) {
         return;
     }
-    next.version = release->version;
-    next.format = release->format;
-    MESSAGE_BORROW(&next, secrets_keys, release);
-    state_put_server(state, &next, "release");
+    next.version = report->version;
+    next.key_file_error = report->key_file_error;
+    next.format = report->format;
+    MESSAGE_BORROW(&next, secrets_keys, report);
+    if (has_new_token) {
+        next.admin_sha256 = report->admin_sha256;
+        tokens_grant_server(state, &next);
+    }
+    state_put_server(state, &next, "report");
     result->changed = true;
 }
 
@@ -160,7 +217,10 @@ void apply_remove_server(struct state *state, const Brood__RemoveServer *command
     if (!check_remove_server(state, command, result)) return;
     const Brood__ServerRecord *there = state_find_server(state, command->id);
     if (command->gone) {
+        tokens_revoke_server(state, command->id);
         state_remove_server(state, command->id);
+        /* It may already have the new key. */
+        if (state_is_rotating_keys(state)) state_request_key_rotation(state, false);
     } else if (!there->leaving) {
         Brood__ServerRecord next = *there;
         next.leaving = true;
@@ -189,21 +249,58 @@ void apply_put_authority(struct state *state, const Brood__PutAuthority *command
     if (state->authority != NULL)
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "ca", -1, -1,
                         command->authority->has_rotating_since_ms ? "rotating" : "rotated");
-    else tokens_allow_import(state);
     message_free(state->authority);
     state->authority = message_copy(&command->authority->base);
-    state_note_secrets_key(state, state->authority->key->value->sealed_with);
-    state->cluster_index = state->revision;
+    state_record_secrets_key(state, state->authority->key->value->sealed_with);
+    state->cluster_index = state->index;
     result->changed = true;
 }
 
 /* ---------------------------------------------------------------- settings */
+
+static bool check_server_settings(const Brood__ServerSettings *settings, struct fault *fault)
+{
+    if (settings == NULL) return true;
+    return server_settings_check(settings, fault);
+}
+
+/* Takes ownership of `settings`. */
+static void store_server_settings(struct state *state, Brood__ServerSettings *settings)
+{
+    message_autofree Brood__ServerSettings *former = state->server_settings;
+    state->server_settings = settings;
+    if (message_equal(&former->base, &settings->base)) return;
+    /* Other changes of the policy must not hide that a backup is overdue. */
+    if (server_settings_snapshot_dir(former) == NULL) state->backup_steady_ms = state->steady_ms;
+    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "servers", -1, -1,
+                    "the backup policy or the API names changed");
+}
+
+static void apply_server_settings(struct state *state, const Brood__PutCluster *command)
+{
+    if (command->initial_settings != NULL)
+        store_server_settings(
+            state, server_settings_merge(command->initial_settings, state->server_settings));
+    if (command->settings != NULL)
+        store_server_settings(state,
+                              server_settings_merge(state->server_settings, command->settings));
+    if (command->has_backup_at) {
+        state->backup_at = command->backup_at;
+        state->backup_steady_ms = state->steady_ms;
+    }
+}
 
 /* The format can only rise, and only to one that every server understands. */
 bool check_put_cluster(const struct state *state, const Brood__PutCluster *command,
                        struct apply_result *result)
 {
     if (!lease_settings_check(state, command, &result->fault)) return false;
+    if (!check_server_settings(command->settings, &result->fault)) return false;
+    if (!check_server_settings(command->initial_settings, &result->fault)) return false;
+    EACH_REPEATED (const Brood__ServerRecord, server, command, servers) {
+        if (server->machine != NULL && !name_check(server->machine, "/servers", &result->fault))
+            return false;
+    }
     if (command->cluster_name != NULL &&
         !name_check(command->cluster_name, "/name", &result->fault))
         return false;
@@ -238,6 +335,7 @@ void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "format", -1, -1, NULL);
     }
     lease_settings_apply(state, command);
+    apply_server_settings(state, command);
     era_apply_requests(state, command);
     if (command->cluster_name != NULL &&
         g_strcmp0(command->cluster_name, state->cluster_name) != 0) {
@@ -248,7 +346,7 @@ void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
         string_set(&state->cluster_id, command->cluster_id);
     if (command->route_key != NULL && state->route_key == NULL) {
         state->route_key = g_strdup(command->route_key);
-        state->routes_index = state->revision;
+        state->routes_index = state->index;
     }
     if (command->has_rebalance && command->rebalance != state->rebalance) {
         state->rebalance = command->rebalance;
@@ -261,6 +359,6 @@ void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
     }
     for (size_t i = 0; i < command->n_servers; i++)
         state_put_server(state, command->servers[i], NULL);
-    state->cluster_index = state->revision;
+    state->cluster_index = state->index;
     result->changed = true;
 }

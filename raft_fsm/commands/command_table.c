@@ -2,10 +2,11 @@
 #include "lib/base/message.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/commands/secrets.h"
 #include <string.h>
 
 /* Each function below expands the table into a switch, so a missing row does not compile. Their
- * default case is a command of a newer release, which all servers reject in the same way. */
+ * default case is a command of a newer version, which all servers reject in the same way. */
 #pragma GCC diagnostic error "-Wswitch-enum"
 #define UNKNOWN_KIND                                                                               \
     case BROOD__COMMAND__KIND__NOT_SET:                                                            \
@@ -50,16 +51,10 @@ static Brood__ChildSpec **service_spec(Brood__ServiceRequest *command, size_t *c
     return &command->spec;
 }
 
-void command_apply(struct state *state, const Brood__Command *command, struct apply_result *result)
+static Brood__ChildSpec **secrets_spec(Brood__PutSecrets *command, size_t *count)
 {
-#define ROW(KIND, member, apply, dry_run, disk, access, secrets)                                   \
-    case BROOD__COMMAND__KIND_##KIND: apply(state, command->member, result); break;
-    switch (command->kind_case) {
-        COMMANDS(ROW)
-    UNKNOWN_KIND:
-        fault_set(&result->fault, FAULT_UNSUPPORTED, "", "unknown kind of command");
-    }
-#undef ROW
+    *count = 1;
+    return &command->spec;
 }
 
 static void command_check(const struct state *state, const Brood__Command *command,
@@ -71,6 +66,24 @@ static void command_check(const struct state *state, const Brood__Command *comma
         COMMANDS(ROW)
     UNKNOWN_KIND:
         no_dry_run(state, command, result);
+    }
+#undef ROW
+    if (result->fault.code == FAULT_NONE) check_aborts_no_release(state, command, &result->fault);
+}
+
+void command_apply(struct state *state, const Brood__Command *command, struct apply_result *result)
+{
+    if (!check_aborts_no_release(state, command, NULL)) {
+        /* Any other fault comes first, because a confirmation would not help then. */
+        command_check(state, command, result);
+        return;
+    }
+#define ROW(KIND, member, apply, dry_run, disk, access, secrets)                                   \
+    case BROOD__COMMAND__KIND_##KIND: apply(state, command->member, result); break;
+    switch (command->kind_case) {
+        COMMANDS(ROW)
+    UNKNOWN_KIND:
+        fault_set(&result->fault, FAULT_UNSUPPORTED, "", "unknown kind of command");
     }
 #undef ROW
 }
@@ -115,10 +128,10 @@ void state_try(const struct state *state, const Brood__Command *command,
                struct apply_result *result)
 {
     memset(result, 0, sizeof *result);
-    result->revision = state->revision;
+    result->index = state->index;
     result->caller = command->caller;
     result->is_preview = access_is_preview(state, command);
     message_autofree Brood__Command *merged = NULL;
-    if (command_merge_secrets(state, command, &merged, &result->fault))
+    if (command_merge_secrets(state, command, &merged, result))
         command_check(state, merged != NULL ? merged : command, result);
 }

@@ -20,16 +20,18 @@
         permit_put_supervisor, no_specs)                                                           \
     ROW(DELETE_SUPERVISOR, delete_supervisor, apply_delete_supervisor, check_delete_supervisor,    \
         NEEDS_SPACE, permit_delete_supervisor, no_specs)                                           \
+    ROW(REMOVE_WORKLOADS, remove_workloads, apply_remove_workloads, check_remove_workloads,        \
+        NEEDS_SPACE, permit_remove_workloads, no_specs)                                            \
     ROW(PUT_CHILD, put_child, apply_put_child, check_put_child, NEEDS_SPACE, permit_put_child,     \
         child_spec)                                                                                \
     ROW(CHILD_REQUEST, child_request, apply_child_request, check_child_request, NEEDS_SPACE,       \
         permit_child_request, no_specs)                                                            \
     ROW(APPLY_MANIFEST, apply_manifest, apply_apply_manifest, check_apply_manifest, NEEDS_SPACE,   \
         permit_apply_manifest, manifest_specs)                                                     \
-    ROW(DEPLOYMENT_REQUEST, deployment_request, apply_deployment_request,                          \
-        check_deployment_request, USES_RESERVE, permit_deployment_request, no_specs)               \
-    ROW(DEPLOYMENT_TIMEOUT, deployment_timeout, apply_deployment_timeout, no_dry_run,              \
-        USES_RESERVE, permit_admin, no_specs)                                                      \
+    ROW(ROLLOUT_REQUEST, rollout_request, apply_rollout_request, check_rollout_request,            \
+        USES_RESERVE, permit_rollout_request, no_specs)                                            \
+    ROW(ROLLOUT_TIMEOUT, rollout_timeout, apply_rollout_timeout, no_dry_run, USES_RESERVE,         \
+        permit_admin, no_specs)                                                                    \
     ROW(SERVICE_REQUEST, service_request, apply_service_request, check_service_request,            \
         NEEDS_SPACE, permit_service_request, service_spec)                                         \
     ROW(WORKER_REQUEST, worker_request, apply_worker_request, check_worker_request, NEEDS_SPACE,   \
@@ -56,8 +58,10 @@
         no_specs)                                                                                  \
     ROW(REMOVE_SERVER, remove_server, apply_remove_server, check_remove_server, USES_RESERVE,      \
         permit_admin, no_specs)                                                                    \
-    ROW(PUT_SERVER_RELEASE, put_server_release, apply_put_server_release,                          \
-        check_put_server_release, USES_RESERVE, permit_admin, no_specs)                            \
+    ROW(REMOVE_MACHINE, remove_machine, apply_remove_machine, check_remove_machine, USES_RESERVE,  \
+        permit_admin, no_specs)                                                                    \
+    ROW(PUT_SERVER_REPORT, put_server_report, apply_put_server_report, check_put_server_report,    \
+        USES_RESERVE, permit_admin, no_specs)                                                      \
     ROW(PUT_MEMBER, put_member, apply_put_member, check_put_member, NEEDS_SPACE,                   \
         permit_put_member, no_specs)                                                               \
     ROW(PUT_BLOB, put_blob, apply_put_blob, check_put_blob, NEEDS_SPACE, permit_put_blob,          \
@@ -74,8 +78,14 @@
         no_specs)                                                                                  \
     ROW(REBALANCE, rebalance, apply_rebalance, always_valid, NEEDS_SPACE, permit_operator,         \
         no_specs)                                                                                  \
+    ROW(PUT_SECRETS, put_secrets, apply_put_secrets, check_put_secrets, NEEDS_SPACE,               \
+        permit_put_secrets, secrets_spec)                                                          \
     ROW(RESEAL_SECRETS, reseal_secrets, apply_reseal_secrets, check_reseal_secrets, NEEDS_SPACE,   \
         permit_admin, no_specs)                                                                    \
+    ROW(ROTATE_KEYS, rotate_keys, apply_rotate_keys, check_rotate_keys, NEEDS_SPACE, permit_admin, \
+        no_specs)                                                                                  \
+    ROW(ADVANCE_KEY_ROTATION, advance_key_rotation, apply_advance_key_rotation, no_dry_run,        \
+        NEEDS_SPACE, permit_admin, no_specs)                                                       \
     ROW(PUT_AUTHORITY, put_authority, apply_put_authority, check_put_authority, USES_RESERVE,      \
         permit_admin, no_specs)                                                                    \
     ROW(BEGIN_ERA, begin_era, apply_begin_era, no_dry_run, USES_RESERVE, permit_admin, no_specs)   \
@@ -84,13 +94,16 @@
 /* Runs the command's handler. Only for state_apply, which has checked the caller's permission and
  * merged the secrets. */
 void command_apply(struct state *state, const Brood__Command *command, struct apply_result *result);
+/* After each command: takes the steps of the machines' removals that have become possible. Returns
+ * whether it removed a node. Cost: O(former servers and machines that are being removed). */
+bool machines_advance(struct state *state);
 /* Whether a server accepts such a command even when its disk is nearly full. */
 bool command_may_use_disk_reserve(Brood__Command__KindCase kind);
 /* Who may send the command. Static, and never NULL. */
 const struct permission *command_permission(const Brood__Command *command);
 /* The `*count` specs in the command, which may contain secrets. Borrowed from the command. */
 Brood__ChildSpec **command_specs(const Brood__Command *command, size_t *count);
-/* A dry run: the result that state_apply would give at the current revision, assuming that
+/* A dry run: the result that state_apply would give at the current index, assuming that
  * access_command allows the command. */
 void state_try(const struct state *state, const Brood__Command *command,
                struct apply_result *result);

@@ -14,13 +14,12 @@ bool check_condition(const Brood__Condition *condition, uint64_t modify_index, s
             "the resource does not exist, and this request applies only to an existing one");
     }
     if (condition->has_modify_index && condition->modify_index != modify_index) {
-        return modify_index == 0
-                   ? fault_set(fault, FAULT_PRECONDITION, "",
-                               "the resource does not exist, but the request expects index "
-                               "%" G_GUINT64_FORMAT,
-                               condition->modify_index)
-                   : fault_set(
-                         fault, FAULT_PRECONDITION, "",
+        if (modify_index == 0)
+            return fault_set(
+                fault, FAULT_PRECONDITION, "",
+                "the resource does not exist, but the request expects index %" G_GUINT64_FORMAT,
+                condition->modify_index);
+        return fault_set(fault, FAULT_PRECONDITION, "",
                          "the resource has changed: the request expects index %" G_GUINT64_FORMAT
                          ", but the current index is %" G_GUINT64_FORMAT,
                          condition->modify_index, modify_index);

@@ -1,4 +1,5 @@
 /* data.c — the servers' part in deleting the data that a child has left on a node. */
+#include "lib/model/advice.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/data_locations.h"
 
@@ -11,11 +12,11 @@ bool check_forget_data(const struct state *state, const Brood__ForgetData *comma
                          "'%s' may still use its files on '%s'; remove or move the child first%s",
                          command->name, command->node,
                          state->era.number > 1 ? ", and complete the recovery" : "");
-    return data == NULL || data->n_paths == 0 || command->force ||
-           fault_set(&result->fault, FAULT_CONFLICT, "",
-                     "'%s' had the state directory '%s', which brood does not delete; delete it on "
-                     "'%s', then repeat this with --force",
-                     command->name, data->paths[0], command->node);
+    if (data == NULL || data->n_paths == 0 || command->force) return true;
+    fault_set(&result->fault, FAULT_CONFLICT, "",
+              "'%s' had the state directory '%s', which brood does not delete", command->name,
+              data->paths[0]);
+    return fault_advise(&result->fault, ADVICE_DELETE_DATA_BY_HAND, command->node, NULL);
 }
 
 void apply_forget_data(struct state *state, const Brood__ForgetData *command,

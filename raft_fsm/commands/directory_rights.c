@@ -1,7 +1,7 @@
 #include "raft_fsm/commands/directory_rights.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/token_rules.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
 #include <sys/stat.h>

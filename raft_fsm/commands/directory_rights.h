@@ -1,5 +1,5 @@
 /* directory_rights.h — which directories a token without the right to deploy as root may declare
- * (docs/decisions/0095-confined-and-shared-directories.md). Pure.
+ * (docs/design/security.md#users-and-directories). Pure.
  *
  * An agent gives an ordinary directory to the child's user, even /var/lib/dpkg. Such a token may
  * therefore keep those that a workload has, but may add only confined ones. */

@@ -14,12 +14,13 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/machines.h"
 #include <string.h>
 
-static void note_era(struct state *state, const char *type, const char *reason)
+static void record_era(struct state *state, const char *type, const char *reason)
 {
     g_autofree char *name = g_strdup_printf("era-%" G_GUINT64_FORMAT, state->era.number);
-    state->cluster_index = state->revision;
+    state->cluster_index = state->index;
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, reason);
 }
 
@@ -30,7 +31,7 @@ static void await_node(struct state *state, const struct node_record *node)
     bool was_alive = node->state == BROOD__NODE_STATE__NODE_READY ||
                      node->state == BROOD__NODE_STATE__NODE_SILENT;
     struct node_record *next = node_copy(node);
-    next->session = state->revision;
+    next->session = state->index;
     string_set(&next->registration->instance, NULL); /* the agent may have restarted since */
     if (was_alive) {
         next->state = BROOD__NODE_STATE__NODE_SILENT;
@@ -40,39 +41,58 @@ static void await_node(struct state *state, const struct node_record *node)
     if (was_alive) node_settle_children(state, node->name, false);
 }
 
+static void remember_servers(struct state *state)
+{
+    GPtrArray *former = state->former_servers;
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const char *address = state_server(state, i)->http;
+        if (address == NULL) continue;
+        if (!g_ptr_array_find_with_equal_func(former, address, g_str_equal, NULL))
+            g_ptr_array_insert(former, 0, g_strdup(address));
+    }
+    if (former->len > ERA_FORMER_SERVERS_MAX) g_ptr_array_set_size(former, ERA_FORMER_SERVERS_MAX);
+}
+
 /* The other servers are lost, or belong to the cluster that the copy came from. */
 static void keep_only_server(struct state *state, const Brood__ServerRecord *server)
 {
     for (size_t i = state_server_count(state); i > 0; i--) {
         uint64_t id = state_server(state, i - 1)->id;
+        /* A restored server may have the id of one on another machine. It reports its own name. */
         if (id != server->id) state_remove_server(state, id);
+        else state_record_former_server(state, state_server(state, i - 1));
     }
     for (guint i = state->removed_servers->len; i > 0; i--)
         if (g_array_index(state->removed_servers, uint64_t, i - 1) == server->id)
             g_array_remove_index(state->removed_servers, i - 1);
-    state_put_server(state, server, "recovered");
+    Brood__ServerRecord unnamed = *server;
+    unnamed.machine = NULL;
+    state_put_server(state, &unnamed, "recovered");
 }
 
 void apply_begin_era(struct state *state, const Brood__BeginEra *command,
                      struct apply_result *result)
 {
-    state->era.copied_revision = state->revision - 1;
-    state->revision = MAX(state->revision, MIN(command->index, LIMIT_REVISION));
+    state->era.copied_index = state->index - 1;
+    state->index = MAX(state->index, MIN(command->index, LIMIT_INDEX));
     state->era.number += 1;
-    state->era.index = result->revision = state->revision;
+    state->era.id = MAX(state->era.id, command->id);
+    state->era.taken_over = false;
+    state->era.index = result->index = state->index;
     state->era.settling = true;
     state->era.tokens_confirmed = state->era.nodes_confirmed = false;
     /* Idempotency keys used after the copy are unknown. */
-    state->forgotten_revision = state->revision;
-    lease_terms_forget_deaths(state);
-    note_era(state, "era_begun", "the state was recovered from an older copy");
+    state->forgotten_index = state->index;
+    lease_parameters_forget_deaths(state);
+    record_era(state, "era_begun", "the state was recovered from an older copy");
+    remember_servers(state);
     if (command->server != NULL) keep_only_server(state, command->server);
     g_autoptr(GPtrArray) nodes = g_ptr_array_new_with_free_func((GDestroyNotify)node_unref);
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         g_ptr_array_add(nodes, node_ref(at.node));
     for (guint i = 0; i < nodes->len; i++)
         await_node(state, g_ptr_array_index(nodes, i));
-    deployments_pause_all(state);
+    rollouts_pause_all(state);
     schedules_begin_era(state);
     dynamic_users_begin_era(state);
     adoption_begin_era(state);
@@ -84,12 +104,12 @@ void apply_settle_era(struct state *state, const Brood__SettleEra *command,
 {
     if (!state->era.settling || command->number != state->era.number) return;
     state->era.settling = false;
-    lease_terms_forget_deaths(state);
-    /* The lost history may have used any lower version for other terms. */
-    MESSAGE_SET(state->terms, version, state->revision);
-    note_era(state, "era_settled",
-             "all nodes have reported their processes from before the recovery, or their leases "
-             "have expired");
+    lease_parameters_forget_deaths(state);
+    /* The lost history may have used any lower version for other parameters. */
+    MESSAGE_SET(state->lease_parameters, version, state->index);
+    record_era(state, "era_settled",
+               "all nodes have reported their processes from before the recovery, or their leases "
+               "have expired");
     result->changed = true;
 }
 
@@ -113,19 +133,19 @@ static bool has(GHashTable *table, const char *name, uint64_t epoch)
 static void resend_assignment(struct state *state, const struct child_record *child)
 {
     struct child_record *next = child_copy(child);
-    next->wanted_index = state->revision;
+    next->wanted_index = state->index;
     child_store(state, next, NULL);
 }
 
 /* The child is placed again, unless its policy forbids a second start. */
-static void release_missing(struct state *state, const struct child_record *child)
+static void unassign_missing(struct state *state, const struct child_record *child)
 {
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
         struct child_record *next = child_copy(child);
         string_set(&next->rare->given_up, "its outcome is unknown after the recovery");
         child_store(state, next, NULL);
     }
-    child_release(state, state_child(state, child->name), RELEASE_NOT_FOUND, NULL);
+    child_unassign(state, state_child(state, child->name), UNASSIGN_NOT_FOUND, NULL);
 }
 
 void era_reconcile_children(struct state *state, const char *node,
@@ -137,18 +157,18 @@ void era_reconcile_children(struct state *state, const char *node,
         by_name(past != NULL ? past->idle : NULL, past != NULL ? past->n_idle : 0);
     g_autoptr(GPtrArray) assigned = state_assigned(state, node, 0);
     EACH_POINTER (const struct child_record, listed, assigned) {
-        /* Look it up again: a release can begin a restart that changes the siblings. */
+        /* Look it up again: unassigning a child can begin a restart that changes the siblings. */
         const struct child_record *child = state_child(state, listed->name);
         if (child == NULL || child->node == NULL) continue;
         if (rebooted && !child_is_found(child)) {
-            child_release(state, child, RELEASE_NODE_GONE, NULL);
+            child_unassign(state, child, UNASSIGN_NODE_GONE, NULL);
             continue;
         }
         /* Keep a child that runs, or whose end is still to be reported. One in back-off may have
          * been started elsewhere since. */
         if (has(known, child->name, child->epoch) != has(idle, child->name, child->epoch))
             resend_assignment(state, child);
-        else release_missing(state, child);
+        else unassign_missing(state, child);
     }
 }
 
@@ -167,7 +187,7 @@ static void rebind_to_stray(struct state *state, const char *node, const Brood__
     child_store(state, next, NULL);
     g_autofree char *reason =
         g_strdup_printf("its data is on '%s', where it last ran before the recovery", node);
-    state_note_child(state, next, "rebound", reason);
+    state_record_child(state, next, "rebound", reason);
 }
 
 /* Forgets the node's strays that have ended, and offers the others to children that were created
@@ -176,11 +196,14 @@ static void review_strays(struct state *state, const char *node, GHashTable *kno
                           GHashTable *idle)
 {
     g_autoptr(GPtrArray) strays = state_strays(state, NULL, node);
-    EACH_POINTER (const Brood__Stray, stray, strays)
-        if (!has(known, stray->name, stray->epoch) || has(idle, stray->name, stray->epoch) ||
-            (stray->fate == FATE(KEEP) && may_claim(state, node) &&
-             adoption_claim(state, node, g_hash_table_lookup(known, stray->name))))
+    EACH_POINTER (const Brood__Stray, stray, strays) {
+        if (!has(known, stray->name, stray->epoch) || has(idle, stray->name, stray->epoch)) {
             g_tree_remove(state->strays, stray);
+        } else if (stray->fate == FATE(KEEP) && may_claim(state, node)) {
+            bool is_adopted = adoption_claim(state, node, g_hash_table_lookup(known, stray->name));
+            if (is_adopted) g_tree_remove(state->strays, stray);
+        }
+    }
 }
 
 /* A worker that sleeps in the copy may have been woken in the lost history. */
@@ -228,15 +251,17 @@ void era_adopt_processes(struct state *state, const char *node,
     for (size_t i = 0; claims && i < past->n_idle; i++) {
         if (past->idle[i]->name == NULL) continue;
         if (past->idle[i]->bound) rebind_to_stray(state, node, past->idle[i]);
-        adoption_note_idle(state, past->idle[i]);
+        adoption_record_idle(state, past->idle[i]);
     }
     EACH_REPEATED (const Brood__LiveChild, live, registration, children) {
         if (claims) create_lost_key(state, live);
-        if (live->name == NULL || !name_is_valid(live->name) || !live->has_spec_digest ||
-            has(idle, live->name, live->epoch) ||
-            state_stray_fate(state, node, live) == FATE(STOP) ||
-            (claims && adoption_claim(state, node, live)))
-            continue;
+        if (live->name == NULL || !name_is_valid(live->name) || !live->has_spec_digest) continue;
+        if (has(idle, live->name, live->epoch)) continue;
+        if (state_stray_fate(state, node, live) == FATE(STOP)) continue;
+        if (claims) {
+            bool is_adopted = adoption_claim(state, node, live);
+            if (is_adopted) continue;
+        }
         const struct child_record *child = state_child(state, live->name);
         if (child != NULL && (child->epoch >= live->epoch || child_is_found(child))) continue;
         state_put_stray(state, node, live, FATE(KEEP));
@@ -271,10 +296,10 @@ void era_apply_requests(struct state *state, const Brood__PutCluster *command)
         if (stray->fate == FATE(KEEP)) state_put_stray(state, stray->node, stray->live, FATE(STOP));
 }
 
-void era_raise_revision(struct state *state, const Brood__AgentRegistration *registration)
+void era_raise_index(struct state *state, const Brood__AgentRegistration *registration)
 {
     uint64_t newest = registration->past != NULL ? registration->past->newest_index : 0;
     /* The lost history continued after this agent's last contact, so the margin is needed again. */
-    if (state->era.number > 1 && newest >= state->revision && newest < LIMIT_REVISION)
-        state->revision = MIN(newest + LIMIT_ERA_BURST, LIMIT_REVISION);
+    if (state->era.number > 1 && newest >= state->index && newest < LIMIT_INDEX)
+        state->index = MIN(newest + LIMIT_ERA_BURST, LIMIT_INDEX);
 }

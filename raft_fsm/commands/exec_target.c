@@ -1,12 +1,11 @@
 #include "raft_fsm/commands/exec_target.h"
+#include "lib/model/advice.h"
 #include "lib/model/manifest/worker_key.h"
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
-
-#define LIKE_HINT "use 'brood run --like %s' to run the command as a job"
 
 /* A child that is being stopped may already have the spec of its successor. */
 static bool has_process(const struct child_record *child)
@@ -27,8 +26,8 @@ static bool check_process(const struct child_record *child, struct fault *fault)
                          child->name);
     if (has_process(child)) return true;
     g_autofree char *workload = child_workload_name(child);
-    return fault_set(fault, FAULT_CONFLICT, "", "child '%s' is not running: " LIKE_HINT,
-                     child->name, workload);
+    fault_set(fault, FAULT_CONFLICT, "", "child '%s' is not running", child->name);
+    return fault_advise(fault, ADVICE_RUN_AS_JOB, workload, NULL);
 }
 
 /* Returns the name of one of the service's children, for g_free, or NULL with a fault. */
@@ -50,10 +49,10 @@ static char *choose_child(const struct state *state, const struct service_record
         if (replica->ready) return g_strdup(replica->name);
         if (unready == NULL) unready = replica->name;
     }
-    if (unready == NULL)
-        fault_set(fault, FAULT_CONFLICT, "", "no replica of '%s' is running: " LIKE_HINT,
-                  service->name, service->name);
-    return g_strdup(unready);
+    if (unready != NULL) return g_strdup(unready);
+    fault_set(fault, FAULT_CONFLICT, "", "no replica of '%s' is running", service->name);
+    fault_advise(fault, ADVICE_RUN_AS_JOB, service->name, NULL);
+    return NULL;
 }
 
 const struct child_record *exec_target_find(const struct state *state, const Brood__Token *token,

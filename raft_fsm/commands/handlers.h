@@ -21,11 +21,6 @@
                struct apply_result * result);
 COMMANDS(DECLARE_HANDLERS)
 
-/* ---- services.c */
-/* The active deployment that the request rolls back or speeds up, or NULL if it does neither. */
-const struct deployment *service_request_reverses(const struct state *state,
-                                                  const Brood__ServiceRequest *command);
-
 /* ---- same_node_as.c */
 /* Refuses a target that is a service, a cycle, and a chain of more than LIMIT_FOLLOW_CHAIN links,
  * as they would be once all the specs are written. A target need not exist. */
@@ -33,13 +28,13 @@ bool check_targets(const struct state *state, Brood__ChildSpec *const *specs, si
                    const char *field, struct fault *fault);
 
 /* ---- era.c: see era.h */
-/* Raises the revision if an agent has seen a later one than the recovery estimated. */
-void era_raise_revision(struct state *state, const Brood__AgentRegistration *registration);
+/* Raises the index if an agent has seen a later one than the recovery estimated. */
+void era_raise_index(struct state *state, const Brood__AgentRegistration *registration);
 /* Updates the strays of a registering node. At its first registration in this era, also adopts its
  * processes, or keeps them as strays. */
 void era_adopt_processes(struct state *state, const char *node,
                          const Brood__AgentRegistration *registration, bool is_first);
-/* Handles a node's first registration in this era: releases the children that are assigned to the
+/* Handles a node's first registration in this era: unassigns the children that are assigned to the
  * node but do not run there. */
 void era_reconcile_children(struct state *state, const char *node,
                             const Brood__AgentRegistration *registration, bool rebooted);
@@ -50,12 +45,16 @@ void era_record_kills(struct state *state, const char *node,
 /* Applies `confirm_nodes` and `stop_stray`. */
 void era_apply_requests(struct state *state, const Brood__PutCluster *command);
 
+/* ---- machines.c */
+/* Ends the removal of the machine, if it has not got beyond draining the node. */
+void machine_cancel_drain(struct state *state, const char *name);
+
 /* ---- join.c */
 /* For a node that registers with a certificate from the cluster's CA: binds its name to the
  * caller's key. The first node has never joined, and a restored state lacks the later joins. */
 void node_adopt_key(struct state *state, const char *name);
 /* For a node that is being removed: refuses its certificates, if a key is bound to its name. */
-void node_release_key(struct state *state, const char *name);
+void node_forget_key(struct state *state, const char *name);
 /* Refuses the node's certificates and its key. The node can no longer renew its lease, so it
  * becomes lost in the usual, safe way. */
 void node_revoke_credentials(struct state *state, const char *name);
@@ -66,9 +65,27 @@ uint64_t certificates_longest_ms(const struct state *state);
 /* Removes the tokens, and the credentials of former nodes, that expired at least retention_ms ago.
  */
 void tokens_remove_expired(struct state *state);
-/* Called when 'brood init' secures the cluster. Lets a server import init's admin token, even if
- * somebody created an admin token while the server was open. */
-void tokens_allow_import(struct state *state);
+/* Stores the admin token whose hash the server has reported, in place of its previous one. */
+void tokens_grant_server(struct state *state, const Brood__ServerRecord *server);
+/* Revokes the admin token of the server with this id, if it has one. */
+void tokens_revoke_server(struct state *state, uint64_t id);
+/* Revokes the admin token of the machine's former server, which a recovery has dropped. */
+void tokens_revoke_lost_server(struct state *state, const char *machine);
+
+/* ---- aborts.c */
+/* Refuses a command with `protects_releases` that would end an unfinished release, unless the
+ * command itself concerns every workload that the release changes. */
+bool check_aborts_no_release(const struct state *state, const Brood__Command *command,
+                             struct fault *fault);
+/* Adds a warning to the complete plan in `result` for each unfinished release that the manifest
+ * supersedes. */
+void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManifest *command,
+                             struct apply_result *result);
+
+/* ---- removals.c */
+/* The distinct names (char *) that the command removes; the caller unrefs the array. It may be
+ * incomplete if it has more than LIMIT_RELEASE_ENTRIES. */
+GPtrArray *removal_names(const struct state *state, const Brood__RemoveWorkloads *command);
 
 /* ---- retention.c */
 /* Removes the nodes, supervisors and tokens whose retention time has passed. Cost: O(state). */
@@ -85,15 +102,6 @@ void rebalance_on_leave(struct state *state);
 /* If-Match and If-None-Match against an object's modify index; 0: there is none. */
 bool check_condition(const Brood__Condition *condition, uint64_t modify_index, struct fault *fault);
 
-/* secrets.c. If the command writes specs that have or had secrets, sets `*merged` to a copy with
- * the specs as they are to be stored, for message_free. All other code sees only that copy.
- * Refuses a plain value once the cluster has a key. For a preview (access_is_preview), it uses
- * secrets_merge_blindly. */
-bool command_merge_secrets(const struct state *state, const Brood__Command *command,
-                           Brood__Command **merged, struct fault *fault);
-/* Records the keys that have sealed the secrets of a command that was applied. */
-void command_note_secrets_keys(struct state *state, const Brood__Command *command);
-
 /* ---- lease_settings.c */
 
 /* The part of PutCluster that concerns leases and retention. */
@@ -101,25 +109,21 @@ bool lease_settings_check(const struct state *state, const Brood__PutCluster *co
                           struct fault *fault);
 void lease_settings_apply(struct state *state, const Brood__PutCluster *command);
 /* While an era settles: takes the witnesses and the longest durations from an agent with newer
- * terms, because nodes that have not registered may be vouching for each other under them. */
-void lease_terms_adopt(struct state *state, const Brood__AgentRegistration *registration);
+ * parameters, because nodes that have not registered may be vouching for each other under them. */
+void lease_parameters_adopt(struct state *state, const Brood__AgentRegistration *registration);
 /* Whether the era is settling and `node` is a witness. The state may have no record of it. */
-bool lease_terms_await_witness(const struct state *state, const char *node);
+bool lease_parameters_await_witness(const struct state *state, const char *node);
 /* Sets or clears Witness.confirmed_dead while an era settles; the second clears it for all. */
-void lease_terms_mark_dead(struct state *state, const char *node, bool dead);
-void lease_terms_forget_deaths(struct state *state);
+void lease_parameters_mark_dead(struct state *state, const char *node, bool dead);
+void lease_parameters_forget_deaths(struct state *state);
 
-/* ---- deployments.c */
+/* ---- rollouts.c */
 bool check_pace(const Brood__Pace *pace, struct fault *fault);
-/* Reverses an active deployment at that pace (or NULL). With `returns_already`, it just
- * continues. */
-void deployment_roll_back(struct state *state, struct deployment *deployment,
-                          const Brood__Pace *pace, bool returns_already);
 /* Called after a recovery, because the rollouts in the older copy may have been rolled back
  * since. */
-void deployments_pause_all(struct state *state);
-/* Marks this token's active deployments to be advanced after the command, which pauses them. */
-void deployments_note_revocation(struct state *state, const char *token);
+void rollouts_pause_all(struct state *state);
+/* Marks this token's active rollouts to be advanced after the command, which pauses them. */
+void rollouts_record_revocation(struct state *state, const char *token);
 
 /* The spec that a command with `like` writes, without the inherited secrets. For message_free; NULL
  * with a fault. */

@@ -3,8 +3,8 @@
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/rollouts.h"
 
 /* ------------------------------------------------- the next due key, or NULL */
 
@@ -14,8 +14,8 @@ static const struct key_record *due_alarm(const struct state *state, const struc
     const struct key_record *key = key_table_first(table, KEYS_WITH_ALARM);
     if (key == NULL || key->wake_at_ms > date_ms) return NULL;
     const struct service_record *service = state_service(state, table->head->workload);
-    bool must_wait =
-        service->stopped || !service->spec->channel || !service_has_room_to_wake(state, service);
+    bool must_wait = service->stopped || !service->spec->channel ||
+                     !service_has_capacity_to_wake(state, service);
     return must_wait ? NULL : key;
 }
 

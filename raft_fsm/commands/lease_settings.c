@@ -1,7 +1,7 @@
 /* lease_settings.c — the cluster's lease and retention settings, the maintenance window, and the
- * lease terms that the leader derives from them (docs/guides/outages.md). */
+ * lease parameters that the leader derives from them (docs/guides/outages.md). */
 #include "lib/base/message.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 #include "raft_fsm/commands/handlers.h"
 #include <string.h>
 
@@ -18,29 +18,35 @@ bool lease_settings_check(const struct state *state, const Brood__PutCluster *co
                           struct fault *fault)
 {
     if (!check_range(command->has_lease_ms, command->lease_ms, LIMIT_LEASE_MIN_MS,
-                     LIMIT_LEASE_MAX_MS, "/lease_ms", fault) ||
-        !check_range(command->has_kill_budget_ms, command->kill_budget_ms, 0, LIMIT_LEASE_MAX_MS,
-                     "/kill_budget_ms", fault) ||
-        !check_range(command->has_max_outage_ms, command->max_outage_ms, 0, LIMIT_OUTAGE_MAX_MS,
-                     "/max_outage_ms", fault) ||
-        !check_range(command->has_maintenance_ms, command->maintenance_ms, 0, LIMIT_MAINTENANCE_MS,
-                     "/maintenance_ms", fault) ||
-        !check_range(command->has_retention_ms, command->retention_ms, LIMIT_RETENTION_MIN_MS,
-                     LIMIT_RETENTION_MAX_MS, "/retention_ms", fault) ||
-        !check_range(command->has_node_retention_ms, command->node_retention_ms,
-                     LIMIT_RETENTION_MIN_MS, LIMIT_RETENTION_MAX_MS, "/node_retention_ms", fault) ||
-        !check_range(command->has_certificate_lifetime_ms, command->certificate_lifetime_ms,
+                     LIMIT_LEASE_MAX_MS, "/lease_ms", fault))
+        return false;
+    if (!check_range(command->has_kill_budget_ms, command->kill_budget_ms, 0, LIMIT_LEASE_MAX_MS,
+                     "/kill_budget_ms", fault))
+        return false;
+    if (!check_range(command->has_max_outage_ms, command->max_outage_ms, 0, LIMIT_OUTAGE_MAX_MS,
+                     "/max_outage_ms", fault))
+        return false;
+    if (!check_range(command->has_maintenance_ms, command->maintenance_ms, 0, LIMIT_MAINTENANCE_MS,
+                     "/maintenance_ms", fault))
+        return false;
+    if (!check_range(command->has_retention_ms, command->retention_ms, LIMIT_RETENTION_MIN_MS,
+                     LIMIT_RETENTION_MAX_MS, "/retention_ms", fault))
+        return false;
+    if (!check_range(command->has_node_retention_ms, command->node_retention_ms,
+                     LIMIT_RETENTION_MIN_MS, LIMIT_RETENTION_MAX_MS, "/node_retention_ms", fault))
+        return false;
+    if (!check_range(command->has_certificate_lifetime_ms, command->certificate_lifetime_ms,
                      LIMIT_CERTIFICATE_MIN_MS, LIMIT_CERTIFICATE_MAX_MS, "/certificate_lifetime_ms",
                      fault))
         return false;
     if (command->has_certificate_lifetime_ms && state->authority == NULL)
         return fault_set(fault, FAULT_CONFLICT, "/certificate_lifetime_ms",
                          "this cluster does not issue its own certificates");
-    if (command->terms == NULL) return true;
-    if (command->terms->version != state->terms->version || state->era.settling)
-        return fault_set(fault, FAULT_CONFLICT, "/terms",
+    if (command->parameters == NULL) return true;
+    if (command->parameters->version != state->lease_parameters->version || state->era.settling)
+        return fault_set(fault, FAULT_CONFLICT, "/parameters",
                          "the lease settings changed while this update was being prepared");
-    return lease_terms_check(command->terms, "/terms", fault);
+    return lease_parameters_check(command->parameters, "/parameters", fault);
 }
 
 static void add_event(struct state *state, const char *type, const char *name, const char *reason)
@@ -70,10 +76,10 @@ static void set_maintenance(struct state *state, int64_t maintenance_ms)
     add_event(state, "settings", "maintenance", reason);
 }
 
-static void store_terms(struct state *state, const Brood__LeaseTerms *terms)
+static void store_parameters(struct state *state, const Brood__LeaseParameters *parameters)
 {
-    Brood__LeaseTerms *former = state->terms; /* `terms` may borrow from it */
-    state->terms = message_copy(&terms->base);
+    Brood__LeaseParameters *former = state->lease_parameters; /* `parameters` may borrow from it */
+    state->lease_parameters = message_copy(&parameters->base);
     message_free(former);
 }
 
@@ -95,76 +101,79 @@ void lease_settings_apply(struct state *state, const Brood__PutCluster *command)
         state->authority->version++;
     }
     if (command->has_maintenance_ms) set_maintenance(state, command->maintenance_ms);
-    if (command->terms != NULL) {
-        store_terms(state, command->terms);
-        MESSAGE_SET(state->terms, version, state->revision);
+    if (command->parameters != NULL) {
+        store_parameters(state, command->parameters);
+        MESSAGE_SET(state->lease_parameters, version, state->index);
         if (state->steady_ms >= state->maintenance_until) set_maintenance(state, 0);
-    } else if (state->terms->version == 0 && state_node_count(state) == 0) {
+    } else if (state->lease_parameters->version == 0 && state_node_count(state) == 0) {
         /* No lease has been granted yet, so the defaults leave no trace. */
-        g_clear_pointer(&state->terms->longest, message_free);
-        state_fill_lease_terms(state, state->terms);
+        g_clear_pointer(&state->lease_parameters->longest, message_free);
+        state_fill_lease_parameters(state, state->lease_parameters);
     }
 }
 
 /* ---------------------------------------------------------------- while an era settles */
 
 /* A node that registers after the era has settled may keep its children, and then be cut off before
- * it receives the terms that end the suspension of its fence. */
-static void adopt_suspension(struct state *state, const Brood__LeaseTerms *terms)
+ * it receives the parameters that end the suspension of its fence. */
+static void adopt_suspension(struct state *state, const Brood__LeaseParameters *parameters)
 {
-    if (!terms->fence_suspended || !state_index_is_lost(state, terms->version) ||
-        state->terms->unfenced_node != NULL)
+    if (!parameters->fence_suspended || !state_index_is_lost(state, parameters->version) ||
+        state->lease_parameters->unfenced_node != NULL)
         return;
-    state->terms->unfenced_node = g_strdup(terms->unfenced_node);
-    MESSAGE_SET(state->terms, version, state->revision);
-    state->cluster_index = state->revision;
+    state->lease_parameters->unfenced_node = g_strdup(parameters->unfenced_node);
+    MESSAGE_SET(state->lease_parameters, version, state->index);
+    state->cluster_index = state->index;
 }
 
-void lease_terms_adopt(struct state *state, const Brood__AgentRegistration *registration)
+void lease_parameters_adopt(struct state *state, const Brood__AgentRegistration *registration)
 {
-    const Brood__LeaseTerms *terms = registration->past != NULL ? registration->past->terms : NULL;
+    const Brood__LeaseParameters *parameters =
+        registration->past != NULL ? registration->past->parameters : NULL;
     struct fault fault;
-    if (terms == NULL || terms->version > LIMIT_REVISION || !lease_terms_check(terms, "", &fault))
+    if (parameters == NULL || parameters->version > LIMIT_INDEX ||
+        !lease_parameters_check(parameters, "", &fault))
         return;
-    if (!state->era.settling) adopt_suspension(state, terms);
-    if (!state->era.settling || terms->version <= state->terms->version) return;
+    if (!state->era.settling) adopt_suspension(state, parameters);
+    if (!state->era.settling || parameters->version <= state->lease_parameters->version) return;
     /* New grants keep the durations in the state: an agent can only lengthen the wait. */
-    Brood__LeaseTerms merged = *state->terms;
+    Brood__LeaseParameters merged = *state->lease_parameters;
     Brood__LeaseDurations longest = *merged.longest;
-    longest.lease_ms = MAX(longest.lease_ms, terms->longest->lease_ms);
-    longest.maintenance_ms = MAX(longest.maintenance_ms, terms->longest->maintenance_ms);
-    longest.max_outage_ms = MAX(longest.max_outage_ms, terms->longest->max_outage_ms);
+    longest.lease_ms = MAX(longest.lease_ms, parameters->longest->lease_ms);
+    longest.maintenance_ms = MAX(longest.maintenance_ms, parameters->longest->maintenance_ms);
+    longest.max_outage_ms = MAX(longest.max_outage_ms, parameters->longest->max_outage_ms);
     merged.longest = &longest;
-    merged.witnesses = terms->witnesses;
-    merged.next_witnesses = terms->next_witnesses;
-    if (terms->unfenced_node != NULL) {
-        merged.unfenced_node = terms->unfenced_node;
-        merged.has_fence_suspended = merged.fence_suspended = terms->fence_suspended;
+    merged.witnesses = parameters->witnesses;
+    merged.next_witnesses = parameters->next_witnesses;
+    if (parameters->unfenced_node != NULL) {
+        merged.unfenced_node = parameters->unfenced_node;
+        merged.has_fence_suspended = merged.fence_suspended = parameters->fence_suspended;
     }
-    if (merged.request_key == NULL) merged.request_key = terms->request_key;
-    MESSAGE_SET(&merged, version, terms->version);
-    store_terms(state, &merged);
-    lease_terms_forget_deaths(state);
-    state->cluster_index = state->revision;
+    if (merged.request_key == NULL) merged.request_key = parameters->request_key;
+    MESSAGE_SET(&merged, version, parameters->version);
+    store_parameters(state, &merged);
+    lease_parameters_forget_deaths(state);
+    state->cluster_index = state->index;
 }
 
-void lease_terms_forget_deaths(struct state *state)
+void lease_parameters_forget_deaths(struct state *state)
 {
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
-        Brood__Witness *witness = lease_terms_witness(state->terms, slot);
+        Brood__Witness *witness = lease_parameters_witness(state->lease_parameters, slot);
         if (witness != NULL) witness->has_confirmed_dead = witness->confirmed_dead = false;
     }
 }
 
-bool lease_terms_await_witness(const struct state *state, const char *node)
+bool lease_parameters_await_witness(const struct state *state, const char *node)
 {
-    return state->era.settling && lease_terms_find_witness(state->terms, node) != NULL;
+    return state->era.settling &&
+           lease_parameters_find_witness(state->lease_parameters, node) != NULL;
 }
 
-void lease_terms_mark_dead(struct state *state, const char *node, bool dead)
+void lease_parameters_mark_dead(struct state *state, const char *node, bool dead)
 {
     for (unsigned slot = 0; state->era.settling && slot < WITNESS_SLOTS; slot++) {
-        Brood__Witness *witness = lease_terms_witness(state->terms, slot);
+        Brood__Witness *witness = lease_parameters_witness(state->lease_parameters, slot);
         if (witness != NULL && strcmp(witness->name, node) == 0)
             witness->has_confirmed_dead = witness->confirmed_dead = dead;
     }

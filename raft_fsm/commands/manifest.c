@@ -3,6 +3,7 @@
 #include "lib/model/manifest/manifest.h"
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest_rollout.h"
@@ -12,6 +13,7 @@
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/commands/secrets.h"
 #include "raft_fsm/rollout/engines.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
@@ -93,9 +95,9 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
     bool exists = state_workload(state, spec->name, &old);
     if (!check_condition(checking->command->condition, exists ? old.modify_index : 0, fault))
         return false;
-    if (!check_not_managed(state_child(state, spec->name), "/children", fault) ||
-        !may_take(checking, spec->name, spec) ||
-        (!checking->result->is_preview && !check_blobs_exist(state, spec, "/children", fault)))
+    if (!check_not_managed(state_child(state, spec->name), "/children", fault)) return false;
+    if (!may_take(checking, spec->name, spec)) return false;
+    if (!checking->result->is_preview && !check_blobs_exist(state, spec, "/children", fault))
         return false;
     if (!exists)
         return check_name_free(state, spec->name, "/children", fault) &&
@@ -149,9 +151,7 @@ static void describe_replacement(Brood__PlanStep *step)
 static void describe_revision(const struct state *state, const struct spec *spec,
                               Brood__PlanStep *step)
 {
-    g_auto(generation_scope) latest = workload_latest(state, step->name);
-    MESSAGE_SET(step, revision,
-                latest.number + (latest.spec == NULL || !spec_equal(latest.spec, spec)));
+    MESSAGE_SET(step, revision, workload_revision_for(state, step->name, spec));
 }
 
 static void describe_policy(const struct checking *checking, struct workload old,
@@ -161,6 +161,7 @@ static void describe_policy(const struct checking *checking, struct workload old
     if (!workload_has_policy(&old, rule != NULL ? rule->update : NULL, old.start_first))
         add_change(step, "update");
     if (old.start_first != (rule != NULL && rule->start_first)) add_change(step, "start_first");
+    if (old.keep_count != (rule != NULL && rule->keep_count)) add_change(step, "keep_count");
 }
 
 /* What differs between an existing service and its entry. */
@@ -229,11 +230,9 @@ static void count_child(struct checking *checking, const Brood__ChildSpec *spec,
     add_joining(checking, spec->supervisor,
                 old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0);
     if (old != NULL && !old->removing) describe_policy(checking, child_workload(old), step);
-    if (replaced != NULL || (old != NULL && !old->removing && child_pending_revision(old) != 0)) {
+    if (replaced != NULL) {
         g_autoptr(spec_scope) target = spec_new(spec);
         describe_revision(checking->state, target, step);
-    }
-    if (replaced != NULL) {
         MESSAGE_SET(step, previous_count, state_service_counts(checking->state, replaced).replicas);
         describe_replacement(step);
     }
@@ -257,8 +256,13 @@ static bool plan_entries(struct checking *checking)
     plan_puts(checking->state, (Brood__ChildSpec **)specs->pdata, specs->len, steps);
     for (size_t i = 0, child = 0; i < command->n_children; i++) {
         const Brood__ChildSpec *spec = command->children[i];
-        Brood__PlanStep *step = spec->service != NULL ? plan_service(checking, spec)
-                                                      : g_steal_pointer(&steps->pdata[child++]);
+        Brood__PlanStep *step;
+        if (spec->service != NULL) {
+            step = plan_service(checking, spec);
+        } else {
+            step = g_steal_pointer(&steps->pdata[child]);
+            child += 1;
+        }
         if (step == NULL) return false;
         if (spec->service == NULL) count_child(checking, spec, step);
         g_ptr_array_add(checking->result->plan, step);
@@ -313,11 +317,11 @@ static bool prunes_too_much(const struct checking *checking)
 }
 
 /* An omitted object is deleted with `prune`, and otherwise reported. Returns false at the limit. */
-static bool note_omitted(struct checking *checking, const char *name, const struct spec *spec)
+static bool record_omitted(struct checking *checking, const char *name, const struct spec *spec)
 {
     struct apply_result *result = checking->result;
-    if (!may_prune(checking->part, spec) || !g_hash_table_add(checking->named, (char *)name))
-        return true;
+    if (!may_prune(checking->part, spec)) return true;
+    if (!g_hash_table_add(checking->named, (char *)name)) return true;
     if (!checking->part->prune) {
         g_ptr_array_add(result->left_over, g_strdup(name));
         return result->left_over->len < LIMIT_MANIFEST_CHILDREN;
@@ -354,13 +358,13 @@ static bool search_part(struct checking *checking, const GPtrArray *services)
     const struct state *state = checking->state;
     const Brood__ApplyManifest__Part *part = checking->part;
     EACH_POINTER (const struct service_record, service, services)
-        if (!note_omitted(checking, service->name, service->spec)) return false;
+        if (!record_omitted(checking, service->name, service->spec)) return false;
     EACH_CHILD (child, part->owner != NULL ? walk_owned(state, part->owner)
                                            : walk_unowned(state, part->supervisor)) {
         if (!may_prune(part, child->spec) || child->rare->surge || child->removing ||
             state_service(state, child->name) != NULL)
             continue;
-        if (!note_omitted(checking, child->name, child->spec)) return false;
+        if (!record_omitted(checking, child->name, child->spec)) return false;
     }
     return true;
 }
@@ -401,19 +405,20 @@ static void find_omitted(struct checking *checking, bool prune)
 /* A supervisor that is missing altogether suggests a forgotten file or a wrong variable. */
 static bool plan_pruning(struct checking *checking)
 {
+    struct fault *fault = &checking->result->fault;
     find_omitted(checking, true);
-    if (prunes_too_much(checking))
-        return fault_set(
-            &checking->result->fault, FAULT_LIMIT, "/prune",
-            "'prune' would exceed the limit of %d workloads or %d replicas; remove some "
-            "of them with 'brood rm' first",
-            LIMIT_RELEASE_ENTRIES, LIMIT_RELEASE_CHILDREN);
+    if (prunes_too_much(checking)) {
+        fault_set(fault, FAULT_LIMIT, "/prune",
+                  "'prune' would exceed the limit of %d workloads or %d replicas",
+                  LIMIT_RELEASE_ENTRIES, LIMIT_RELEASE_CHILDREN);
+        return fault_advise(fault, ADVICE_REMOVE_SOME, NULL, NULL);
+    }
     find_omitted(checking, false);
-    return checking->emptied == NULL ||
-           fault_set(&checking->result->fault, FAULT_CONFLICT, "/prune",
-                     "'prune' would empty the supervisor '%s', because the release lists nothing "
-                     "for it; confirm with --allow-empty ('allow_empty' in the API)",
-                     checking->emptied);
+    if (checking->emptied == NULL) return true;
+    fault_set(fault, FAULT_CONFLICT, "/prune",
+              "'prune' would empty the supervisor '%s', because the release lists nothing for it",
+              checking->emptied);
+    return fault_advise(fault, ADVICE_ALLOW_EMPTY, NULL, NULL);
 }
 
 /* State directory → the name of the bound child or service that has it and is pruned. */
@@ -446,10 +451,10 @@ static bool check_renames(const struct checking *checking)
             const Brood__Directory *directory = spec->directories[j];
             const char *old = g_hash_table_lookup(pruned, directory->path);
             if (old == NULL || directory->type != BROOD__DIRECTORY__TYPE__STATE) continue;
-            return fault_set(&checking->result->fault, FAULT_CONFLICT, "/prune",
-                             "'%s' would start while '%s' still uses the state directory '%.64s'; "
-                             "run 'brood rm %s' first, which keeps the data",
-                             spec->name, old, directory->path, old);
+            fault_set(&checking->result->fault, FAULT_CONFLICT, "/prune",
+                      "'%s' would start while '%s' still uses the state directory '%.64s'",
+                      spec->name, old, directory->path);
+            return fault_advise(&checking->result->fault, ADVICE_REMOVE_KEEPING_DATA, old, NULL);
         }
     }
     return true;
@@ -487,16 +492,16 @@ static Brood__PutSupervisor supervisor_to_put(const struct state *state,
 }
 
 /* Checks against the settings that the supervisor will have once the release is applied. */
-static bool check_room(const struct checking *checking, const char *supervisor)
+static bool check_free_capacity(const struct checking *checking, const char *supervisor)
 {
     Brood__SupervisorSpec plain;
-    struct room_request room = {
+    struct capacity_request room = {
         .supervisor = supervisor,
         .spec = supervisor_to_put(checking->state, checking->command, supervisor, &plain).spec,
         .joining = GPOINTER_TO_SIZE(g_hash_table_lookup(checking->joining, supervisor)),
         .leaving = GPOINTER_TO_SIZE(g_hash_table_lookup(checking->leaving, supervisor)),
         .field = "/children"};
-    return check_supervisor_room(checking->state, &room, &checking->result->fault);
+    return check_supervisor_capacity(checking->state, &room, &checking->result->fault);
 }
 
 static bool plan_supervisors(const struct state *state, const Brood__ApplyManifest *command,
@@ -513,19 +518,41 @@ static bool plan_supervisors(const struct state *state, const Brood__ApplyManife
             return fault_set(&result->fault, FAULT_INVALID, "/supervisor",
                              "the settings are those of another supervisor");
         struct apply_result inner = {0};
-        bool fits = put.spec == NULL || check_put_supervisor(state, &put, &inner);
-        if (fits && inner.created && ++count > LIMIT_SUPERVISORS)
+        bool fits = true;
+        if (put.spec != NULL) fits = check_put_supervisor(state, &put, &inner);
+        if (inner.created) count += 1;
+        if (fits && inner.created && count > LIMIT_SUPERVISORS)
             fits = fault_set(&inner.fault, FAULT_LIMIT, "",
                              "the cluster would exceed the limit of %d supervisors",
                              LIMIT_SUPERVISORS);
         Brood__SupervisorStep *step = message_new(&brood__supervisor_step__descriptor);
         step->name = g_strdup(name);
-        step->action = g_strdup(inner.created ? "create" : inner.changed ? "update" : "none");
+        if (inner.created) step->action = g_strdup("create");
+        else step->action = g_strdup(inner.changed ? "update" : "none");
         g_ptr_array_add(result->supervisors, step);
         if (!fits)
             fault_set(&result->fault, inner.fault.code, "/supervisor", "%s", inner.fault.detail);
         apply_result_clear(&inner);
         if (!fits) return false;
+    }
+    return true;
+}
+
+static bool check_application_names(const struct state *state, const Brood__ApplyManifest *command,
+                                    struct fault *fault)
+{
+    g_autoptr(GHashTable) unchecked = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_REPEATED (const Brood__ApplyManifest__Part, part, command, parts)
+        if (part->supervisor != NULL) g_hash_table_add(unchecked, part->supervisor);
+    EACH_REPEATED (const Brood__ChildSpec, spec, command, children) {
+        bool is_named = g_hash_table_contains(unchecked, spec->name);
+        if (!check_application_name(state, spec, is_named, "/children", fault)) return false;
+        if (strcmp(spec->name, spec->supervisor) == 0) g_hash_table_remove(unchecked, spec->name);
+    }
+    EACH_REPEATED (const Brood__ApplyManifest__Part, part, command, parts) {
+        if (part->supervisor != NULL && g_hash_table_contains(unchecked, part->supervisor) &&
+            !check_supervisor_name(state, part->supervisor, "/supervisor", fault))
+            return false;
     }
     return true;
 }
@@ -538,7 +565,7 @@ static bool repeats_supervisor(const Brood__ApplyManifest *command, size_t i)
 }
 
 /* In the order of the entries, not of the hash, so that every server finds the same fault first. */
-static bool check_rooms(const struct checking *checking)
+static bool check_capacities(const struct checking *checking)
 {
     const struct state *state = checking->state;
     const Brood__ApplyManifest *command = checking->command;
@@ -547,15 +574,15 @@ static bool check_rooms(const struct checking *checking)
     for (size_t i = 0; i < command->n_children; i++) {
         if (replaced == NULL) replaced = state_change(state, command->children[i]->name);
         if (!repeats_supervisor(command, i) &&
-            !check_room(checking, command->children[i]->supervisor))
+            !check_free_capacity(checking, command->children[i]->supervisor))
             return false;
     }
     if (checking->new_services > 0 &&
         state_service_count(state) + checking->new_services > LIMIT_SERVICES)
         return fault_set(fault, FAULT_LIMIT, "/children",
                          "the cluster would exceed the limit of %d services", LIMIT_SERVICES);
-    return check_cluster_room(state, checking->new_children, "/children", fault) &&
-           check_deployment_room(state, replaced, fault);
+    return check_cluster_capacity(state, checking->new_children, "/children", fault) &&
+           check_rollout_capacity(state, replaced, fault);
 }
 
 /* -------------------------------------------------------------------- order */
@@ -575,10 +602,10 @@ static char **ordered_children(const struct state *state, const Brood__ApplyMani
             is_ordered = supervisor != NULL && supervisor_is_ordered(supervisor);
         }
         const Brood__EntryRule *rule = g_hash_table_lookup(rules, spec->name);
-        int32_t count = !is_ordered             ? 0
-                        : spec->service == NULL ? 1
-                        : rule != NULL          ? entry_count(state, rule)
-                                                : 0;
+        if (!is_ordered) continue;
+        int32_t count = 0;
+        if (spec->service == NULL) count = 1;
+        else if (rule != NULL) count = entry_count(state, rule);
         for (int32_t j = 0; j < count; j++) {
             char *name = spec->service != NULL ? replica_name(spec->name, (uint32_t)j)
                                                : g_strdup(spec->name);
@@ -602,9 +629,9 @@ static bool will_be_ordered(const struct checking *checking, const char *name)
     return supervisor != NULL && supervisor_is_ordered(supervisor);
 }
 
-/* A bound follower that starts before its target would wait for it in vain: see follower_is_tied.
+/* A bound sidecar that starts before its target would wait for it in vain: see sidecar_is_tied.
  */
-static bool check_bound_followers(const struct checking *checking)
+static bool check_bound_sidecars(const struct checking *checking)
 {
     const Brood__ApplyManifest *command = checking->command;
     for (size_t i = 0; i < command->n_children; i++) {
@@ -666,17 +693,6 @@ static void sum_message(gnutls_hash_hd_t sum, const ProtobufCMessage *message)
     gnutls_hash(sum, packed, size);
 }
 
-/* Omits the values of secrets: a reviewer cannot see them, and the id could be used to test
- * guesses. */
-static void sum_spec(gnutls_hash_hd_t sum, const Brood__ChildSpec *spec)
-{
-    Brood__ChildSpec bare = *spec;
-    bare.n_secrets = 0;
-    sum_message(sum, &bare.base);
-    for (size_t i = 0; i < spec->n_secrets; i++)
-        sum_text(sum, spec->secrets[i]->key);
-}
-
 /* Adds the existing object that the step would change. */
 static void sum_step(gnutls_hash_hd_t sum, const struct state *state, const Brood__PlanStep *step)
 {
@@ -687,7 +703,7 @@ static void sum_step(gnutls_hash_hd_t sum, const struct state *state, const Broo
     sum_text(sum, step->action);
     for (size_t i = 0; i < step->n_changes; i++)
         sum_text(sum, step->changes[i]);
-    sum_number(sum, waits ? pending->change->deployment->head->create_index : 0);
+    sum_number(sum, waits ? pending->change->rollout->head->create_index : 0);
     if (!state_workload(state, step->name, &old)) return;
     sum_number(sum, old.create_index);
     sum_number(sum, old.newest.number);
@@ -701,6 +717,9 @@ static uint64_t plan_id_of(const struct state *state, const Brood__ApplyManifest
 {
     gnutls_hash_hd_t sum; /* several times faster than GChecksum */
     if (gnutls_hash_init(&sum, GNUTLS_DIG_SHA256) < 0) g_error("cannot compute a SHA-256 digest");
+    if (command->update != NULL) sum_message(sum, &command->update->base);
+    sum_number(sum, command->has_stable_ms ? (uint64_t)command->stable_ms : UINT64_MAX);
+    sum_number(sum, command->force != 0);
     for (size_t i = 0; i < command->n_rules; i++)
         sum_message(sum, &command->rules[i]->base);
     for (size_t i = 0; i < command->n_parts; i++)
@@ -712,7 +731,7 @@ static uint64_t plan_id_of(const struct state *state, const Brood__ApplyManifest
         const Brood__PlanStep *step = result->plan->pdata[i];
         sum_step(sum, state, step);
         if (i < command->n_children && strcmp(step->action, "none") != 0)
-            sum_spec(sum, command->children[i]);
+            sum_message(sum, &command->children[i]->base);
     }
     uint8_t digest[32];
     gnutls_hash_deinit(sum, digest);
@@ -728,9 +747,12 @@ static bool check_plan(const struct state *state, const Brood__ApplyManifest *co
     uint64_t id = plan_id_of(state, command, result);
     if (command->has_if_plan && command->if_plan != id)
         return fault_set(&result->fault, FAULT_PRECONDITION, "/if_plan",
-                         "the plan has changed since it was reviewed: the manifest or the current "
-                         "specs are different");
+                         "the plan has changed since it was reviewed: the manifest, the options "
+                         "or the current specs are different");
     result->plan_id = id;
+    /* The id does not cover values: a reviewer cannot see them, and it could be used to test
+     * guesses. */
+    secrets_describe(state, command->children, command->n_children, result);
     for (guint i = 0; i < result->supervisors->len && !result->changed; i++)
         result->changed =
             strcmp(((Brood__SupervisorStep *)result->supervisors->pdata[i])->action, "none") != 0;
@@ -745,8 +767,10 @@ static bool check_form(const struct checking *checking)
     EACH_REPEATED (const Brood__ChildSpec, spec, checking->command, children) {
         const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, spec->name);
         bool is_counted = rule != NULL && rule->has_count;
-        if (g_strcmp0(spec->service, is_counted ? spec->name : NULL) != 0 ||
-            (is_counted && !count_is_valid(rule->count)))
+        if (g_strcmp0(spec->service, is_counted ? spec->name : NULL) != 0)
+            return fault_set(&checking->result->fault, FAULT_INVALID, "/children",
+                             "'%s' must be a service if, and only if, it has a count", spec->name);
+        if (is_counted && !count_is_valid(rule->count))
             return fault_set(&checking->result->fault, FAULT_INVALID, "/children",
                              "the count of '%s' is invalid", spec->name);
     }
@@ -805,6 +829,7 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
                          command->if_index, state->specs_index);
     }
     if (!plan_supervisors(state, command, result)) return false;
+    if (!check_application_names(state, command, &result->fault)) return false;
     result->plan = g_ptr_array_new_with_free_func(message_free);
     result->left_over = g_ptr_array_new_with_free_func(g_free);
     g_autoptr(GHashTable) rules = manifest_rules_by_name(command->rules, command->n_rules);
@@ -812,13 +837,18 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     g_autoptr(GHashTable) joining = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) leaving = g_hash_table_new(g_str_hash, g_str_equal);
     struct checking checking = {state, command, result, rules, named, joining, .leaving = leaving};
-    if (!check_form(&checking) || !check_release_size(state, command, &result->fault)) return false;
-    if (!plan_entries(&checking) || !check_predecessors(&checking) || !plan_pruning(&checking) ||
-        !check_renames(&checking))
-        return false;
-    if (!check_rooms(&checking) || !check_bound_followers(&checking)) return false;
+    if (!check_form(&checking)) return false;
+    if (!check_release_size(state, command, &result->fault)) return false;
+    if (!plan_entries(&checking)) return false;
+    if (!check_predecessors(&checking)) return false;
+    if (!plan_pruning(&checking)) return false;
+    if (!check_renames(&checking)) return false;
+    if (!check_capacities(&checking)) return false;
+    if (!check_bound_sidecars(&checking)) return false;
     plan_order(state, command, result);
-    return check_plan(state, command, result);
+    if (!check_plan(state, command, result)) return false;
+    plan_warn_of_superseded(state, command, result);
+    return true;
 }
 
 static void put_supervisor(struct state *state, const Brood__ApplyManifest *command,
@@ -836,16 +866,20 @@ void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *comma
                           struct apply_result *result)
 {
     if (!check_apply_manifest(state, command, result)) return;
-    struct manifest_plan plan = {
-        .steps = result->plan, .has_changes = result->changed, .supervisors = result->supervisors};
-    result->deployment = deployment_of_manifest(state, command, &plan);
+    g_autoptr(GTree) rotated =
+        secrets_store(state, result->secrets, command->children, command->n_children);
+    struct manifest_plan plan = {.rotated = rotated,
+                                 .steps = result->plan,
+                                 .has_changes = result->changed,
+                                 .supervisors = result->supervisors};
+    result->rollout = rollout_of_manifest(state, command, &plan);
     for (guint i = 0; i < result->supervisors->len; i++)
         put_supervisor(state, command, result->supervisors->pdata[i]);
     char **order = ordered_children(state, command, NULL);
     if (order != NULL) siblings_set_order(state, order);
-    /* The deployment needs it for the children that it creates later. */
-    if (result->deployment == state->revision)
-        deployment_edit(state, state_deployment(state, result->deployment))->order = order;
+    /* The rollout needs it for the children that it creates later. */
+    if (result->rollout == state->index)
+        rollout_edit(state, state_rollout(state, result->rollout))->order = order;
     else g_strfreev(order);
-    engines_run_deployments(state);
+    engines_run_rollouts(state);
 }

@@ -47,15 +47,15 @@ void apply_put_name(struct state *state, const Brood__PutName *command, struct a
 {
     if (!check_put_name(state, command, result)) return;
     if (!result->changed) { /* a refresh adds no event */
-        external_names_refresh(state->external, command->name, state->revision);
+        external_names_refresh(state->external, command->name, state->index);
         return;
     }
     struct name_record *next = name_record_new(command->name, message_copy(&command->spec->base));
-    next->create_index = result->name != NULL ? result->name->create_index : state->revision;
-    next->modify_index = state->revision;
+    next->create_index = result->name != NULL ? result->name->create_index : state->index;
+    next->modify_index = state->index;
     name_unref(result->name);
     result->name = name_ref(next);
-    external_names_put(state->external, next, state->revision);
+    external_names_put(state->external, next, state->index);
     add_event(state, result->created ? "registered" : "updated", command->name, NULL);
 }
 

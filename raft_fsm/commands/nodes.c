@@ -1,5 +1,6 @@
 /* nodes.c — a node registers, falls silent, is lost, drained, edited or removed. */
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "raft_fsm/child/assignment.h"
@@ -9,10 +10,9 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/tokens.h"
 #include <string.h>
-
-#define REASON_CLAIMS "its agent's label and weight settings are ignored; use 'brood node set'"
 
 /* ------------------------------------------------------------ registration */
 
@@ -77,28 +77,35 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
                          struct apply_result *result)
 {
     const struct node_record *node = state_node(state, command->name);
-    if (node == NULL)
-        return state_node_count(state) < LIMIT_NODES ||
-               fault_set(&result->fault, FAULT_LIMIT, "",
+    /* Until the CA is replaced, a former server could issue itself another certificate. */
+    if (state_machine_removal(state, command->name) == REMOVAL(REVOKED))
+        return fault_set(&result->fault, FAULT_CONFLICT, "", "machine '%s' is being removed",
+                         command->name);
+    if (node == NULL) {
+        if (state_node_count(state) < LIMIT_NODES) return true;
+        return fault_set(&result->fault, FAULT_LIMIT, "",
                          "the cluster has reached the limit of %d nodes", LIMIT_NODES);
+    }
     enum relation relation = relation_of(state, node, command);
     if (relation == RELATION_SUCCESSOR) return true;
     const char *path = relation == RELATION_NONE ? "/id" : "/instance";
     g_autofree char *in_use =
         g_strdup_printf("another agent is using this node name (node '%s', id %s, at %s)",
                         node->name, node->registration->id, node->registration->address);
-    if (!node_is_gone(node)) {
-        g_autofree char *advice = g_strdup_printf(
-            " If no other machine runs that agent, run 'brood node confirm-dead %s'.", node->name);
-        return fault_set(
-            &result->fault, FAULT_EXISTS, path, "%s, and its lease may still be valid.%s%s", in_use,
-            relation_text(relation), node->state == BROOD__NODE_STATE__NODE_SILENT ? advice : "");
-    }
-    if (state_node_may_run_children(state, node)) {
+    if (node->state == BROOD__NODE_STATE__NODE_SILENT) {
+        g_autofree char *advice = advice_text(ADVICE_CONFIRM_AGENT_DEAD, node->name, NULL);
         return fault_set(&result->fault, FAULT_EXISTS, path,
-                         "%s, and may still run children.%s Confirm that it is dead (brood node "
-                         "confirm-dead), or choose another name.",
-                         in_use, relation_text(relation));
+                         "%s, and its lease may still be valid.%s %s", in_use,
+                         relation_text(relation), advice);
+    }
+    if (!node_is_gone(node))
+        return fault_set(&result->fault, FAULT_EXISTS, path,
+                         "%s, and its lease may still be valid.%s", in_use,
+                         relation_text(relation));
+    if (state_node_may_run_children(state, node)) {
+        g_autofree char *advice = advice_text(ADVICE_CONFIRM_DEAD_OR_RENAME, NULL, NULL);
+        return fault_set(&result->fault, FAULT_EXISTS, path, "%s, and may still run children.%s %s",
+                         in_use, relation_text(relation), advice);
     }
     return true;
 }
@@ -117,7 +124,7 @@ static Brood__AgentRegistered *registration_response(const struct state *state,
     Brood__AgentRegistered *response = message_new(&brood__agent_registered__descriptor);
     response->has_session = response->has_index = response->has_lease_ms =
         response->has_kill_budget_ms = true;
-    response->session = response->index = state->revision;
+    response->session = response->index = state->index;
     response->lease_ms = state->lease_ms;
     response->kill_budget_ms = state->kill_budget_ms;
     response->adopt = g_new0(Brood__LiveChild *, registration->n_children + 1);
@@ -141,7 +148,7 @@ static Brood__AgentRegistered *registration_response(const struct state *state,
 
 /* Records processes that survived the lease because the kernel cannot kill them. Promise 1 does not
  * hold for them. */
-static void note_unkillable(struct state *state, const Brood__RegisterNode *command)
+static void record_unkillable(struct state *state, const Brood__RegisterNode *command)
 {
     EACH_REPEATED (const Brood__LiveChild, live, command->registration, children) {
         if (!live->unkillable || live->name == NULL) continue;
@@ -182,10 +189,12 @@ static void reject_claims(struct state *state, const struct node_record *old,
     node_set_labels(next, granted->labels, granted->n_labels);
     next->registration->weight = granted->weight;
     if (message_equal(&claimed->base, &next->registration->base)) return;
-    node_set_reason(next, REASON_CLAIMS);
+    g_autofree char *reason = advice_append("its agent's label and weight settings are ignored",
+                                            ADVICE_SET_NODE, NULL, NULL);
+    node_set_reason(next, reason);
     next->claims_ignored = true;
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "claims_ignored", next->name,
-                    BROOD__NODE_STATE__NODE_READY, -1, REASON_CLAIMS);
+                    BROOD__NODE_STATE__NODE_READY, -1, reason);
 }
 
 /* After a downgrade, the agent would restart these children without the fields that it lacks. */
@@ -202,8 +211,8 @@ static void stop_newer_children(struct state *state, const char *node)
 }
 
 /* The last report may be old. A child without a process must not be `running` until the next. */
-static void note_dead_children(struct state *state, const char *node,
-                               const Brood__AgentRegistration *registration)
+static void record_dead_children(struct state *state, const char *node,
+                                 const Brood__AgentRegistration *registration)
 {
     if (registration->past == NULL) return;
     g_autoptr(GHashTable) alive = g_hash_table_new(g_str_hash, g_str_equal);
@@ -244,29 +253,30 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     bool is_first = old == NULL || awaited || (is_new && !state_knows_all_nodes(state));
     bool trusts_past = !distrusted || is_first;
     if (trusts_past) {
-        era_raise_revision(state, command->registration);
-        lease_terms_adopt(state, command->registration);
+        era_raise_index(state, command->registration);
+        lease_parameters_adopt(state, command->registration);
     }
-    lease_terms_mark_dead(state, command->name, false);
-    result->revision = state->revision;
+    if (awaited && !is_new && state->era.number > 1) state->era.taken_over = true;
+    lease_parameters_mark_dead(state, command->name, false);
+    result->index = state->index;
     bool rebooted =
         old != NULL && g_strcmp0(old->registration->boot_id, command->registration->boot_id) != 0;
     if (rebooted && !awaited && !node_is_gone(old) && !old->leaving)
-        deployments_note_node_loss(state, command->name);
+        rollouts_record_node_loss(state, command->name);
     struct node_record *next = is_new ? node_new(command->name) : node_copy(old);
-    if (is_new) next->create_index = state->revision;
+    if (is_new) next->create_index = state->index;
     bool downgraded = command->registration->spec_level < next->registration->spec_level;
     bool joins = old == NULL || rebooted || node_is_gone(old);
     if (next->state == BROOD__NODE_STATE__NODE_LOST)
-        penalties_note_losses(next, 0, state->steady_ms);
+        penalties_record_losses(next, 0, state->steady_ms);
     node_copy_registration(next, command->registration);
     next->state = BROOD__NODE_STATE__NODE_READY;
     next->leaving = command->registration->shutting_down;
     next->awaits_surge = false;
     node_set_reason(next, "");
     if (distrusted && !(is_new && has_new_credentials(state, old))) reject_claims(state, old, next);
-    note_unkillable(state, command);
-    next->session = state->revision;
+    record_unkillable(state, command);
+    next->session = state->index;
     if (state->caller != NULL) next->certified_at = state->caller->certified_at;
     next->registered_ms = state->steady_ms;
     result->created = old == NULL;
@@ -277,10 +287,11 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
         g_ptr_array_set_size(state_node_slot(state, command->name)->penalties, 0);
         if (!node_is_avoided(next)) rebalance_on_join(state);
     }
-    if (rebooted && !awaited) node_release_children(state, command->name, RELEASE_NODE_GONE, true);
+    if (rebooted && !awaited)
+        node_unassign_children(state, command->name, UNASSIGN_NODE_GONE, true);
     era_adopt_processes(state, command->name, command->registration, is_first);
     if (awaited) era_reconcile_children(state, command->name, command->registration, rebooted);
-    note_dead_children(state, command->name, command->registration);
+    record_dead_children(state, command->name, command->registration);
     overlaps_end(state, command->name, command->registration->children,
                  rebooted ? 0 : command->registration->n_children);
     node_settle_children(state, command->name, false);
@@ -298,11 +309,11 @@ static bool check_no_strays(const struct state *state, const char *node, struct 
 {
     g_autoptr(GPtrArray) strays = state_strays(state, NULL, node);
     EACH_POINTER (const Brood__Stray, stray, strays) {
-        if (stray->fate != FATE(KILL))
-            return fault_set(fault, FAULT_CONFLICT, "",
-                             "cannot drain node '%s' while it runs the unexpected process '%s'; "
-                             "see 'brood status'",
-                             node, stray->name);
+        if (stray->fate == FATE(KILL)) continue;
+        fault_set(fault, FAULT_CONFLICT, "",
+                  "cannot drain node '%s' while it runs the unexpected process '%s'", node,
+                  stray->name);
+        return fault_advise(fault, ADVICE_SEE_STATUS, NULL, NULL);
     }
     return true;
 }
@@ -332,7 +343,7 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
     if (node == NULL) {
         /* It has joined after the copy from which the state was recovered. */
         if (command->kind == BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD &&
-            lease_terms_await_witness(state, command->name))
+            lease_parameters_await_witness(state, command->name))
             return true;
         return fault_set(&result->fault, FAULT_NOT_FOUND, "", "node '%s' not found", command->name);
     }
@@ -361,12 +372,11 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
                              "left, and must have no children",
                              node->name, state_node_state_name(state, node));
         }
-        if (state_node_may_run_children(state, node))
-            return fault_set(
-                &result->fault, FAULT_CONFLICT, "",
-                "cannot remove node '%s', which may still run children; " ADVICE_CONFIRM_DEAD
-                " first",
-                node->name, node->name);
+        if (state_node_may_run_children(state, node)) {
+            fault_set(&result->fault, FAULT_CONFLICT, "",
+                      "cannot remove node '%s', which may still run children", node->name);
+            return fault_advise(&result->fault, ADVICE_CONFIRM_DEAD_FIRST, node->name, NULL);
+        }
         return true;
     default: return true;
     }
@@ -376,7 +386,7 @@ static void node_set_state(struct state *state, struct node_record *next, Brood_
                            const char *reason)
 {
     bool newly_lost = to == BROOD__NODE_STATE__NODE_LOST && next->state != to;
-    if (newly_lost && !next->leaving) deployments_note_node_loss(state, next->name);
+    if (newly_lost && !next->leaving) rollouts_record_node_loss(state, next->name);
     next->state = to;
     node_set_reason(next, reason);
     state_store_node(state, next, "state");
@@ -398,11 +408,11 @@ static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadReque
 {
     g_autofree char *reason = describe_confirmation(confirmed);
     g_autofree char *name = g_strdup(next->name);
-    next->session = state->revision; /* ends the old session */
+    next->session = state->index; /* ends the old session */
     node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, reason);
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "confirmed_dead", name,
                     BROOD__NODE_STATE__NODE_LOST, -1, reason);
-    node_release_children(state, name, RELEASE_NODE_GONE, true);
+    node_unassign_children(state, name, UNASSIGN_NODE_GONE, true);
     overlaps_end(state, name, NULL, 0);
     state_end_strays(state, name);
 }
@@ -412,10 +422,10 @@ static void node_lose(struct state *state, const Brood__NodeChange *command,
 {
     /* An agent that is lost while it is connected registers again at once, with the same fault. */
     uint32_t losses = command->reason != NULL ? FLAPPING_LOSSES : 1;
-    if (!command->widespread) penalties_note_losses(next, losses, state->steady_ms);
+    if (!command->widespread) penalties_record_losses(next, losses, state->steady_ms);
     node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST,
                    command->reason != NULL ? command->reason : "its lease expired");
-    node_release_children(state, command->name, RELEASE_NODE_LOST, false);
+    node_unassign_children(state, command->name, UNASSIGN_NODE_LOST, false);
 }
 
 static void set_condition(struct state *state, struct node_record *next,
@@ -431,6 +441,7 @@ static void set_condition(struct state *state, struct node_record *next,
 static void node_set_eligible(struct state *state, struct node_record *next, bool eligible)
 {
     next->eligible = eligible;
+    if (eligible) machine_cancel_drain(state, next->name);
     /* The operator overrides what was inferred, but not what the agent has measured. */
     if (next->condition >= MACHINE(UNRELIABLE)) set_condition(state, next, MACHINE(NONE));
     next->losses = 0;
@@ -472,8 +483,8 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
     if (result->node != NULL && has_no_effect(result->node, command->kind)) return;
     result->changed = true;
     if (command->kind == BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD)
-        lease_terms_mark_dead(state, command->name, true);
-    if (result->node == NULL) { /* a witness that only the lease terms know */
+        lease_parameters_mark_dead(state, command->name, true);
+    if (result->node == NULL) { /* a witness that only the lease parameters know */
         g_autofree char *reason = describe_confirmation(command->confirmed);
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, "confirmed_dead", command->name,
                         BROOD__NODE_STATE__NODE_LOST, -1, reason);
@@ -482,7 +493,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
     if (command->kind == BROOD__NODE_CHANGE__KIND__REMOVE_NODE) {
         overlaps_end(state, command->name, NULL, 0);
         state_end_strays(state, command->name);
-        node_release_key(state, command->name);
+        node_forget_key(state, command->name);
         state_remove_node(state, command->name);
         return;
     }

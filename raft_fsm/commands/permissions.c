@@ -2,19 +2,23 @@
 #include "raft_fsm/commands/command_table.h"
 #include "raft_fsm/commands/directory_rights.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/commands/rollback_request.h"
+#include "raft_fsm/commands/secret_rights.h"
 #include "raft_fsm/store/access.h"
 
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/arena.h"
 #include "lib/model/auth/child_token.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_privilege.h"
+#include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
 
@@ -26,17 +30,18 @@
 /* ------------------------------------------------------------------ specs */
 
 /* The authorization check of one command from a user's token. */
-struct trial {
+struct auth_context {
     const struct state *state;
     const Brood__Token *token;
     struct fault *fault;
     /* Groups that the token is already known to be allowed to enter; NULL: none yet. */
     GHashTable *groups;
+    struct secret_rights *secrets; /* NULL until it is needed */
 };
 
-static bool blame(struct trial *trial, const char *field)
+static bool refuse_field(struct auth_context *auth, const char *field)
 {
-    if (trial->fault != NULL) g_strlcpy(trial->fault->field, field, sizeof trial->fault->field);
+    if (auth->fault != NULL) g_strlcpy(auth->fault->field, field, sizeof auth->fault->field);
     return false;
 }
 
@@ -47,24 +52,24 @@ static const char *find_root_field(const struct state *state, const Brood__Child
     return spec_privileged_field(spec);
 }
 
-static bool may_run(struct trial *trial, const Brood__ChildSpec *spec,
+static bool may_run(struct auth_context *auth, const Brood__ChildSpec *spec,
                     const struct subject *subject)
 {
-    const char *privileged = find_root_field(trial->state, spec);
+    const char *privileged = find_root_field(auth->state, spec);
     const char *user = privileged != NULL ? "root" : spec->user;
-    if (token_allows_user(trial->token, subject, user)) return true;
+    if (token_allows_user(auth->token, subject, user)) return true;
     const char *why = "";
     if (privileged != NULL && strcmp(privileged, "/user") != 0)
         why = ": this field uses the agent's privileges";
     else if (privileged != NULL && spec->user == NULL)
         why = ": without 'user', the child may run as the agent's user";
-    return fault_set(trial->fault, FAULT_FORBIDDEN, privileged != NULL ? privileged : "/user",
+    return fault_set(auth->fault, FAULT_FORBIDDEN, privileged != NULL ? privileged : "/user",
                      "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' "
                      "for the child '%s'%s",
-                     trial->token->name, user ?: DEFAULT_USER_NAME, spec->name, why);
+                     auth->token->name, user ?: DEFAULT_USER_NAME, spec->name, why);
 }
 
-/* The change of the active deployment that writes this name, or NULL. */
+/* The change of the active rollout that writes this name, or NULL. */
 static const struct change *pending_change(const struct state *state, const char *name)
 {
     const struct change *change = state_change(state, name);
@@ -73,146 +78,147 @@ static const struct change *pending_change(const struct state *state, const char
 }
 
 /* Checks the group with this name, and the object that has the name or is about to get it. */
-static bool may_share_name(struct trial *trial, const char *name)
+static bool may_share_name(struct auth_context *auth, const char *name)
 {
-    const struct change *pending = pending_change(trial->state, name);
-    return access_group(trial->state, trial->token, DEPLOY, name, trial->fault) &&
-           access_name(trial->state, trial->token, DEPLOY, name, trial->fault) &&
-           (pending == NULL || pending->target == NULL ||
-            access_change(trial->state, trial->token, DEPLOY, pending, trial->fault));
+    const struct change *pending = pending_change(auth->state, name);
+    if (!access_group(auth->state, auth->token, DEPLOY, name, auth->fault)) return false;
+    if (!access_name(auth->state, auth->token, DEPLOY, name, auth->fault)) return false;
+    return pending == NULL || pending->target == NULL ||
+           access_change(auth->state, auth->token, DEPLOY, pending, auth->fault);
 }
 
 /* DNS also reads "x.name" and "x.group" as the name and the group "x" (docs/guides/discovery.md).
  */
-static bool may_share_aliases(struct trial *trial, const char *name)
+static bool may_share_aliases(struct auth_context *auth, const char *name)
 {
     static const char *const suffixes[] = {".name", ".group"};
     for (size_t i = 0; i < G_N_ELEMENTS(suffixes); i++) {
         g_autofree char *longer = g_strconcat(name, suffixes[i], NULL);
-        if (!may_share_name(trial, longer)) return false;
+        if (!may_share_name(auth, longer)) return false;
         if (!g_str_has_suffix(name, suffixes[i])) continue;
         g_autofree char *shorter = g_strndup(name, strlen(name) - strlen(suffixes[i]));
-        if (!may_share_name(trial, shorter)) return false;
+        if (!may_share_name(auth, shorter)) return false;
     }
     return true;
 }
 
 /* For a new child, service or registered name. DNS prefers it to a group of the same name. */
-static bool may_claim(struct trial *trial, const char *name)
+static bool may_claim(struct auth_context *auth, const char *name)
 {
-    return token_allows_all(trial->token, DEPLOY) ||
-           (access_group(trial->state, trial->token, DEPLOY, name, trial->fault) &&
-            may_share_aliases(trial, name));
+    return token_allows_all(auth->token, DEPLOY) ||
+           (access_group(auth->state, auth->token, DEPLOY, name, auth->fault) &&
+            may_share_aliases(auth, name));
 }
 
 /* The same for a child unless it exists, and for its surge replica. */
-static bool may_claim_child(struct trial *trial, const char *name, bool start_first)
+static bool may_claim_child(struct auth_context *auth, const char *name, bool start_first)
 {
     g_autofree char *surge = start_first ? g_strconcat(name, SURGE_SUFFIX, NULL) : NULL;
-    return (state_child(trial->state, name) != NULL || may_claim(trial, name)) &&
-           (surge == NULL || may_claim(trial, surge));
+    return (state_child(auth->state, name) != NULL || may_claim(auth, name)) &&
+           (surge == NULL || may_claim(auth, surge));
 }
 
 /* The same for each replica of a service with this count, which may be COUNT_PER_NODE. */
-static bool may_claim_replicas(struct trial *trial, const char *service, int64_t count,
+static bool may_claim_replicas(struct auth_context *auth, const char *service, int64_t count,
                                bool start_first)
 {
-    if (token_allows_all(trial->token, DEPLOY)) return true;
+    if (token_allows_all(auth->token, DEPLOY)) return true;
     for (int64_t i = 0; i < MIN(count, LIMIT_MANIFEST_CHILDREN); i++) {
         g_autofree char *name = replica_name(service, (uint32_t)i);
-        if (!may_claim_child(trial, name, start_first)) return false;
+        if (!may_claim_child(auth, name, start_first)) return false;
     }
     if (count != COUNT_PER_NODE) return true;
-    for (struct node_cursor at = {0}; state_next_node(trial->state, &at);) {
+    for (struct node_cursor at = {0}; state_next_node(auth->state, &at);) {
         g_autofree char *name = replica_name_on_node(service, at.node->name);
-        if (!may_claim_child(trial, name, start_first)) return false;
+        if (!may_claim_child(auth, name, start_first)) return false;
     }
     return true;
 }
 
 /* A member receives the group's messages, and traffic from clients that look up the group. */
-static bool may_enter(struct trial *trial, const char *group)
+static bool may_enter(struct auth_context *auth, const char *group)
 {
-    if (trial->groups == NULL)
-        trial->groups = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    return !g_hash_table_add(trial->groups, g_strdup(group)) ||
-           (may_share_name(trial, group) && may_share_aliases(trial, group));
+    if (auth->groups == NULL)
+        auth->groups = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    return !g_hash_table_add(auth->groups, g_strdup(group)) ||
+           (may_share_name(auth, group) && may_share_aliases(auth, group));
 }
 
 /* A supervisor's strategy and its removal affect all of its children. */
-static bool may_change_supervisor(struct trial *trial, const char *name)
+static bool may_change_supervisor(struct auth_context *auth, const char *name)
 {
-    if (!access_supervisor(trial->token, DEPLOY, name, trial->fault)) return false;
-    if (token_allows(trial->token, DEPLOY, &(struct subject){.supervisor = name})) return true;
-    if (!access_supervised(trial->state, trial->token, DEPLOY, name, trial->fault)) return false;
-    EACH_SERVICE (service, trial->state, NULL)
+    if (!access_supervisor(auth->token, DEPLOY, name, auth->fault)) return false;
+    if (token_allows(auth->token, DEPLOY, &(struct subject){.supervisor = name})) return true;
+    if (!access_supervised(auth->state, auth->token, DEPLOY, name, auth->fault)) return false;
+    EACH_SERVICE (service, auth->state, NULL)
         if (strcmp(service->spec->supervisor, name) == 0 &&
-            !access_service(trial->token, DEPLOY, service, trial->fault))
+            !access_service(auth->token, DEPLOY, service, auth->fault))
             return false;
     return true;
 }
 
 /* Whoever controls a child can use its token, and must therefore have all of its rights. */
-static bool may_delegate_api(struct trial *trial, const char *name, const Brood__ApiAccess *api)
+static bool may_delegate_api(struct auth_context *auth, const char *name,
+                             const Brood__ApiAccess *api)
 {
     if (api == NULL) return true;
     message_autofree Brood__Token *given = child_token_new(name, 0, api);
     EACH_REPEATED (const Brood__Rule, rule, given, rules) {
-        if (token_allows_scope(trial->token, rule->right, rule->scope)) continue;
+        if (token_allows_scope(auth->token, rule->right, rule->scope)) continue;
         g_autofree char *what = g_strdup_printf("%s, which 'api' gives to", rule->scope);
-        return token_lacks(trial->token, rule->right, what, name, trial->fault);
+        return token_lacks(auth->token, rule->right, what, name, auth->fault);
     }
     return true;
 }
 
 /* The token must be allowed to call whatever has a listed name under the listed supervisor, now or
  * later. The current state is therefore irrelevant. */
-static bool may_delegate_calls(struct trial *trial, const Brood__ChildSpec *spec)
+static bool may_delegate_calls(struct auth_context *auth, const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_may_call; i++) {
         g_autofree char *supervisor = NULL;
         const char *name = spec_callee(spec, i, &supervisor);
         struct subject callee = {.name = name, .supervisor = supervisor};
         if (strcmp(name, spec->name) == 0 && strcmp(supervisor, spec->supervisor) == 0) continue;
-        if (!token_allows(trial->token, BROOD__RULE__RIGHT__CALL, &callee))
-            return token_lacks(trial->token, BROOD__RULE__RIGHT__CALL,
-                               "the supervisor or a prefix of", spec->may_call[i], trial->fault);
+        if (!token_allows(auth->token, BROOD__RULE__RIGHT__CALL, &callee))
+            return token_lacks(auth->token, BROOD__RULE__RIGHT__CALL,
+                               "the supervisor or a prefix of", spec->may_call[i], auth->fault);
     }
     return true;
 }
 
 /* A process beside one with this spec can use its user, its token and its channel. */
-static bool may_run_beside(struct trial *trial, const char *name, const struct spec *present,
+static bool may_run_beside(struct auth_context *auth, const char *name, const struct spec *present,
                            const struct child_record *member)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(present);
     struct subject subject = access_subject(name, present, member);
-    if (!may_delegate_api(trial, name, spec->api)) return false;
-    if (!may_delegate_calls(trial, spec)) return false;
-    return may_run(trial, spec, &subject);
+    if (!may_delegate_api(auth, name, spec->api)) return false;
+    if (!may_delegate_calls(auth, spec)) return false;
+    return may_run(auth, spec, &subject);
 }
 
 /* A process can read the files, secrets and token of the workload whose dynamic user it shares. The
  * files outlast that workload. */
-static bool may_share_user(struct trial *trial, const Brood__ChildSpec *spec)
+static bool may_share_user(struct auth_context *auth, const Brood__ChildSpec *spec)
 {
     const char *name = spec->dynamic_user_of;
     if (name == NULL) return true;
     struct workload owner;
-    bool exists = state_workload(trial->state, name, &owner);
+    bool exists = state_workload(auth->state, name, &owner);
     if (!exists || strcmp(owner.newest.spec->supervisor, spec->supervisor) != 0) {
         struct subject absent = {.name = name, .supervisor = spec->supervisor};
-        if (token_allows_user(trial->token, &absent, NULL)) return true;
-        return token_lacks(trial->token, DEPLOY, "the workload", name, trial->fault);
+        if (token_allows_user(auth->token, &absent, NULL)) return true;
+        return token_lacks(auth->token, DEPLOY, "the workload", name, auth->fault);
     }
     const struct spec *checked = owner.newest.spec;
-    if (!may_run_beside(trial, name, checked, owner.child)) return false;
+    if (!may_run_beside(auth, name, checked, owner.child)) return false;
     /* During a release, processes of an earlier spec have the same user. */
-    g_autoptr(GPtrArray) children = workload_children(trial->state, name);
+    g_autoptr(GPtrArray) children = workload_children(auth->state, name);
     EACH_POINTER (const struct child_record, child, children) {
         const struct spec *running = child_assigned_spec(child);
         if (spec_equal(running, checked)) continue;
-        if (!may_run_beside(trial, name, running, owner.child)) return false;
+        if (!may_run_beside(auth, name, running, owner.child)) return false;
         checked = running;
     }
     return true;
@@ -220,88 +226,111 @@ static bool may_share_user(struct trial *trial, const Brood__ChildSpec *spec)
 
 /* A new spec inherits the child's secrets and its data directory, and a rollback would hand that
  * directory back to the present user. */
-static bool may_replace(struct trial *trial, const char *name, const struct spec *present,
+static bool may_replace(struct auth_context *auth, const char *name, const struct spec *present,
                         const struct child_record *member)
 {
     struct subject subject = access_subject(name, present, member);
     ARENA_SCOPE(arena);
     const Brood__ChildSpec *spec = spec_unpack_in(present, &arena.allocator);
-    if (!may_delegate_api(trial, name, spec->api)) return false;
-    if (!may_share_user(trial, spec)) return false;
-    const char *user = find_root_field(trial->state, spec) != NULL ? "root" : spec->user;
-    return token_allows_user(trial->token, &subject, user) ||
-           fault_set(
-               trial->fault, FAULT_FORBIDDEN, "",
-               "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' to "
-               "change the child '%s', because its current or pending spec requires that user",
-               trial->token->name, user ?: DEFAULT_USER_NAME, name);
+    if (!may_delegate_api(auth, name, spec->api)) return false;
+    if (!may_share_user(auth, spec)) return false;
+    const char *user = find_root_field(auth->state, spec) != NULL ? "root" : spec->user;
+    if (token_allows_user(auth->token, &subject, user)) return true;
+    return fault_set(
+        auth->fault, FAULT_FORBIDDEN, "",
+        "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' to "
+        "change the child '%s', because its current or pending spec requires that user",
+        auth->token->name, user ?: DEFAULT_USER_NAME, name);
 }
 
 /* A write would abort the rollout, and inherit the secrets that the rollout was about to set. */
-static bool may_preempt(struct trial *trial, const char *name)
+static bool may_preempt(struct auth_context *auth, const char *name)
 {
-    const struct change *pending = pending_change(trial->state, name);
+    const struct change *pending = pending_change(auth->state, name);
     return pending == NULL || pending->target == NULL ||
-           (access_change(trial->state, trial->token, DEPLOY, pending, trial->fault) &&
-            may_replace(trial, name, pending->target, state_child(trial->state, name)));
+           (access_change(auth->state, auth->token, DEPLOY, pending, auth->fault) &&
+            may_replace(auth, name, pending->target, state_child(auth->state, name)));
 }
 
 /* The service or child of that name, and replicas that still have an earlier spec. */
-static bool may_replace_all(struct trial *trial, const char *name)
+static bool may_replace_all(struct auth_context *auth, const char *name)
 {
-    const struct service_record *service = state_service(trial->state, name);
-    g_autoptr(child_scope) child = state_child_or_sleeper(trial->state, name);
-    if ((child != NULL && !may_replace(trial, name, child->spec, child)) ||
-        (service != NULL && !may_replace(trial, name, service->spec, NULL)))
-        return false;
+    const struct service_record *service = state_service(auth->state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(auth->state, name);
+    if (child != NULL && !may_replace(auth, name, child->spec, child)) return false;
+    if (service != NULL && !may_replace(auth, name, service->spec, NULL)) return false;
     if (service == NULL) return true;
-    g_autoptr(GPtrArray) replicas = workload_children(trial->state, name);
+    g_autoptr(GPtrArray) replicas = workload_children(auth->state, name);
     const struct spec *checked = service->spec;
     EACH_POINTER (const struct child_record, replica, replicas) {
         if (spec_equal(replica->spec, checked) || spec_equal(replica->spec, service->spec))
             continue;
         checked = replica->spec;
-        if (!may_replace(trial, replica->name, checked, replica)) return false;
+        if (!may_replace(auth, replica->name, checked, replica)) return false;
     }
     return true;
 }
 
-/* A follower reveals its target's node, and influences which node the target prefers. If the
+/* A sidecar reveals its target's node, and influences which node the target prefers. If the
  * target's name is unused, the token must be allowed to use that name itself. */
-static bool may_follow(struct trial *trial, const Brood__ChildSpec *spec,
+static bool may_follow(struct auth_context *auth, const Brood__ChildSpec *spec,
                        const struct spec *present)
 {
     const char *target = spec->placement != NULL ? spec->placement->same_node_as : NULL;
     if (target == NULL || (present != NULL && g_strcmp0(present->follows, target) == 0))
         return true;
-    if (state_child(trial->state, target) != NULL)
-        return access_name(trial->state, trial->token, OPERATE, target, trial->fault);
+    if (state_child(auth->state, target) != NULL)
+        return access_name(auth->state, auth->token, OPERATE, target, auth->fault);
     struct subject subject = {target, spec->supervisor, spec->groups, spec->n_groups, NULL, 0};
-    return token_allows(trial->token, OPERATE, &subject) ||
-           token_lacks(trial->token, OPERATE, "the child", target, trial->fault);
+    if (token_allows(auth->token, OPERATE, &subject)) return true;
+    return token_lacks(auth->token, OPERATE, "the child", target, auth->fault);
 }
 
-static bool may_take_directories(struct trial *trial, const Brood__ChildSpec *spec,
+static bool may_take_directories(struct auth_context *auth, const Brood__ChildSpec *spec,
                                  const struct subject *subject)
 {
-    const Brood__Directory *directory = directories_find_privileged(trial->state, spec);
-    if (directory == NULL || token_allows_user(trial->token, subject, "root")) return true;
+    const Brood__Directory *directory = directories_find_privileged(auth->state, spec);
+    if (directory == NULL || token_allows_user(auth->token, subject, "root")) return true;
     return fault_set(
-        trial->fault, FAULT_FORBIDDEN, "/directories",
+        auth->fault, FAULT_FORBIDDEN, "/directories",
         "permission denied: the token '%s' lacks the right 'deploy' as the user 'root' "
         "for the child '%s': it may add only confined directories, and no writable configuration "
         "directory",
-        trial->token->name, spec->name);
+        auth->token->name, spec->name);
+}
+
+/* A spec_control. */
+static bool controls_spec(const struct state *state, const Brood__Token *token,
+                          const char *workload, const struct spec *spec)
+{
+    struct auth_context silent = {.state = state, .token = token};
+    if (!access_name(state, token, DEPLOY, workload, NULL)) return false;
+    if (!may_replace_all(&silent, workload)) return false;
+    return may_replace(&silent, workload, spec, state_child(state, workload));
+}
+
+static struct secret_rights *secret_rights_of(struct auth_context *auth)
+{
+    if (auth->secrets == NULL)
+        auth->secrets = secret_rights_new(auth->state, auth->token, controls_spec);
+    return auth->secrets;
+}
+
+static bool may_use_secrets(struct auth_context *auth, const char *supervisor, const char *workload,
+                            const Brood__ChildSpec *spec)
+{
+    if (spec == NULL || spec->n_secrets == 0) return true;
+    return secret_rights_check_spec(secret_rights_of(auth), supervisor, workload, spec,
+                                    auth->fault);
 }
 
 /* The service or child must be in scope both as it is and as it would be. */
-static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
+static bool may_put(struct auth_context *auth, const Brood__ChildSpec *spec)
 {
-    if (!access_name(trial->state, trial->token, DEPLOY, spec->name, trial->fault) ||
-        !may_preempt(trial, spec->name))
-        return false;
+    if (!access_name(auth->state, auth->token, DEPLOY, spec->name, auth->fault)) return false;
+    if (!may_preempt(auth, spec->name)) return false;
     struct workload old;
-    bool exists = state_workload(trial->state, spec->name, &old);
+    bool exists = state_workload(auth->state, spec->name, &old);
     const struct child_record *member = spec->service == NULL ? old.child : NULL;
     struct subject subject = {spec->name,
                               spec->supervisor,
@@ -312,71 +341,76 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
     /* A child that crashes can have its siblings restarted or stopped. */
     bool enters = !exists || strcmp(old.newest.spec->supervisor, spec->supervisor) != 0;
     if (enters && strcmp(spec->supervisor, "default") != 0 &&
-        !access_supervisor(trial->token, DEPLOY, spec->supervisor, trial->fault))
-        return blame(trial, "/supervisor");
-    if (!token_allows(trial->token, DEPLOY, &subject)) {
+        !access_supervisor(auth->token, DEPLOY, spec->supervisor, auth->fault))
+        return refuse_field(auth, "/supervisor");
+    if (!token_allows(auth->token, DEPLOY, &subject)) {
         g_autofree char *what =
             g_strdup_printf("the %s '%s' in the supervisor",
                             spec->service != NULL ? "service" : "child", spec->name);
-        return token_lacks(trial->token, DEPLOY, what, spec->supervisor, trial->fault);
+        return token_lacks(auth->token, DEPLOY, what, spec->supervisor, auth->fault);
     }
     for (size_t i = 0; i < spec->n_groups; i++) {
         bool is_member = member != NULL ? child_in_group(member, spec->groups[i])
                                         : exists && spec_in_group(old.newest.spec, spec->groups[i]);
-        if (!is_member && !may_enter(trial, spec->groups[i])) return blame(trial, "/groups");
+        if (!is_member && !may_enter(auth, spec->groups[i])) return refuse_field(auth, "/groups");
     }
-    if (!may_follow(trial, spec, exists ? old.newest.spec : NULL))
-        return blame(trial, "/placement/same_node_as");
-    if (!may_delegate_calls(trial, spec)) return blame(trial, "/may_call");
-    if (!may_delegate_api(trial, spec->name, spec->api)) return blame(trial, "/api");
-    if (!may_share_user(trial, spec)) return blame(trial, "/dynamic_user_of");
-    if (!may_take_directories(trial, spec, &subject)) return false;
+    if (!may_follow(auth, spec, exists ? old.newest.spec : NULL))
+        return refuse_field(auth, "/placement/same_node_as");
+    if (!may_delegate_calls(auth, spec)) return refuse_field(auth, "/may_call");
+    if (!may_delegate_api(auth, spec->name, spec->api)) return refuse_field(auth, "/api");
+    if (!may_share_user(auth, spec)) return refuse_field(auth, "/dynamic_user_of");
+    if (!may_take_directories(auth, spec, &subject)) return false;
     /* The replicas of a service are found in the group of its name. */
-    if (spec->service != NULL && state_service(trial->state, spec->name) == NULL &&
-        !may_enter(trial, spec->name))
-        return blame(trial, "/name");
-    if (!exists && !may_claim(trial, spec->name)) return blame(trial, "/name");
-    return may_run(trial, spec, &subject) && may_replace_all(trial, spec->name);
+    if (spec->service != NULL && state_service(auth->state, spec->name) == NULL &&
+        !may_enter(auth, spec->name))
+        return refuse_field(auth, "/name");
+    if (!exists && !may_claim(auth, spec->name)) return refuse_field(auth, "/name");
+    if (!may_run(auth, spec, &subject)) return false;
+    if (!may_replace_all(auth, spec->name)) return false;
+    return may_use_secrets(auth, spec->supervisor, spec->name, spec);
 }
 
 /* For a change that writes no spec: a removal, a rebind, or the groups that it has joined. */
-static bool may_alter(struct trial *trial, const char *name)
+static bool may_alter(struct auth_context *auth, const char *name)
 {
-    return access_name(trial->state, trial->token, DEPLOY, name, trial->fault) &&
-           may_replace_all(trial, name);
+    return access_name(auth->state, auth->token, DEPLOY, name, auth->fault) &&
+           may_replace_all(auth, name);
 }
 
 /* `spec` is NULL for a removal. */
-static bool may_write(struct trial *trial, const char *name, const struct spec *spec)
+static bool may_write(struct auth_context *auth, const char *name, const struct spec *spec)
 {
-    if (spec == NULL) return may_alter(trial, name);
+    if (spec == NULL) return may_alter(auth, name);
     ARENA_SCOPE(arena);
-    return may_put(trial, spec_unpack_in(spec, &arena.allocator));
+    return may_put(auth, spec_unpack_in(spec, &arena.allocator));
 }
 
 /* A service takes over the children that have the names of its replicas. */
-static bool may_adopt(struct trial *trial, const Brood__EntryRule *rule)
+static bool may_adopt(struct auth_context *auth, const Brood__EntryRule *rule)
 {
-    int32_t count = entry_count(trial->state, rule);
+    int32_t count = entry_count(auth->state, rule);
     for (int32_t i = 0; i < MIN(count, LIMIT_MANIFEST_CHILDREN); i++) {
         g_autofree char *name = replica_name(rule->name, (uint32_t)i);
-        const struct child_record *child = state_child(trial->state, name);
+        const struct child_record *child = state_child(auth->state, name);
         if (child != NULL && g_strcmp0(child->spec->service, rule->name) == 0) continue;
-        if (child != NULL && (!access_child(trial->token, DEPLOY, child, trial->fault) ||
-                              !may_replace(trial, name, child->spec, child)))
+        if (child != NULL && (!access_child(auth->token, DEPLOY, child, auth->fault) ||
+                              !may_replace(auth, name, child->spec, child)))
             return false;
-        if (!may_preempt(trial, name)) return false;
+        if (!may_preempt(auth, name)) return false;
     }
     return true;
 }
 
-static bool may_follow_rule(struct trial *trial, const Brood__EntryRule *rule)
+static bool may_follow_rule(struct auth_context *auth, const Brood__EntryRule *rule)
 {
-    if (!may_adopt(trial, rule)) return false;
-    return (rule->has_count ? may_claim_replicas(trial, rule->name, entry_count(trial->state, rule),
-                                                 rule->start_first)
-                            : may_claim_child(trial, rule->name, rule->start_first)) ||
-           blame(trial, "/name");
+    if (!may_adopt(auth, rule)) return false;
+    bool allowed;
+    if (rule->has_count)
+        allowed =
+            may_claim_replicas(auth, rule->name, entry_count(auth->state, rule), rule->start_first);
+    else allowed = may_claim_child(auth, rule->name, rule->start_first);
+    if (allowed) return true;
+    return refuse_field(auth, "/name");
 }
 
 /* The failure of any entry with that policy, which is the default, rolls back the whole release. */
@@ -392,282 +426,327 @@ static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
 }
 
 /* The author of a release can make it fail, and so effectively writes the fallback spec too. */
-static bool may_fall_back(struct trial *trial, const char *name)
+static bool may_fall_back(struct auth_context *auth, const char *name)
 {
     struct workload now;
-    if (!state_workload(trial->state, name, &now)) return true;
+    if (!state_workload(auth->state, name, &now)) return true;
     struct change fallback = {.name = (char *)name};
-    change_set_fallback(trial->state, &fallback);
+    change_set_fallback(auth->state, &fallback);
     bool allowed =
-        spec_equal(fallback.before, now.newest.spec) || may_write(trial, name, fallback.before);
+        spec_equal(fallback.before, now.newest.spec) || may_write(auth, name, fallback.before);
     spec_unref(fallback.before);
     if (allowed) return true;
-    if (trial->fault != NULL)
-        g_strlcat(trial->fault->detail, " (needed to restore the previous spec in a rollback)",
-                  sizeof trial->fault->detail);
-    return blame(trial, "/update/on_failure");
+    if (auth->fault != NULL)
+        g_strlcat(auth->fault->detail, " (needed to restore the previous spec in a rollback)",
+                  sizeof auth->fault->detail);
+    return refuse_field(auth, "/update/on_failure");
 }
 
-/* The deployment is listed under that supervisor, even if it changes nothing. */
-static bool may_name_supervisor(struct trial *trial, const Brood__ApplyManifest *manifest,
+/* The rollout is listed under that supervisor, even if it changes nothing. */
+static bool may_name_supervisor(struct auth_context *auth, const Brood__ApplyManifest *manifest,
                                 const char *supervisor)
 {
     if (supervisor == NULL) return true;
     for (size_t i = 0; i < manifest->n_children; i++)
         if (strcmp(manifest->children[i]->supervisor, supervisor) == 0) return true;
-    return access_supervisor(trial->token, DEPLOY, supervisor, trial->fault) ||
-           blame(trial, "/supervisor");
+    if (access_supervisor(auth->token, DEPLOY, supervisor, auth->fault)) return true;
+    return refuse_field(auth, "/supervisor");
 }
 
 /* Only the plan says what is pruned, and whether the supervisor changes. */
-static bool may_follow_plan(struct trial *trial, const Brood__Command *command)
+static bool may_follow_plan(struct auth_context *auth, const Brood__Command *command)
 {
     struct apply_result plan;
-    state_try(trial->state, command, &plan);
+    state_try(auth->state, command, &plan);
     bool allowed = true;
     for (guint i = 0; allowed && plan.supervisors != NULL && i < plan.supervisors->len; i++) {
         const Brood__SupervisorStep *step = plan.supervisors->pdata[i];
-        allowed = strcmp(step->action, "none") == 0 || may_change_supervisor(trial, step->name);
+        allowed = strcmp(step->action, "none") == 0 || may_change_supervisor(auth, step->name);
     }
     bool prunes = plan.plan != NULL && plan.plan->len > command->apply_manifest->n_children;
     bool may_return = prunes || rolls_back_by_itself(command->apply_manifest);
     for (guint i = 0; allowed && plan.plan != NULL && i < plan.plan->len; i++) {
         const Brood__PlanStep *step = plan.plan->pdata[i];
         bool is_pruned = i >= command->apply_manifest->n_children;
-        allowed = !is_pruned || may_alter(trial, step->name) || blame(trial, "/prune");
-        if (allowed && may_return) allowed = may_fall_back(trial, step->name);
+        if (is_pruned && !may_alter(auth, step->name)) allowed = refuse_field(auth, "/prune");
+        if (allowed && may_return) allowed = may_fall_back(auth, step->name);
     }
     apply_result_clear(&plan);
     return allowed;
 }
 
-static bool may_apply(struct trial *trial, const Brood__Command *command)
+static bool may_apply(struct auth_context *auth, const Brood__Command *command)
 {
     const Brood__ApplyManifest *manifest = command->apply_manifest;
     for (size_t i = 0; i < manifest->n_children; i++)
-        if (!may_put(trial, manifest->children[i])) return false;
-    if (!check_release_size(trial->state, manifest, trial->fault)) return false;
+        if (!may_put(auth, manifest->children[i])) return false;
+    if (!check_release_size(auth->state, manifest, auth->fault)) return false;
     for (size_t i = 0; i < manifest->n_rules; i++)
-        if (!may_follow_rule(trial, manifest->rules[i])) return false;
-    EACH_ACTIVE_DEPLOYMENT (older, trial->state)
+        if (!may_follow_rule(auth, manifest->rules[i])) return false;
+    EACH_ACTIVE_ROLLOUT (older, auth->state)
         if (manifest_prunes_rollout(manifest, older) &&
-            !access_deployment(trial->state, trial->token, DEPLOY, older->head->create_index,
-                               trial->fault))
-            return blame(trial, "/prune");
+            !access_rollout(auth->state, auth->token, DEPLOY, older->head->create_index,
+                            auth->fault))
+            return refuse_field(auth, "/prune");
     for (size_t i = 0; i < manifest->n_parts; i++)
-        if (!may_name_supervisor(trial, manifest, manifest->parts[i]->supervisor)) return false;
-    return may_follow_plan(trial, command);
+        if (!may_name_supervisor(auth, manifest, manifest->parts[i]->supervisor)) return false;
+    return may_follow_plan(auth, command);
 }
 
-static bool may_restore_supervisors(struct trial *trial, const struct deployment *deployment)
+static bool may_restore_supervisors(struct auth_context *auth, const struct rollout *rollout)
 {
-    EACH_POINTER (const Brood__SupervisorSpec, spec, deployment->supervisors_before) {
-        if (!may_change_supervisor(trial, spec->name)) return false;
+    EACH_POINTER (const Brood__SupervisorSpec, spec, rollout->supervisors_before) {
+        if (!may_change_supervisor(auth, spec->name)) return false;
     }
     return true;
 }
 
-/* Running a deployment, forwards or as a rollback, counts as writing the resulting specs. */
-static bool may_carry_out(struct trial *trial, const struct deployment *deployment, bool returns)
+/* Running a rollout, forwards or as a rollback, counts as writing the resulting specs. */
+static bool may_carry_out(struct auth_context *auth, const struct rollout *rollout, bool returns)
 {
-    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         const struct spec *spec = returns ? change->before : change->target;
-        if (!may_write(trial, change->name, spec)) return false;
+        if (!may_write(auth, change->name, spec)) return false;
         if (spec != NULL && spec->service != NULL &&
-            !may_claim_replicas(trial, change->name, returns ? change->count_before : change->count,
+            !may_claim_replicas(auth, change->name, returns ? change->count_before : change->count,
                                 change->rule != NULL && change->rule->start_first))
             return false;
     }
-    return !returns || may_restore_supervisors(trial, deployment);
+    return !returns || may_restore_supervisors(auth, rollout);
 }
 
-/* Frees the draft of a rollback. Without one, the command is refused anyway. */
-static bool may_begin_rollback(struct trial *trial, struct deployment *draft)
+static bool may_halt(struct auth_context *auth, const struct rollout *rollout)
 {
-    bool allowed = draft == NULL ||
-                   (may_carry_out(trial, draft, false) && may_restore_supervisors(trial, draft));
-    deployment_unref(draft);
-    return allowed;
-}
-
-static bool may_halt(struct trial *trial, const struct deployment *deployment)
-{
-    for (size_t i = 0; i < deployment->change_count; i++)
-        if (!access_name(trial->state, trial->token, DEPLOY, deployment->changes[i].name,
-                         trial->fault))
+    for (size_t i = 0; i < rollout->change_count; i++)
+        if (!access_name(auth->state, auth->token, DEPLOY, rollout->changes[i].name, auth->fault))
             return false;
     return true;
 }
 
-/* The later releases are aborted, and the runs of their jobs are withdrawn. */
-static bool may_return_to(struct trial *trial, const struct deployment *ended,
-                          const struct release_filter *filter)
+/* Whether a present or former spec of this workload, or of a workload of this application, is in
+ * scope. Checked first, because any other refusal would describe the releases. */
+static bool may_know_releases(struct auth_context *auth, const char *name)
 {
-    g_autoptr(GPtrArray) later = releases_after(trial->state, filter, ended->head->create_index);
-    EACH_POINTER (const struct deployment, undone, later) {
-        if (!access_deployment(trial->state, trial->token, DEPLOY, undone->head->create_index,
-                               trial->fault) ||
-            !may_halt(trial, undone))
-            return false;
+    const struct application *application = rollback_find_application(auth->state, name);
+    if (application == NULL)
+        return access_name(auth->state, auth->token, DEPLOY, name, auth->fault);
+    bool names_workload = strcmp(name, application->name) != 0;
+    if (state_supervisor(auth->state, application->name) != NULL &&
+        token_allows(auth->token, DEPLOY, &(struct subject){.supervisor = application->name}))
+        return true;
+    for (GTreeNode *at = g_tree_node_first(application->entries); at != NULL;
+         at = g_tree_node_next(at)) {
+        const struct release_entry *entry = g_tree_node_key(at);
+        if (entry->spec == NULL || (names_workload && strcmp(entry->name, name) != 0)) continue;
+        struct subject subject =
+            access_subject(entry->name, entry->spec, state_child(auth->state, entry->name));
+        if (token_allows(auth->token, DEPLOY, &subject)) return true;
     }
-    return may_begin_rollback(
-        trial, rollback_to_deployment(trial->state, ended, filter, NULL, &(struct fault){0}));
+    return token_lacks(auth->token, DEPLOY, "the releases of", name, auth->fault);
 }
 
-static bool may_steer(struct trial *trial, const Brood__Command *command)
+static bool may_control(struct auth_context *auth, uint64_t rollout)
 {
-    const Brood__DeploymentRequest *request = command->deployment_request;
-    struct release_filter filter = release_filter_of(trial->state, request, trial->token);
-    const struct deployment *deployment = request->deployment != 0
-                                              ? state_deployment(trial->state, request->deployment)
-                                              : release_latest(trial->state, &filter);
-    if (deployment == NULL) return true;
-    if (!access_deployment(trial->state, trial->token, DEPLOY, deployment->head->create_index,
-                           trial->fault))
+    return access_rollout(auth->state, auth->token, DEPLOY, rollout, auth->fault);
+}
+
+static bool may_roll_back(struct auth_context *auth, const Brood__RolloutRequest *request)
+{
+    if (request->application != NULL && !may_know_releases(auth, request->application))
         return false;
-    switch (request->kind) {
-    case BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK: return may_carry_out(trial, deployment, true);
-    case BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE: return may_return_to(trial, deployment, &filter);
-    case BROOD__DEPLOYMENT_REQUEST__KIND__RESUME:
-    case BROOD__DEPLOYMENT_REQUEST__KIND__PROMOTE: return may_carry_out(trial, deployment, false);
-    default: return may_halt(trial, deployment);
+    rollback_autoclear struct rollback plan = {0};
+    if (!rollback_plan(auth->state, request, auth->token, &plan, &(struct fault){0}))
+        return true; /* the command is refused anyway */
+    if (plan.draft == NULL) {
+        if (!may_control(auth, plan.existing->head->create_index)) return false;
+        return may_carry_out(auth, plan.existing, plan.reverses);
     }
+    /* These rollouts are aborted, and the runs of their jobs are withdrawn. */
+    EACH_ELEMENT (const uint64_t, undone, plan.undone) {
+        if (!may_control(auth, *undone)) return false;
+        if (!may_halt(auth, state_rollout(auth->state, *undone))) return false;
+    }
+    return may_carry_out(auth, plan.draft, false) && may_restore_supervisors(auth, plan.draft);
+}
+
+static bool may_steer(struct auth_context *auth, const Brood__Command *command)
+{
+    const Brood__RolloutRequest *request = command->rollout_request;
+    if (!may_control(auth, request->rollout)) return false;
+    if (request->kind == BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK)
+        return may_roll_back(auth, request);
+    const struct rollout *rollout = state_rollout(auth->state, request->rollout);
+    if (rollout == NULL) return true;
+    switch (request->kind) {
+    case BROOD__ROLLOUT_REQUEST__KIND__RESUME:
+    case BROOD__ROLLOUT_REQUEST__KIND__PROMOTE: return may_carry_out(auth, rollout, false);
+    default: return may_halt(auth, rollout);
+    }
+}
+
+/* Releases are kept longer than their rollouts. */
+static bool may_erase_history(struct auth_context *auth, const char *name)
+{
+    const struct child_record *member = state_child(auth->state, name);
+    g_autoptr(GPtrArray) applications = applications_listing(auth->state, name);
+    EACH_POINTER (const struct application, application, applications) {
+        g_autoptr(GPtrArray) entries = workload_entries(application, name);
+        EACH_POINTER (const struct release_entry, entry, entries) {
+            if (entry->spec == NULL) continue;
+            struct subject former = access_subject(name, entry->spec, member);
+            if (!token_allows(auth->token, DEPLOY, &former))
+                return token_lacks(auth->token, DEPLOY, "the releases of", name, auth->fault);
+            if (!may_replace(auth, name, entry->spec, member)) return false;
+        }
+    }
+    return true;
 }
 
 /* A workload that has been removed is in the scope of the specs that it had. */
-static bool may_purge(struct trial *trial, const char *name)
+static bool may_purge(struct auth_context *auth, const char *name)
 {
-    g_autoptr(GPtrArray) changes = workload_stored_changes(trial->state, name);
+    g_autoptr(GPtrArray) changes = workload_stored_changes(auth->state, name);
     EACH_POINTER (const struct change, change, changes) {
         const struct spec *spec = change->target != NULL ? change->target : change->before;
-        if (!access_change(trial->state, trial->token, DEPLOY, change, trial->fault) ||
-            (spec != NULL && !may_replace(trial, name, spec, state_child(trial->state, name))))
+        if (!access_change(auth->state, auth->token, DEPLOY, change, auth->fault)) return false;
+        if (spec != NULL && !may_replace(auth, name, spec, state_child(auth->state, name)))
             return false;
     }
+    return may_erase_history(auth, name);
+}
+
+static bool may_patch_secrets(struct auth_context *auth, const Brood__ServiceRequest *request)
+{
+    struct workload workload;
+    if (!state_workload(auth->state, request->name, &workload))
+        return may_alter(auth, request->name);
+    if (!may_write(auth, workload.name, workload.newest.spec)) return false;
+    /* The names go into a spec that the child may not have been given yet. */
+    const struct change *change = state_change(auth->state, workload.name);
+    if (change != NULL && !may_write(auth, workload.name, change->target)) return false;
+    return may_use_secrets(auth, workload.newest.spec->supervisor, workload.name, request->spec);
+}
+
+static bool may_put_secrets(struct auth_context *auth, const Brood__Command *command)
+{
+    const Brood__PutSecrets *put = command->put_secrets;
+    struct secret_scope scope;
+    if (!state_secret_scope(auth->state, put->name, &scope)) return true; /* it will be refused */
+    bool is_supervisor = scope.workload[0] == '\0' && strcmp(scope.supervisor, put->name) == 0;
+    if (is_supervisor && !access_supervisor(auth->token, DEPLOY, put->name, auth->fault))
+        return false;
+    if (!is_supervisor && !may_alter(auth, put->name)) return false;
+    if (!is_supervisor && !may_preempt(auth, put->name)) return false;
+    struct secret_rights *rights = secret_rights_of(auth);
+    EACH_REPEATED (const Brood__SecretEntry, entry, put->spec, secrets)
+        if (!secret_rights_check_change(rights, scope, entry->key, auth->fault)) return false;
     return true;
 }
 
-/* Checked first, because any other refusal would describe the removed spec. */
-static bool may_undo_removal(struct trial *trial, const char *name)
-{
-    if (state_workload(trial->state, name, &(struct workload){0})) return true;
-    g_autoptr(GPtrArray) changes = workload_stored_changes(trial->state, name);
-    return changes->len == 0 ||
-           access_change(trial->state, trial->token, DEPLOY, changes->pdata[0], trial->fault);
-}
-
-static bool may_request(struct trial *trial, const Brood__Command *command)
+static bool may_request(struct auth_context *auth, const Brood__Command *command)
 {
     const Brood__ServiceRequest *request = command->service_request;
-    const struct state *state = trial->state;
+    const struct state *state = auth->state;
     const struct service_record *service = state_service(state, request->name);
     switch (request->kind) {
     case BROOD__SERVICE_REQUEST__KIND__REMOVE:
-        return may_alter(trial, request->name) &&
-               (!request->purge || may_purge(trial, request->name));
+        return may_alter(auth, request->name) &&
+               (!request->purge || may_purge(auth, request->name));
     case BROOD__SERVICE_REQUEST__KIND__SCALE:
-        if (service == NULL) return may_alter(trial, request->name);
-        return may_write(trial, request->name, service->spec) &&
-               may_claim_replicas(trial, request->name, request->count, service->start_first);
-    case BROOD__SERVICE_REQUEST__KIND__SECRETS: {
-        struct workload workload;
-        state_workload(state, request->name, &workload);
-        /* The secrets go into a spec that the child may not have been given yet. */
-        const struct change *change = state_change(state, request->name);
-        g_auto(generation_scope) latest = workload_latest(state, request->name);
-        return may_write(trial, request->name, workload.newest.spec) &&
-               may_write(trial, request->name, latest.spec) &&
-               (change == NULL || may_write(trial, request->name, change->target));
-    }
-    case BROOD__SERVICE_REQUEST__KIND__ROLLBACK: {
-        const struct deployment *active = service_request_reverses(state, request);
-        if (!may_write(trial, request->name, NULL) || !may_undo_removal(trial, request->name))
-            return false;
-        if (active != NULL) return may_carry_out(trial, active, !deployment_is_rollback(active));
-        return may_begin_rollback(trial, rollback_of_workload(state, request, &(struct fault){0}));
-    }
-    default: return access_name(state, trial->token, OPERATE, request->name, trial->fault);
+        if (service == NULL) return may_alter(auth, request->name);
+        return may_write(auth, request->name, service->spec) &&
+               may_claim_replicas(auth, request->name, request->count, service->start_first);
+    case BROOD__SERVICE_REQUEST__KIND__SECRETS: return may_patch_secrets(auth, request);
+    default: return access_name(state, auth->token, OPERATE, request->name, auth->fault);
     }
 }
 
 /* ------------------------------------------------------------------ commands */
 
-static bool may_all(struct trial *trial, Brood__Rule__Right right)
+static bool may_all(struct auth_context *auth, Brood__Rule__Right right)
 {
-    return token_allows_all(trial->token, right) ||
-           token_lacks(trial->token, right, "all", NULL, trial->fault);
+    if (token_allows_all(auth->token, right)) return true;
+    return token_lacks(auth->token, right, "all", NULL, auth->fault);
 }
 
-static bool may_register(struct trial *trial, const Brood__Command *command)
+static bool may_register(struct auth_context *auth, const Brood__Command *command)
 {
     const char *name = command->put_name->name;
-    return access_registered(trial->token, DEPLOY, name, trial->fault) &&
-           (state_name(trial->state, name) != NULL || may_claim(trial, name));
+    return access_registered(auth->token, DEPLOY, name, auth->fault) &&
+           (state_name(auth->state, name) != NULL || may_claim(auth, name));
 }
 
-static bool may_remove_supervisor(struct trial *trial, const Brood__Command *command)
+static bool may_remove_supervisor(struct auth_context *auth, const Brood__Command *command)
 {
     const char *name = command->delete_supervisor->name;
-    if (!may_change_supervisor(trial, name)) return false;
+    if (!may_change_supervisor(auth, name)) return false;
     const struct spec *allowed = NULL;
-    EACH_CHILD (child, walk_supervised(trial->state, name)) {
+    EACH_CHILD (child, walk_supervised(auth->state, name)) {
         if (child->spec == allowed) continue;
-        if (!may_replace(trial, child->name, child->spec, child)) return false;
+        if (!may_replace(auth, child->name, child->spec, child)) return false;
         /* As in may_replace_all, the check of the service below covers its current replicas. */
-        const struct service_record *service = state_service_of(trial->state, child);
+        const struct service_record *service = state_service_of(auth->state, child);
         if (service != NULL && spec_equal(service->spec, child->spec)) allowed = child->spec;
     }
-    EACH_SERVICE (service, trial->state, NULL)
+    EACH_SERVICE (service, auth->state, NULL)
         if (strcmp(service->spec->supervisor, name) == 0 &&
-            !may_replace(trial, service->name, service->spec, NULL))
+            !may_replace(auth, service->name, service->spec, NULL))
             return false;
     return true;
 }
 
-static bool may_administer(struct trial *trial, Brood__Rule *const *rules, size_t count)
+static bool may_remove_workloads(struct auth_context *auth, const Brood__Command *command)
 {
-    return token_check_rules(rules, count, trial->fault) &&
-           (token_administers(trial->token, rules, count) ||
-            token_lacks(trial->token, ADMIN, "every scope and user of the other token", NULL,
-                        trial->fault));
+    g_autoptr(GPtrArray) names = removal_names(auth->state, command->remove_workloads);
+    EACH_POINTER (const char, name, names)
+        if (!may_alter(auth, name)) return false;
+    return true;
 }
 
-/* Events and deployments identify a token by name, so a new token must not impersonate another. */
-static bool may_create(struct trial *trial, const Brood__Command *command)
+static bool may_administer(struct auth_context *auth, Brood__Rule *const *rules, size_t count)
+{
+    if (!token_check_rules(rules, count, auth->fault)) return false;
+    if (token_administers(auth->token, rules, count)) return true;
+    return token_lacks(auth->token, ADMIN, "every scope and user of the other token", NULL,
+                       auth->fault);
+}
+
+/* Events and rollouts identify a token by name, so a new token must not impersonate another. */
+static bool may_create(struct auth_context *auth, const Brood__Command *command)
 {
     const Brood__TokenRequest *requested = command->create_token->token;
-    EACH_TOKEN (other, trial->state) {
+    EACH_TOKEN (other, auth->state) {
         if (strcmp(other->token->name, requested->name) == 0 &&
-            !token_administers(trial->token, other->token->rules, other->token->n_rules))
-            return token_lacks(trial->token, ADMIN, "the existing token named", requested->name,
-                               trial->fault);
+            !token_administers(auth->token, other->token->rules, other->token->n_rules))
+            return token_lacks(auth->token, ADMIN, "the existing token named", requested->name,
+                               auth->fault);
     }
-    return may_administer(trial, requested->rules, requested->n_rules);
+    return may_administer(auth, requested->rules, requested->n_rules);
 }
 
-static bool may_revoke(struct trial *trial, const Brood__Command *command)
+static bool may_revoke(struct auth_context *auth, const Brood__Command *command)
 {
     const char *id = command->revoke_token->id;
-    const struct token_record *record = state_token(trial->state, id);
-    if (record == NULL) return !g_str_has_prefix(id, TOKEN_NODE_PREFIX) || may_all(trial, ADMIN);
-    return may_administer(trial, record->token->rules, record->token->n_rules) &&
-           (token_outlasts(trial->token, record->token) ||
-            fault_set(trial->fault, FAULT_FORBIDDEN, "",
-                      "permission denied: the token '%s' cannot revoke another token that expires "
-                      "after it does",
-                      trial->token->name));
+    const struct token_record *record = state_token(auth->state, id);
+    if (record == NULL) return !g_str_has_prefix(id, TOKEN_NODE_PREFIX) || may_all(auth, ADMIN);
+    if (!may_administer(auth, record->token->rules, record->token->n_rules)) return false;
+    if (token_outlasts(auth->token, record->token)) return true;
+    return fault_set(auth->fault, FAULT_FORBIDDEN, "",
+                     "permission denied: the token '%s' cannot revoke another token that expires "
+                     "after it does",
+                     auth->token->name);
 }
 
 /* A confirmation applies to all tokens, so the caller must be able to list them. */
-static bool may_confirm_tokens(struct trial *trial)
+static bool may_confirm_tokens(struct auth_context *auth)
 {
-    EACH_TOKEN (other, trial->state) {
-        if (token_revision(other->token) < state_era(trial->state).index &&
-            !token_outlasts(trial->token, other->token))
-            return fault_set(trial->fault, FAULT_FORBIDDEN, "/confirm_tokens",
+    EACH_TOKEN (other, auth->state) {
+        if (token_create_index(other->token) < state_era(auth->state).index &&
+            !token_outlasts(auth->token, other->token))
+            return fault_set(auth->fault, FAULT_FORBIDDEN, "/confirm_tokens",
                              "permission denied: the token '%s' cannot confirm another token that "
                              "expires after it does",
-                             trial->token->name);
+                             auth->token->name);
     }
     return true;
 }
@@ -681,77 +760,90 @@ static bool drains_or_cordons(const Brood__NodeChange *change)
            change->kind == BROOD__NODE_CHANGE__KIND__UNCORDON;
 }
 
-static bool may_put_child(struct trial *trial, const Brood__Command *command)
+/* In another supervisor, the names that a job inherits refer to that supervisor's secrets. */
+static bool may_inherit_secrets(struct auth_context *auth, const Brood__ChildSpec *job,
+                                const char *like)
 {
-    const Brood__PutChild *put = command->put_child;
-    if (put->like == NULL) return may_put(trial, put->spec);
-    /* The job can print the workload's secrets, as a new spec for the workload could. */
-    if (!may_alter(trial, put->like)) return blame(trial, "/like");
-    message_autofree Brood__ChildSpec *job =
-        put_child_inherit(trial->state, put, &(struct fault){0});
-    return job == NULL || may_put(trial, job); /* without a spec, the command is refused anyway */
+    struct workload source;
+    if (strcmp(job->supervisor, "default") == 0) return true; /* the values are copied */
+    if (!state_workload(auth->state, like, &source)) return true;
+    g_autoptr(spec_scope) accepted = canary_accepted_spec(auth->state, &source, NULL);
+    message_autofree Brood__ChildSpec *inherited = spec_unpack(accepted);
+    return may_use_secrets(auth, job->supervisor, job->name, inherited);
 }
 
-static bool may_request_child(struct trial *trial, const Brood__Command *command)
+static bool may_put_child(struct auth_context *auth, const Brood__Command *command)
+{
+    const Brood__PutChild *put = command->put_child;
+    if (put->like == NULL) return may_put(auth, put->spec);
+    /* The job can print the workload's secrets, as a new spec for the workload could. */
+    if (!may_alter(auth, put->like)) return refuse_field(auth, "/like");
+    message_autofree Brood__ChildSpec *job =
+        put_child_inherit(auth->state, put, &(struct fault){0});
+    if (job == NULL) return true; /* without a spec, the command is refused anyway */
+    return may_put(auth, job) && may_inherit_secrets(auth, job, put->like);
+}
+
+static bool may_request_child(struct auth_context *auth, const Brood__Command *command)
 {
     const Brood__ChildRequest *request = command->child_request;
     bool deploys = request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE || request->rebind;
-    return deploys ? may_alter(trial, request->name)
-                   : access_name(trial->state, trial->token, OPERATE, request->name, trial->fault);
+    return deploys ? may_alter(auth, request->name)
+                   : access_name(auth->state, auth->token, OPERATE, request->name, auth->fault);
 }
 
-static bool may_request_worker(struct trial *trial, const Brood__Command *command)
+static bool may_request_worker(struct auth_context *auth, const Brood__Command *command)
 {
     const Brood__WorkerRequest *request = command->worker_request;
     return access_name(
-        trial->state, trial->token,
+        auth->state, auth->token,
         request->kind != BROOD__WORKER_REQUEST__KIND__WAKE ? OPERATE : BROOD__RULE__RIGHT__CALL,
-        request->service, trial->fault);
+        request->service, auth->fault);
 }
 
-static bool may_put_supervisor(struct trial *trial, const Brood__Command *command)
+static bool may_put_supervisor(struct auth_context *auth, const Brood__Command *command)
 {
-    return may_change_supervisor(trial, command->put_supervisor->spec->name);
+    return may_change_supervisor(auth, command->put_supervisor->spec->name);
 }
 
-static bool may_put_member(struct trial *trial, const Brood__Command *command)
+static bool may_put_member(struct auth_context *auth, const Brood__Command *command)
 {
-    return may_alter(trial, command->put_member->name) &&
-           (command->put_member->leave || may_enter(trial, command->put_member->group));
+    return may_alter(auth, command->put_member->name) &&
+           (command->put_member->leave || may_enter(auth, command->put_member->group));
 }
 
-static bool may_delete_name(struct trial *trial, const Brood__Command *command)
+static bool may_delete_name(struct auth_context *auth, const Brood__Command *command)
 {
-    return access_registered(trial->token, DEPLOY, command->delete_name->name, trial->fault);
+    return access_registered(auth->token, DEPLOY, command->delete_name->name, auth->fault);
 }
 
-static bool may_change_node(struct trial *trial, const Brood__Command *command)
+static bool may_change_node(struct auth_context *auth, const Brood__Command *command)
 {
-    return may_all(trial, drains_or_cordons(command->node_change) ? OPERATE : ADMIN);
+    return may_all(auth, drains_or_cordons(command->node_change) ? OPERATE : ADMIN);
 }
 
-static bool is_operator(struct trial *trial, const Brood__Command *command)
-{
-    (void)command;
-    return may_all(trial, OPERATE);
-}
-
-static bool is_admin(struct trial *trial, const Brood__Command *command)
+static bool is_operator(struct auth_context *auth, const Brood__Command *command)
 {
     (void)command;
-    return may_all(trial, ADMIN);
+    return may_all(auth, OPERATE);
 }
 
-static bool may_put_blob(struct trial *trial, const Brood__Command *command)
+static bool is_admin(struct auth_context *auth, const Brood__Command *command)
 {
     (void)command;
-    return token_allows_anywhere(trial->token, DEPLOY) || may_all(trial, DEPLOY);
+    return may_all(auth, ADMIN);
 }
 
-static bool may_put_cluster(struct trial *trial, const Brood__Command *command)
+static bool may_put_blob(struct auth_context *auth, const Brood__Command *command)
 {
-    return may_all(trial, ADMIN) &&
-           (!command->put_cluster->confirm_tokens || may_confirm_tokens(trial));
+    (void)command;
+    return token_allows_anywhere(auth->token, DEPLOY) || may_all(auth, DEPLOY);
+}
+
+static bool may_put_cluster(struct auth_context *auth, const Brood__Command *command)
+{
+    return may_all(auth, ADMIN) &&
+           (!command->put_cluster->confirm_tokens || may_confirm_tokens(auth));
 }
 
 static const char *registering_node(const Brood__Command *command)
@@ -766,7 +858,7 @@ static const char *reporting_node(const Brood__Command *command)
 
 struct permission {
     /* Whether a user's token may send the command. */
-    bool (*user)(struct trial *trial, const Brood__Command *command);
+    bool (*user)(struct auth_context *auth, const Brood__Command *command);
     /* The name of the node whose agent sends it. NULL if agents do not. */
     const char *(*node)(const Brood__Command *command);
     bool deploys;          /* it always needs `deploy`, and has a preview that needs only `read` */
@@ -779,7 +871,7 @@ const struct permission permit_child_request = {.user = may_request_child};
 const struct permission permit_create_token = {.user = may_create};
 const struct permission permit_delete_name = {.user = may_delete_name};
 const struct permission permit_delete_supervisor = {.user = may_remove_supervisor};
-const struct permission permit_deployment_request = {.user = may_steer};
+const struct permission permit_rollout_request = {.user = may_steer};
 const struct permission permit_join = {.user = is_admin};
 const struct permission permit_node_change = {.user = may_change_node};
 const struct permission permit_operator = {.user = is_operator};
@@ -788,8 +880,10 @@ const struct permission permit_put_child = {.user = may_put_child};
 const struct permission permit_put_cluster = {.user = may_put_cluster, .restricts_admins = true};
 const struct permission permit_put_member = {.user = may_put_member};
 const struct permission permit_put_name = {.user = may_register};
+const struct permission permit_put_secrets = {.user = may_put_secrets};
 const struct permission permit_put_supervisor = {.user = may_put_supervisor};
 const struct permission permit_register_node = {.user = is_admin, .node = registering_node};
+const struct permission permit_remove_workloads = {.user = may_remove_workloads};
 const struct permission permit_report = {.user = is_admin, .node = reporting_node};
 const struct permission permit_revoke_token = {.user = may_revoke, .restricts_admins = true};
 const struct permission permit_service_request = {.user = may_request};
@@ -803,10 +897,10 @@ static bool may_join(const Brood__Token *token, const Brood__Command *command, s
     if (command_permission(command) == &permit_join &&
         for_server == (command->join->server != NULL))
         return true;
-    return fault_set(fault, FAULT_FORBIDDEN, "",
-                     "permission denied: this join token can only add %s",
-                     for_server ? "servers; a node requires one from 'brood token join'"
-                                : "nodes; a server requires one from 'brood token join --server'");
+    fault_set(fault, FAULT_FORBIDDEN, "", "permission denied: this join token can only add %s",
+              for_server ? "servers" : "nodes");
+    if (for_server) return fault_advise(fault, ADVICE_NODE_JOIN_TOKEN, NULL, NULL);
+    return fault_advise(fault, ADVICE_SERVER_JOIN_TOKEN, NULL, NULL);
 }
 
 /* A command that refers to no existing object, such as an empty manifest, passes all scope
@@ -816,11 +910,12 @@ static bool may_propose(const struct state *state, const Brood__Token *token,
 {
     Brood__Rule__Right least = command_permission(command)->deploys ? DEPLOY : OPERATE;
     if (command_permission(command) == &permit_worker_request) least = BROOD__RULE__RIGHT__CALL;
-    struct trial trial = {state, token, fault, NULL};
+    struct auth_context auth = {.state = state, .token = token, .fault = fault};
     bool allowed =
-        command_permission(command)->user(&trial, command) &&
+        command_permission(command)->user(&auth, command) &&
         (token_allows_anywhere(token, least) || token_lacks(token, least, "this", NULL, fault));
-    g_clear_pointer(&trial.groups, g_hash_table_unref);
+    g_clear_pointer(&auth.groups, g_hash_table_unref);
+    g_clear_pointer(&auth.secrets, secret_rights_free);
     return allowed;
 }
 
@@ -848,12 +943,12 @@ bool access_exec(const struct state *state, const Brood__Token *token,
                  const struct child_record *child, struct fault *fault)
 {
     if (token == NULL) return true;
-    struct trial trial = {state, token, fault, NULL};
-    if (!may_alter(&trial, child->name)) return false;
+    struct auth_context auth = {.state = state, .token = token, .fault = fault};
+    if (!may_alter(&auth, child->name)) return false;
     /* While artifacts are fetched, the process still has the previous spec. */
     const struct spec *running = child_assigned_spec(child);
-    if (!may_replace(&trial, child->name, running, child)) return false;
-    return may_run_beside(&trial, child->name, running, child);
+    if (!may_replace(&auth, child->name, running, child)) return false;
+    return may_run_beside(&auth, child->name, running, child);
 }
 
 bool access_is_preview(const struct state *state, const Brood__Command *command)

@@ -5,8 +5,8 @@
 
 static void start(struct state *state, const char *why)
 {
-    state->rebalance_index = state->revision;
-    state->cluster_index = state->revision;
+    state->rebalance_index = state->index;
+    state->cluster_index = state->index;
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "rebalance_started", "rebalance", -1, -1,
                     why);
 }
@@ -37,7 +37,7 @@ void apply_rebalance(struct state *state, const Brood__Rebalance *command,
     if (state->rebalance_index == 0 || state->rebalance_index != command->request_index)
         return; /* it was requested again meanwhile */
     state->rebalance_index = 0;
-    state->cluster_index = state->revision;
+    state->cluster_index = state->index;
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "rebalance_done", "rebalance", -1, -1,
                     NULL);
     result->changed = true;

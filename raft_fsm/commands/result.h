@@ -7,8 +7,8 @@
 
 struct apply_result {
     struct fault fault;         /* code FAULT_NONE: done */
-    uint64_t revision;          /* of the state after the command */
-    uint64_t original_revision; /* of a resent request: when it was applied; otherwise 0 */
+    uint64_t index;             /* of the state after the command */
+    uint64_t original_index;    /* of a resent request: when it was applied; otherwise 0 */
     bool created, changed;      /* changed false: nothing had to be done */
     struct child_record *child; /* as it is now, even if refused; a reference, or NULL */
     struct node_record *node;
@@ -21,16 +21,22 @@ struct apply_result {
     GPtrArray *states;        /* Report: Brood__StateResponse *; freed with the result */
     bool awaits_surge;        /* Report: as in ReportResponse */
     Brood__LeaseGrant *grant; /* of a renewal, which the leader grants without a command */
-    /* Apply manifest, and dry runs that concern a deployment: Brood__PlanStep *; freed with the
+    /* Apply manifest, and dry runs that concern a rollout: Brood__PlanStep *; freed with the
      * result. */
     GPtrArray *plan;
     /* Apply manifest: char *, services and children that it omits but does not prune,
      * LIMIT_MANIFEST_CHILDREN at most; freed with the result. */
     GPtrArray *left_over;
+    GPtrArray *targets; /* Rollback: Brood__RollbackTarget *; freed with the result */
+    /* Set by command_merge_secrets: the values that the command sets (see secret_set_new), or NULL.
+     * Freed with the result. */
+    GTree *secrets;
+    /* Remove workloads: char *, their names; freed with the result. */
+    GPtrArray *removed;
     bool is_preview;             /* set by state_try before the check: see access_is_preview */
     const Brood__Caller *caller; /* set by state_try for the check, in place of state->caller */
     uint64_t plan_id;            /* Apply manifest: changes whenever the plan does */
-    uint64_t deployment;    /* the number of the one that was made, joined or requested; 0: none */
+    uint64_t rollout;       /* the number of the one that was made, joined or requested; 0: none */
     GPtrArray *supervisors; /* Apply manifest: Brood__SupervisorStep *; freed with the result */
 };
 void apply_result_clear(struct apply_result *result);

@@ -1,11 +1,11 @@
 /* retention.c — removes the records that have been unused for the cluster's retention time
- * (docs/decisions/0069-retention.md). Ages are steady time, so a wrong clock removes nothing. */
+ * (docs/design/placement.md#retention). Ages are steady time, so a wrong clock removes nothing. */
 #include "lib/base/compare.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/data_claims.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/rollouts.h"
 
 /* Takes a name that is still in use out of the expired ones. Accepts NULL. */
 static void keep(GTree *expired, const char *name)
@@ -23,7 +23,7 @@ static void remove_departed_nodes(struct state *state)
         g_autofree char *data = claims_describe_node(state, node->name);
         if (data == NULL) g_tree_insert(expired, g_strdup(node->name), NULL);
     }
-    keep(expired, state->terms->unfenced_node);
+    keep(expired, state->lease_parameters->unfenced_node);
     if (g_tree_nnodes(expired) == 0) return;
     EACH_CHILD (child, walk_children(state, NULL)) {
         keep(expired, child->rare->files_on);
@@ -35,7 +35,7 @@ static void remove_departed_nodes(struct state *state)
         EACH_HASH_KEY (const char, node, table->by_node)
             keep(expired, node);
     EACH_TREE_KEY (const char, name, expired) {
-        node_release_key(state, name);
+        node_forget_key(state, name);
         state_remove_node(state, name);
     }
 }
@@ -59,12 +59,12 @@ static void remove_empty_supervisors(struct state *state)
     keep(expired, "default");
     EACH_SERVICE (service, state, NULL)
         keep(expired, service->spec->supervisor);
-    EACH_DEPLOYMENT (deployment, state, UINT64_MAX) {
+    EACH_ROLLOUT (rollout, state, UINT64_MAX) {
         /* An ended one may still be rolled back. */
-        if (!deployment_is_active(deployment) &&
-            deployment->ended_steady_ms + (uint64_t)state->retention_ms <= state->steady_ms)
+        if (!rollout_is_active(rollout) &&
+            rollout->ended_steady_ms + (uint64_t)state->retention_ms <= state->steady_ms)
             continue;
-        EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
+        EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
             if (change->target != NULL) keep(expired, change->target->supervisor);
             if (change->before != NULL) keep(expired, change->before->supervisor);
         }

@@ -15,7 +15,8 @@ static const char *next_link(const struct state *state, GHashTable *written, con
     const Brood__ChildSpec *spec = g_hash_table_lookup(written, name);
     if (spec == NULL && child != NULL && child->spec->service != NULL)
         spec = g_hash_table_lookup(written, child->spec->service);
-    return spec != NULL ? target_of(spec) : child != NULL ? child->spec->follows : NULL;
+    if (spec != NULL) return target_of(spec);
+    return child != NULL ? child->spec->follows : NULL;
 }
 
 static bool check_target(const struct state *state, GHashTable *written,

@@ -1,107 +1,653 @@
-/* secrets.c — completes the specs of a command with the secrets that are stored. This is part of
- * applying it, so that two writes at once cannot undo each other's secrets. */
-#include "lib/model/auth/secrets.h"
+#include "raft_fsm/commands/secrets.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/commands/command_table.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/commands/permissions.h"
-#include "raft_fsm/rollout/trial.h"
-#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/secret_rotation.h"
+#include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/sealed_secrets.h"
-#include "raft_fsm/store/workload.h"
+#include "raft_fsm/store/secret_store.h"
 #include <string.h>
 
-/* Whether every token that may write `requested` may also write `other`, which has the same
- * name. */
-static bool is_within_scope(const Brood__ChildSpec *requested, const struct spec *other)
+#define KIND(name) BROOD__COMMAND__KIND_##name
+#define USERS_SHOWN 10
+
+/* Among the values of a command, only those that equal the stored ones have an index. */
+static bool is_change(const Brood__SecretRecord *value)
 {
-    for (size_t i = 0; i < requested->n_groups; i++)
-        if (!spec_in_group(other, requested->groups[i])) return false;
-    return strcmp(requested->supervisor, other->supervisor) == 0;
+    return value != NULL && value->index == 0;
 }
 
-/* The spec whose secrets a write keeps; NULL for a new name. During a rollout it is the rollout's
- * target. A child that becomes a service keeps its secrets, and vice versa. A new reference. */
-static struct spec *stored_spec(const struct state *state, const Brood__ChildSpec *requested)
+static bool is_new_workload(const struct state *state, const char *name)
 {
-    const struct change *change = state_change(state, requested->name);
-    if (change != NULL && change->target != NULL && is_within_scope(requested, change->target) &&
-        !deployment_keeps_specs(change->deployment) &&
-        !(change_is_job(change) && change->deployment->head->rolling_back))
-        return spec_ref(change->target);
-    struct workload workload;
-    if (!state_workload(state, requested->name, &workload)) return NULL;
-    g_auto(generation_scope) latest = generation_latest(&workload.newest);
-    return spec_ref(is_within_scope(requested, latest.spec) ? latest.spec : workload.newest.spec);
+    const struct change *change = state_change(state, name);
+    if (change != NULL && change->target != NULL) return false;
+    return !state_workload(state, name, &(struct workload){0});
 }
 
-static bool touches_secrets(const struct state *state, Brood__ChildSpec **specs, size_t count)
+/* The secrets of a removed workload are kept only for undoing its removal. */
+static const Brood__SecretRecord *find_stored(const struct state *state, struct secret_scope scope,
+                                              const char *name)
 {
-    for (size_t i = 0; i < count; i++) {
-        struct spec *stored = stored_spec(state, specs[i]);
-        bool has_secrets = stored != NULL && stored->has_secrets;
-        spec_unref(stored);
-        if (specs[i]->n_secrets > 0 || has_secrets) return true;
+    if (scope.workload[0] != '\0' && is_new_workload(state, scope.workload)) return NULL;
+    return state_secret(state, scope, name);
+}
+
+static bool is_same_scope(struct secret_scope a, struct secret_scope b)
+{
+    return strcmp(a.supervisor, b.supervisor) == 0 && strcmp(a.workload, b.workload) == 0;
+}
+
+struct user_filter {
+    GTree *values;
+    secret_user_visitor visit;
+    void *data;
+};
+
+static void filter_user(const char *workload, const struct spec *spec, void *data)
+{
+    const struct user_filter *filter = data;
+    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    for (char **name = spec->secrets; *name != NULL; name++) {
+        if (secret_set_find(filter->values, scope, *name) == NULL) continue;
+        filter->visit(workload, spec, filter->data);
+        return;
     }
-    return false;
 }
 
-void command_note_secrets_keys(struct state *state, const Brood__Command *command)
+/* Visits the specs that use one of the values. Each application is searched at most once, and not
+ * at all for a new secret, which has no users yet. */
+static void each_user(const struct state *state, GTree *values, secret_user_visitor visit,
+                      void *data)
 {
+    if (values == NULL) return;
+    struct user_filter filter = {values, visit, data};
+    struct secret_scope searched = {"", ""};
+    EACH_TREE_VALUE (const Brood__SecretRecord, value, values) {
+        struct secret_scope scope = secret_record_scope(value);
+        if (is_same_scope(scope, searched) || find_stored(state, scope, value->name) == NULL)
+            continue;
+        searched = scope;
+        state_each_secret_user(state, scope, filter_user, &filter);
+    }
+}
+
+static void collect_name(const char *workload, const struct spec *spec G_GNUC_UNUSED, void *names)
+{
+    g_tree_insert(names, g_strdup(workload), NULL);
+}
+
+static GTree *users_of(const struct state *state, GTree *values)
+{
+    GTree *names = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    each_user(state, values, collect_name, names);
+    return names;
+}
+
+/* --------------------------------------------------- separating the values */
+
+struct merge {
+    const struct state *state;
+    Brood__Command__KindCase kind;
+    char *token;   /* of the caller, or NULL */
+    bool is_blind; /* only a token that could make a child print a secret may test a guess */
+    GTree *values;
+    GHashTable *written; /* the names of the workloads whose specs the command replaces */
+    struct fault *fault;
+};
+
+static bool counts_as_unchanged(const struct merge *merge, const Brood__SecretRecord *stored,
+                                const Brood__Secret *given)
+{
+    if (merge->is_blind || !given->has_value) return true;
+    if (!secret_has_same_value(stored->value, given)) return false;
+    if (merge->token == NULL || g_strcmp0(merge->token, stored->set_by) == 0) return true;
+    /* A token may overwrite an unused value that it may not read, so a plan must not confirm a
+     * guess. A PUT that names an unused secret is a change anyway. */
+    if (merge->kind == KIND(PUT_CHILD)) return true;
+    g_autoptr(GTree) users =
+        state_secret_users(merge->state, secret_record_scope(stored), stored->name);
+    return g_tree_nnodes(users) > 0;
+}
+
+static bool add_value(const struct merge *merge, struct secret_scope scope, const char *name,
+                      const Brood__Secret *given)
+{
+    const Brood__SecretRecord *other = secret_set_find(merge->values, scope, name);
+    if (other != NULL && !given->has_value) return true;
+    if (other != NULL && other->value->has_value) {
+        if (secret_has_same_value(other->value, given)) return true;
+        return fault_set(merge->fault, FAULT_INVALID, "/secrets",
+                         "the secret '%.64s' of '%s' would have two different values; give one of "
+                         "them another name, as in {name: OTHER}",
+                         name, secret_scope_name(scope));
+    }
+    Brood__Secret value = BROOD__SECRET__INIT;
+    if (given->has_value) MESSAGE_SET(&value, value, given->value);
+    value.sealed_with = given->sealed_with;
+    MESSAGE_SET(&value, set_at, merge->state->stamp_ms);
+    Brood__SecretRecord record = {.supervisor = (char *)scope.supervisor,
+                                  .workload = (char *)scope.workload,
+                                  .name = (char *)name,
+                                  .value = &value,
+                                  .set_by = merge->token};
+    const Brood__SecretRecord *stored = find_stored(merge->state, scope, name);
+    record.unclaimed = merge->kind == KIND(PUT_SECRETS) && (stored == NULL || stored->unclaimed);
+    if (stored != NULL && counts_as_unchanged(merge, stored, given)) record.index = stored->index;
+    secret_set_put(merge->values, &record);
+    return true;
+}
+
+static bool add_given_values(const struct merge *merge, struct secret_scope scope,
+                             const Brood__ChildSpec *spec)
+{
+    EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
+        const Brood__Secret *given = entry->value;
+        if (!given->set || !(given->has_value || given->withheld)) continue;
+        if (!add_value(merge, scope, secret_name(entry), given)) return false;
+    }
+    return true;
+}
+
+/* The value that the secret will have after the command, or NULL. */
+static const Brood__SecretRecord *find_value(const struct merge *merge, struct secret_scope scope,
+                                             const char *name)
+{
+    const Brood__SecretRecord *given = secret_set_find(merge->values, scope, name);
+    return given != NULL ? given : find_stored(merge->state, scope, name);
+}
+
+/* Copies values from the application of the workload `origin`, whose spec is `source`. A
+ * supervisor's own value wins, because its other workloads use it. */
+static bool add_copied_values(const struct merge *merge, const Brood__ChildSpec *spec,
+                              const char *origin, const struct spec *source)
+{
+    struct secret_scope from = secret_scope_of(source->supervisor, origin);
+    struct secret_scope to = secret_scope_of(spec->supervisor, spec->name);
+    if (is_same_scope(from, to)) return true;
+    EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
+        const char *name = secret_name(entry);
+        const Brood__SecretRecord *stored = state_secret(merge->state, from, name);
+        if (!entry->value->set || entry->value->has_value || entry->value->withheld) continue;
+        if (stored == NULL || !spec_uses_secret(source, name)) continue;
+        if (to.workload[0] == '\0' && state_secret(merge->state, to, name) != NULL) continue;
+        Brood__Secret unknown = BROOD__SECRET__INIT;
+        if (!add_value(merge, to, name, merge->is_blind ? &unknown : stored->value)) return false;
+    }
+    return true;
+}
+
+/* Checks a spec that has only names, together with the values that it will get. */
+static bool check_complete_spec(const struct merge *merge, const Brood__ChildSpec *names)
+{
+    if (names->n_secrets == 0) return true;
+    struct secret_scope scope = secret_scope_of(names->supervisor, names->name);
+    message_autofree Brood__ChildSpec *spec = message_copy(&names->base);
+    EACH_REPEATED (Brood__SecretEntry, entry, spec, secrets) {
+        const Brood__SecretRecord *record = find_value(merge, scope, secret_name(entry));
+        if (record == NULL) {
+            g_autofree char *field = g_strconcat("/secrets/", entry->key, NULL);
+            return fault_set(merge->fault, FAULT_INVALID, field,
+                             "'%s' has no stored secret '%.64s': specify the secret's value",
+                             secret_scope_name(scope), secret_name(entry));
+        }
+        /* Padding `env` up to the limit that it shares with the secrets would reveal their sizes.
+         */
+        if (!merge->is_blind) secret_copy_value(entry->value, record->value);
+    }
+    return spec_check_secrets(spec, merge->fault);
+}
+
+/* A larger value must also fit into the environments of the other workloads that use it. */
+static void check_user(const char *workload, const struct spec *spec, void *data)
+{
+    const struct merge *merge = data;
+    if (merge->fault->code != FAULT_NONE || g_hash_table_contains(merge->written, workload)) return;
+    message_autofree Brood__ChildSpec *names = spec_unpack(spec);
+    check_complete_spec(merge, names);
+}
+
+/* A workload that brings its own value under a name that only others use is probably unaware of
+ * them. They would lose their value, and learn the new one. */
+static bool check_no_takeover(const struct merge *merge)
+{
+    if (merge->kind == KIND(PUT_SECRETS)) return true;
+    EACH_TREE_VALUE (const Brood__SecretRecord, value, merge->values) {
+        struct secret_scope scope = secret_record_scope(value);
+        if (!is_change(value) || find_stored(merge->state, scope, value->name) == NULL) continue;
+        g_autoptr(GTree) users = state_secret_users(merge->state, scope, value->name);
+        bool is_takeover = g_tree_nnodes(users) > 0;
+        EACH_TREE_KEY (const char, user, users)
+            if (g_hash_table_contains(merge->written, user)) is_takeover = false;
+        if (is_takeover) {
+            fault_set(merge->fault, FAULT_CONFLICT, "/secrets",
+                      "other workloads use the secret '%.64s' with a different value", value->name);
+            return fault_advise(merge->fault, ADVICE_SET_SHARED_SECRET, secret_scope_name(scope),
+                                NULL);
+        }
+    }
+    return true;
+}
+
+static bool check_counts(const struct merge *merge)
+{
+    struct secret_scope counted = {"", ""};
+    size_t count = 0;
+    EACH_TREE_VALUE (const Brood__SecretRecord, value, merge->values) {
+        struct secret_scope scope = secret_record_scope(value);
+        if (state_secret(merge->state, scope, value->name) != NULL) continue;
+        if (!is_same_scope(scope, counted)) {
+            g_autoptr(GPtrArray) stored = state_secrets(merge->state, scope);
+            count = stored->len;
+            counted = scope;
+        }
+        count += 1;
+        if (count > LIMIT_APPLICATION_SECRETS) {
+            fault_set(merge->fault, FAULT_LIMIT, "/secrets",
+                      "'%s' would exceed the limit of %d secrets", secret_scope_name(scope),
+                      LIMIT_APPLICATION_SECRETS);
+            return fault_advise(merge->fault, ADVICE_REMOVE_SECRETS, NULL, NULL);
+        }
+    }
+    return true;
+}
+
+/* A job that is like a workload uses that workload's secrets, and must not change them. */
+static bool inherit_secrets(const struct merge *merge, Brood__PutChild *put)
+{
+    const struct state *state = merge->state;
+    Brood__ChildSpec *spec = put_child_inherit(state, put, merge->fault);
+    if (spec == NULL) return false;
+    message_free(put->spec);
+    put->spec = spec;
+    struct workload source;
+    if (!state_workload(state, put->like, &source)) return false;
+    g_autoptr(spec_scope) accepted = canary_accepted_spec(state, &source, NULL);
+    bool shares = is_same_scope(secret_scope_of(spec->supervisor, spec->name),
+                                secret_scope_of(accepted->supervisor, source.name));
+    EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
+        if (shares && entry->value->has_value && spec_uses_secret(accepted, secret_name(entry)))
+            return fault_set(merge->fault, FAULT_CONFLICT, "/secrets",
+                             "the job shares the secret '%.64s' with '%s', so it cannot have its "
+                             "own value under that name",
+                             secret_name(entry), source.name);
+    }
+    message_autofree Brood__ChildSpec *names = spec_unpack(accepted);
+    secrets_add_unmentioned(spec, names);
+    return add_copied_values(merge, spec, source.name, accepted);
+}
+
+static void drop_unchanged_values(GTree *values)
+{
+    g_autoptr(GPtrArray) unchanged = g_ptr_array_new();
+    EACH_TREE_VALUE (Brood__SecretRecord, value, values)
+        if (!is_change(value)) g_ptr_array_add(unchanged, value);
+    EACH_POINTER (const Brood__SecretRecord, value, unchanged)
+        g_tree_remove(values, value);
+}
+
+static bool is_like(const Brood__Command *command)
+{
+    return command->kind_case == KIND(PUT_CHILD) && command->put_child->like != NULL;
+}
+
+static bool merge_specs(const struct merge *merge, Brood__Command *command)
+{
+    if (is_like(command) && !inherit_secrets(merge, command->put_child)) return false;
     size_t count;
     Brood__ChildSpec **specs = command_specs(command, &count);
     for (size_t i = 0; i < count; i++) {
-        for (size_t k = 0; k < specs[i]->n_secrets; k++) {
-            const Brood__Secret *secret = specs[i]->secrets[k]->value;
-            if (secret->has_value) state_note_secrets_key(state, secret->sealed_with);
+        Brood__ChildSpec *spec = specs[i];
+        struct workload old;
+        bool exists = state_workload(merge->state, spec->name, &old);
+        if (!add_given_values(merge, secret_scope_of(spec->supervisor, spec->name), spec))
+            return false;
+        if (exists) {
+            if (!add_copied_values(merge, spec, old.name, old.newest.spec)) return false;
         }
+        secrets_keep_names(spec);
+        g_hash_table_add(merge->written, spec->name);
     }
+    drop_unchanged_values(merge->values);
+    for (size_t i = 0; i < count; i++)
+        if (!check_complete_spec(merge, specs[i])) return false;
+    return true;
 }
 
-/* The job gets copies of the sealed values, so they enter neither the log nor a response. */
-static bool merge_inherited(const struct state *state, const Brood__Command *command,
-                            Brood__Command **merged, struct fault *fault)
+/* Replaces the request's spec with the workload's whole spec. The handler reports an unknown name.
+ */
+static bool merge_patch(const struct merge *merge, Brood__ServiceRequest *request)
 {
-    struct workload source;
-    message_autofree Brood__ChildSpec *spec = put_child_inherit(state, command->put_child, fault);
-    if (spec == NULL || !state_workload(state, command->put_child->like, &source)) return false;
-    struct spec *accepted = trial_accepted_spec(state, &source, NULL);
-    message_autofree Brood__ChildSpec *stored = spec_unpack(accepted);
-    spec_unref(accepted);
-    if (!secrets_merge(spec, stored, state->stamp_ms, fault)) return false;
-    *merged = message_copy(&command->base);
-    message_free((*merged)->put_child->spec);
-    (*merged)->put_child->spec = g_steal_pointer(&spec);
-    return true;
+    struct workload workload;
+    if (!state_workload(merge->state, request->name, &workload)) return true;
+    const struct change *change = state_change(merge->state, request->name);
+    bool is_changing = change != NULL && change->target != NULL &&
+                       strcmp(change->target->supervisor, workload.newest.spec->supervisor) == 0;
+    const struct spec *base = is_changing ? change->target : workload.newest.spec;
+    message_autofree Brood__ChildSpec *other = request->spec;
+    Brood__ChildSpec *spec = request->spec = spec_unpack(base);
+    secrets_swap(spec, other);
+    /* A new value must not silently detach a variable from a shared secret. */
+    EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
+        const Brood__Secret *present = secrets_find(other, entry->key);
+        if (present == NULL || present->name == NULL || entry->value->name != NULL) continue;
+        if (!entry->value->set) continue;
+        return fault_set(
+            merge->fault, FAULT_CONFLICT, "/secrets",
+            "the variable '%.64s' refers to the secret '%.64s'; set that secret instead",
+            entry->key, present->name);
+    }
+    secrets_add_unmentioned(spec, other);
+    if (!add_given_values(merge, secret_scope_of(spec->supervisor, spec->name), spec)) return false;
+    secrets_keep_names(spec);
+    g_hash_table_add(merge->written, spec->name);
+    return check_complete_spec(merge, spec);
+}
+
+static bool merge_command(const struct merge *merge, Brood__Command *command)
+{
+    if (command->kind_case == KIND(SERVICE_REQUEST))
+        return merge_patch(merge, command->service_request);
+    if (command->kind_case != KIND(PUT_SECRETS)) return merge_specs(merge, command);
+    struct secret_scope scope;
+    if (!state_secret_scope(merge->state, command->put_secrets->name, &scope)) return true;
+    /* The permissions were checked for the keys. */
+    EACH_REPEATED (const Brood__SecretEntry, entry, command->put_secrets->spec, secrets)
+        if (entry->value->name != NULL)
+            return fault_set(merge->fault, FAULT_INVALID, "/secrets",
+                             "'name' is only allowed in a spec; here, each key is a secret's name");
+    return add_given_values(merge, scope, command->put_secrets->spec);
 }
 
 bool command_merge_secrets(const struct state *state, const Brood__Command *command,
-                           Brood__Command **merged, struct fault *fault)
+                           Brood__Command **merged, struct apply_result *result)
 {
+    struct fault *fault = &result->fault;
     size_t count;
-    Brood__ChildSpec **requested = command_specs(command, &count);
-    if (!state_check_sealed(state, requested, count, fault)) return false;
-    /* A service request has no complete spec, and merges its secrets itself. */
-    if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) return true;
-    if (command->kind_case == BROOD__COMMAND__KIND_PUT_CHILD && command->put_child->like != NULL)
-        return merge_inherited(state, command, merged, fault);
-    if (!touches_secrets(state, requested, count)) return true;
-    message_autofree Brood__Command *copy = message_copy(&command->base);
-    Brood__ChildSpec **specs = command_specs(copy, &count);
-    /* Only a token that could make the child print its secrets may test a guess. */
-    bool compares = !access_is_preview(state, command);
-    for (size_t i = 0; i < count; i++) {
-        struct spec *stored = stored_spec(state, specs[i]);
-        message_autofree Brood__ChildSpec *own = stored != NULL ? spec_unpack(stored) : NULL;
-        spec_unref(stored);
-        if (compares ? secrets_merge(specs[i], own, state->stamp_ms, fault)
-                     : secrets_merge_blindly(specs[i], own, state->stamp_ms, fault))
-            continue;
-        /* Its position in the document is not known any more. */
-        if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST)
-            g_strlcpy(fault->field, "/children", sizeof fault->field);
-        return false;
+    Brood__ChildSpec **specs = command_specs(command, &count);
+    bool has_secrets = is_like(command);
+    for (size_t i = 0; i < count; i++)
+        if (specs[i]->n_secrets > 0) has_secrets = true;
+    if (!has_secrets) return true;
+    if (!state_check_sealed(state, specs, count, fault)) return false;
+
+    *merged = message_copy(&command->base);
+    result->secrets = secret_set_new();
+    g_autoptr(GHashTable) written = g_hash_table_new(g_str_hash, g_str_equal);
+    struct merge merge = {.state = state,
+                          .kind = command->kind_case,
+                          .token = command->caller != NULL ? command->caller->token : NULL,
+                          .is_blind = access_is_preview(state, command),
+                          .values = result->secrets,
+                          .written = written,
+                          .fault = fault};
+    bool is_valid = merge_command(&merge, *merged);
+    if (is_valid) is_valid = check_no_takeover(&merge);
+    if (is_valid && check_counts(&merge)) each_user(state, merge.values, check_user, &merge);
+    if (fault->code == FAULT_NONE) return true;
+    /* The entry's position in the document is no longer known. */
+    if (command->kind_case == KIND(APPLY_MANIFEST))
+        g_strlcpy(fault->field, "/children", sizeof fault->field);
+    return false;
+}
+
+/* -------------------------------------------------------------------- plans */
+
+bool secrets_have_changes(GTree *values)
+{
+    if (values == NULL) return false;
+    EACH_TREE_VALUE (const Brood__SecretRecord, value, values)
+        if (is_change(value)) return true;
+    return false;
+}
+
+/* Only a secret that the stored spec names counts. A plan would otherwise confirm a guess of an
+ * unused value, which the caller may not be allowed to read. */
+static bool replaces_used_value(const struct state *state, GTree *values,
+                                const Brood__ChildSpec *spec, const char *name)
+{
+    struct workload workload;
+    if (!state_workload(state, spec->name, &workload)) return false;
+    const struct spec *stored = workload.newest.spec;
+    if (strcmp(stored->supervisor, spec->supervisor) != 0) return false;
+    if (!spec_uses_secret(stored, name)) return false;
+    return is_change(secret_set_find(values, secret_scope_of(spec->supervisor, spec->name), name));
+}
+
+bool secrets_change_spec(const struct state *state, GTree *values, const Brood__ChildSpec *spec)
+{
+    if (values == NULL) return false;
+    EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets)
+        if (replaces_used_value(state, values, spec, secret_name(entry))) return true;
+    return false;
+}
+
+bool secrets_check_rotation(const struct state *state, GTree *values, struct fault *fault)
+{
+    g_autoptr(GTree) users = users_of(state, values);
+    EACH_TREE_KEY (const char, name, users) {
+        g_autoptr(GPtrArray) children = workload_children(state, name);
+        EACH_POINTER (const struct child_record, child, children)
+            if (child_is_in_doubt(child))
+                return fault_set(fault, FAULT_CONFLICT, "",
+                                 "the recovered spec of '%s' may be out of date: apply its current "
+                                 "manifest, with the new secrets",
+                                 child->name);
     }
-    *merged = g_steal_pointer(&copy);
+    return g_tree_nnodes(users) == 0 || check_rollout_capacity(state, NULL, fault);
+}
+
+static void describe_rotation(const struct state *state, Brood__PlanStep *step)
+{
+    struct workload workload;
+    if (!state_workload(state, step->name, &workload)) return;
+    string_set(&step->action, "update");
+    if (!strings_contain(step->changes, step->n_changes, "secrets"))
+        MESSAGE_APPEND(step, changes, g_strdup("secrets"));
+    if (!workload.stopped && !spec_is_job(workload.newest.spec)) step->restarts = true;
+}
+
+static void warn_about_other_users(GTree *users, Brood__PlanStep *step)
+{
+    GString *text = g_string_new("the new values of secrets also apply to");
+    int shown = 0;
+    EACH_TREE_KEY (const char, name, users) {
+        if (shown == USERS_SHOWN) break;
+        g_string_append_printf(text, "%s '%s'", shown > 0 ? "," : "", name);
+        shown += 1;
+    }
+    if (shown < g_tree_nnodes(users))
+        g_string_append_printf(text, " and %d more", g_tree_nnodes(users) - shown);
+    MESSAGE_APPEND(step, warnings, g_string_free(text, FALSE));
+}
+
+/* The difference of the specs cannot show a new value. */
+static void name_new_values(const struct state *state, GTree *values, const Brood__ChildSpec *spec,
+                            Brood__PlanStep *step)
+{
+    EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
+        const char *name = secret_name(entry);
+        if (!replaces_used_value(state, values, spec, name)) continue;
+        char *warning = g_strdup_printf(
+            "the secret '%.64s' gets a new value, which a rollback will keep", name);
+        MESSAGE_APPEND(step, warnings, warning);
+    }
+}
+
+void secrets_describe(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
+                      struct apply_result *result)
+{
+    if (result->secrets == NULL) return;
+    g_autoptr(GTree) others = users_of(state, result->secrets);
+    Brood__PlanStep *first = NULL;
+    for (size_t i = 0; i < count; i++) {
+        const Brood__ChildSpec *spec = specs[i];
+        g_tree_remove(others, spec->name);
+        bool is_unfinished = spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
+                             workload_has_old_secrets(state, spec->name);
+        if (!is_unfinished && !secrets_change_spec(state, result->secrets, spec)) continue;
+        describe_rotation(state, result->plan->pdata[i]);
+        name_new_values(state, result->secrets, spec, result->plan->pdata[i]);
+        if (first == NULL) first = result->plan->pdata[i];
+    }
+    if (first != NULL && g_tree_nnodes(others) > 0) warn_about_other_users(others, first);
+}
+
+/* ------------------------------------------------------------------ storing */
+
+static void announce(struct state *state, const Brood__SecretRecord *record, const char *type)
+{
+    state->specs_index = state->index;
+    const struct child_record *child = state_child(state, record->workload);
+    bool is_shared = record->workload[0] == '\0';
+    if (child != NULL) {
+        state_record_child(state, child, type, NULL);
+        return;
+    }
+    struct event event = {.topic = is_shared ? BROOD__EVENT__TOPIC__SUPERVISOR
+                                             : BROOD__EVENT__TOPIC__SERVICE,
+                          .type = type,
+                          .name = secret_scope_name(secret_record_scope(record)),
+                          .supervisor = is_shared ? NULL : record->supervisor,
+                          .state = -1,
+                          .previous_state = -1};
+    state_emit(state, &event);
+}
+
+void secrets_claim(struct state *state, const Brood__ChildSpec *spec)
+{
+    struct secret_scope scope = secret_scope_of(spec->supervisor, spec->name);
+    EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
+        const Brood__SecretRecord *stored = state_secret(state, scope, secret_name(entry));
+        if (stored == NULL || !stored->unclaimed) continue;
+        Brood__SecretRecord claimed = *stored;
+        claimed.unclaimed = false;
+        secret_set_put(state->secrets, &claimed);
+    }
+}
+
+GTree *secrets_store(struct state *state, GTree *values, Brood__ChildSpec *const *specs,
+                     size_t count)
+{
+    GTree *users = users_of(state, values);
+    for (size_t i = 0; i < count && g_tree_nnodes(state->secrets) > 0; i++)
+        if (is_new_workload(state, specs[i]->name))
+            secrets_erase(state, secret_scope_of("default", specs[i]->name));
+    if (values == NULL) return users;
+    EACH_TREE_VALUE (const Brood__SecretRecord, value, values) {
+        if (!is_change(value)) continue;
+        /* A new secret of a spec is announced with that spec. */
+        if (count == 0 || state_secret(state, secret_record_scope(value), value->name) != NULL)
+            announce(state, value, "secret_set");
+        Brood__SecretRecord record = *value;
+        record.index = state->index;
+        secret_set_put(state->secrets, &record);
+        state_record_secrets_key(state, record.value->sealed_with);
+    }
+    for (size_t i = 0; i < count; i++)
+        secrets_claim(state, specs[i]);
+    if (g_tree_nnodes(users) > 0) rollouts_touch_blocked(state);
+    return users;
+}
+
+uint64_t secrets_rotate(struct state *state, const char *name, GTree *users, const char *by)
+{
+    struct secret_scope scope;
+    if (g_tree_nnodes(users) == 0 || !state_secret_scope(state, name, &scope)) return 0;
+    struct rollout *draft = rollout_draft(state, ROLLOUT_KIND(SECRETS), NULL);
+    draft->head->supervisor = g_strdup(scope.supervisor);
+    draft->head->message = g_strdup_printf("change secrets of '%s'", secret_scope_name(scope));
+    draft->head->by = g_strdup(by);
+    return rotation_begin(state, draft, users);
+}
+
+/* --------------------------------------------------------------- PutSecrets */
+
+static bool check_unused(const struct state *state, const Brood__SecretRecord *record,
+                         struct fault *fault)
+{
+    g_autoptr(GTree) users = state_secret_users(state, secret_record_scope(record), record->name);
+    if (g_tree_nnodes(users) == 0) return true;
+    return fault_set(fault, FAULT_CONFLICT, "/secrets",
+                     "the secret '%.64s' is in use: remove it from the spec of '%s' first, or "
+                     "remove that workload",
+                     record->name, (const char *)g_tree_node_key(g_tree_node_first(users)));
+}
+
+static bool refuse_unknown_application(const struct state *state, const char *name,
+                                       struct fault *fault)
+{
+    if (state_child(state, name) != NULL) return state_no_workload(state, name, fault);
+    return fault_set(fault, FAULT_NOT_FOUND, "",
+                     "application '%s' not found; to set secrets before its first release, apply "
+                     "the manifest {supervisor: %s, children: []}",
+                     name, name);
+}
+
+bool check_put_secrets(const struct state *state, const Brood__PutSecrets *command,
+                       struct apply_result *result)
+{
+    struct fault *fault = &result->fault;
+    struct secret_scope scope;
+    if (!state_secret_scope(state, command->name, &scope))
+        return refuse_unknown_application(state, command->name, fault);
+    if (!author_check(command->by, fault)) return false;
+    if (!secrets_check_rotation(state, result->secrets, fault)) return false;
+    bool has_changes = secrets_have_changes(result->secrets);
+    bool deletes = false;
+    EACH_REPEATED (const Brood__SecretEntry, entry, command->spec, secrets) {
+        const Brood__SecretRecord *stored = state_secret(state, scope, entry->key);
+        if (entry->value->set && !entry->value->has_value && stored == NULL)
+            return fault_set(fault, FAULT_INVALID, "/secrets", "the secret '%.64s' needs a value",
+                             entry->key);
+        if (entry->value->set || stored == NULL) continue;
+        if (!check_unused(state, stored, fault)) return false;
+        deletes = true;
+    }
+    result->plan = g_ptr_array_new_with_free_func(message_free);
+    g_autoptr(GTree) users = users_of(state, result->secrets);
+    EACH_TREE_KEY (const char, name, users) {
+        if (!has_changes && !workload_has_old_secrets(state, name)) continue;
+        Brood__PlanStep *step = plan_step_new(name, "update");
+        describe_rotation(state, step);
+        g_ptr_array_add(result->plan, step);
+    }
+    result->changed = has_changes || deletes || result->plan->len > 0;
     return true;
+}
+
+/* The number of an active rollout that gives one of the workloads new values, or 0. */
+static uint64_t find_rotation(const struct state *state, GTree *workloads)
+{
+    EACH_TREE_KEY (const char, name, workloads) {
+        const struct change *change = state_change(state, name);
+        if (change != NULL && change->rotates) return change->rollout->head->create_index;
+    }
+    return 0;
+}
+
+void apply_put_secrets(struct state *state, const Brood__PutSecrets *command,
+                       struct apply_result *result)
+{
+    struct secret_scope scope;
+    if (!check_put_secrets(state, command, result)) return;
+    if (!state_secret_scope(state, command->name, &scope)) return;
+    EACH_REPEATED (const Brood__SecretEntry, entry, command->spec, secrets) {
+        const Brood__SecretRecord *stored = state_secret(state, scope, entry->key);
+        if (entry->value->set || stored == NULL) continue;
+        announce(state, stored, "secret_removed");
+        g_tree_remove(state->secrets, stored);
+    }
+    g_autoptr(GTree) users = secrets_store(state, result->secrets, NULL, 0);
+    result->rollout = secrets_rotate(state, command->name, users, command->by);
+    /* A repeated request must not succeed while the last process is still trying the value. */
+    if (result->rollout == 0) result->rollout = find_rotation(state, users);
 }

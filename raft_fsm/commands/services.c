@@ -1,6 +1,6 @@
 /* services.c — an operator's requests for a workload, with or without a count. */
 #include "lib/base/message.h"
-#include "lib/model/auth/secrets.h"
+#include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/spec/spec.h"
@@ -8,9 +8,12 @@
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/due_runs.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/commands/secrets.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/runs.h"
@@ -79,7 +82,7 @@ static bool apply_to_replicas(struct state *state, const Brood__ServiceRequest *
     bool stops = command->kind == REQUEST(STOP);
     bool changed =
         service != NULL && (stops || command->kind == REQUEST(START)) && service->stopped != stops;
-    if (stops) deployments_note_stop(state, command->name);
+    if (stops) rollouts_record_stop(state, command->name);
     if (changed) {
         struct service_record *next = service_copy(service);
         next->stopped = stops;
@@ -98,36 +101,37 @@ static bool apply_to_replicas(struct state *state, const Brood__ServiceRequest *
 
 /* ------------------------------------------------ requests that deploy something */
 
-/* What a request does: it begins `draft`, or amends `change`, or rolls `change`'s deployment back.
- * If all are NULL, there is nothing to do. */
+/* What a request does: it begins `draft`, or amends `change`. * If all are NULL, there is nothing
+ * to do. */
 struct intent {
-    struct deployment *draft;
+    struct rollout *draft;
     const struct change *change;
-    struct spec *target; /* of the amendment; NULL: the deployment is rolled back */
+    struct spec *target; /* of the amendment */
     int32_t count;
+    GTree *secrets; /* the values that it sets, borrowed from the result; or NULL */
 };
 
 static void intent_clear(struct intent *intent)
 {
-    deployment_unref(intent->draft);
+    rollout_unref(intent->draft);
     spec_unref(intent->target);
 }
 
-static const char *verb_of(Brood__Deployment__Kind kind)
+static const char *verb_of(Brood__Rollout__Kind kind)
 {
-    if (kind == DEPLOYMENT_KIND(RELOAD)) return "reload";
-    return kind == DEPLOYMENT_KIND(RESTART) ? "restart" : "change secrets of";
+    if (kind == ROLLOUT_KIND(RELOAD)) return "reload";
+    return kind == ROLLOUT_KIND(RESTART) ? "restart" : "change secrets of";
 }
 
-static bool plan_deployment(const struct state *state, const struct workload *workload,
-                            const Brood__ServiceRequest *command, Brood__Deployment__Kind kind,
-                            struct intent *intent, struct fault *fault)
+static bool plan_rollout(const struct state *state, const struct workload *workload,
+                         const Brood__ServiceRequest *command, Brood__Rollout__Kind kind,
+                         struct intent *intent, struct fault *fault)
 {
-    if (!check_deployment_room(state, state_change(state, workload->name), fault)) return false;
-    struct deployment *draft = intent->draft = workload_draft(state, workload, kind, command->pace);
+    if (!check_rollout_capacity(state, state_change(state, workload->name), fault)) return false;
+    struct rollout *draft = intent->draft = workload_draft(state, workload, kind, command->pace);
     draft->changes[0].target = spec_ref(intent->target);
     draft->changes[0].count = intent->count;
-    draft->head->message = kind == DEPLOYMENT_KIND(SCALE)
+    draft->head->message = kind == ROLLOUT_KIND(SCALE)
                                ? g_strdup_printf("scale '%s' to %d", workload->name, intent->count)
                                : g_strdup_printf("%s '%s'", verb_of(kind), workload->name);
     return true;
@@ -136,11 +140,11 @@ static bool plan_deployment(const struct state *state, const struct workload *wo
 static bool check_stays(const struct workload *workload, const struct change *change,
                         struct fault *fault)
 {
-    return change == NULL ||
-           (change->target != NULL &&
-            (change->target->service != NULL || workload->child != NULL)) ||
-           fault_set(fault, FAULT_CONFLICT, "", "deployment %s is removing the %s '%s'",
-                     change->deployment->head->id, workload->child != NULL ? "child" : "service",
+    if (change == NULL ||
+        (change->target != NULL && (change->target->service != NULL || workload->child != NULL)))
+        return true;
+    return fault_set(fault, FAULT_CONFLICT, "", "rollout %s is removing the %s '%s'",
+                     change->rollout->head->id, workload->child != NULL ? "child" : "service",
                      change->name);
 }
 
@@ -167,22 +171,22 @@ static bool check_count(const struct state *state, const struct service_record *
                          LIMIT_NAME_SIZE);
     struct replica_plan plan = {.field = "/count"};
     if (!plan_replicas(state, service->spec, (int32_t)command->count, &plan, fault)) return false;
-    struct room_request room = {service->spec->supervisor, .joining = plan.missing,
-                                .field = "/count"};
-    return check_supervisor_room(state, &room, fault) &&
-           check_cluster_room(state, plan.missing, "/count", fault);
+    struct capacity_request room = {service->spec->supervisor, .joining = plan.missing,
+                                    .field = "/count"};
+    return check_supervisor_capacity(state, &room, fault) &&
+           check_cluster_capacity(state, plan.missing, "/count", fault);
 }
 
-/* A pace would also apply to everything else that the amended deployment does. */
+/* A pace would also apply to everything else that the amended rollout does. */
 static bool check_keeps_pace(const struct change *change, const Brood__Pace *pace,
                              struct fault *fault)
 {
-    return pace == NULL || !(pace->has_max_parallel || pace->has_stable_ms) ||
-           fault_set(fault, FAULT_CONFLICT, "/pace",
-                     "'%s' is being deployed by %s, and this request cannot change the pace of "
-                     "that deployment: omit --rolling and --stable ('pace' in the API), or "
-                     "abort the deployment",
-                     change->name, change->deployment->head->id);
+    if (pace == NULL || !(pace->has_max_parallel || pace->has_stable_ms)) return true;
+    fault_set(
+        fault, FAULT_CONFLICT, "/pace",
+        "'%s' is being deployed by %s, and this request cannot change the pace of that rollout",
+        change->name, change->rollout->head->id);
+    return fault_advise(fault, ADVICE_OMIT_PACE, NULL, NULL);
 }
 
 static bool plan_scale(const struct state *state, const struct workload *workload,
@@ -195,19 +199,18 @@ static bool plan_scale(const struct state *state, const struct workload *workloa
                          "'%s' is a child, not a service; give it a 'count' in its manifest",
                          workload->name);
     const struct change *change = state_change(state, service->name);
-    if (!check_stays(workload, change, fault) || !check_count(state, service, command, fault))
-        return false;
+    if (!check_stays(workload, change, fault)) return false;
+    if (!check_count(state, service, command, fault)) return false;
     intent->target = spec_ref(service->spec);
     intent->count = (int32_t)command->count;
-    if (change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(SCALE)) {
+    if (change != NULL && change->rollout->head->kind != ROLLOUT_KIND(SCALE)) {
         intent->change = change;
         return check_keeps_pace(change, command->pace, fault);
     }
     struct service_counts counts = state_service_counts(state, service);
     bool is_done = change == NULL && service->count == intent->count && counts.surplus == 0 &&
                    counts.replicas == counts.count && counts.ready == counts.count;
-    return is_done ||
-           plan_deployment(state, workload, command, DEPLOYMENT_KIND(SCALE), intent, fault);
+    return is_done || plan_rollout(state, workload, command, ROLLOUT_KIND(SCALE), intent, fault);
 }
 
 static bool plan_restart(const struct state *state, const struct workload *workload,
@@ -215,23 +218,23 @@ static bool plan_restart(const struct state *state, const struct workload *workl
                          struct fault *fault)
 {
     const struct change *change = state_change(state, workload->name);
-    if (change != NULL && !deployment_keeps_specs(change->deployment) &&
-        !deployment_only_watches(change->deployment) &&
-        change->deployment->head->kind != DEPLOYMENT_KIND(SCALE))
+    if (change != NULL && !rollout_keeps_specs(change->rollout) &&
+        !rollout_only_watches(change->rollout) &&
+        change->rollout->head->kind != ROLLOUT_KIND(SCALE))
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' is being deployed by %s: wait for that deployment, or abort it",
-                         workload->name, change->deployment->head->id);
+                         "'%s' is being deployed by %s: wait for that rollout, or abort it",
+                         workload->name, change->rollout->head->id);
     if (workload->child != NULL &&
         !check_schedule_request(workload->child, BROOD__CHILD_REQUEST__KIND__RESTART, fault))
         return false;
-    if (workload->stopped)
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' is stopped; run 'brood start %s' to start it", workload->name,
-                         workload->name);
+    if (workload->stopped) {
+        fault_set(fault, FAULT_CONFLICT, "", "'%s' is stopped", workload->name);
+        return fault_advise(fault, ADVICE_START, workload->name, NULL);
+    }
     intent->target = spec_ref(workload->newest.spec);
     intent->count = workload->count;
     return check_stays(workload, change, fault) &&
-           plan_deployment(state, workload, command, DEPLOYMENT_KIND(RESTART), intent, fault);
+           plan_rollout(state, workload, command, ROLLOUT_KIND(RESTART), intent, fault);
 }
 
 /* A reload does not supersede a restart, which would leave some of the old processes running. */
@@ -240,12 +243,12 @@ static bool plan_reload(const struct state *state, const struct workload *worklo
                         struct fault *fault)
 {
     const struct change *change = state_change(state, workload->name);
-    if (change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(RELOAD) &&
-        change->deployment->head->kind != DEPLOYMENT_KIND(SCALE) &&
-        !deployment_only_watches(change->deployment))
+    if (change != NULL && change->rollout->head->kind != ROLLOUT_KIND(RELOAD) &&
+        change->rollout->head->kind != ROLLOUT_KIND(SCALE) &&
+        !rollout_only_watches(change->rollout))
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' is being deployed by %s: wait for that deployment, or abort it",
-                         workload->name, change->deployment->head->id);
+                         "'%s' is being deployed by %s: wait for that rollout, or abort it",
+                         workload->name, change->rollout->head->id);
     if (spec_is_job(workload->newest.spec))
         return fault_set(
             fault, FAULT_CONFLICT, "",
@@ -255,67 +258,30 @@ static bool plan_reload(const struct state *state, const struct workload *worklo
     if (!check_reaches_any(state, command, fault)) return false;
     intent->target = spec_ref(workload->newest.spec);
     intent->count = workload->count;
-    return plan_deployment(state, workload, command, DEPLOYMENT_KIND(RELOAD), intent, fault);
+    return plan_rollout(state, workload, command, ROLLOUT_KIND(RELOAD), intent, fault);
 }
 
-/* The template with the request's secrets; NULL with a fault. */
-static struct spec *with_secrets(const struct state *state, const struct spec *stored,
-                                 const Brood__ChildSpec *request, struct fault *fault)
-{
-    if (request == NULL) return spec_ref(stored);
-    message_autofree Brood__ChildSpec *old = spec_unpack(stored), *next = spec_unpack(stored);
-    message_autofree Brood__ChildSpec *given = message_copy(&request->base);
-    secrets_swap(next, given);
-    return secrets_merge(next, old, state->stamp_ms, fault) ? spec_new(next) : NULL;
-}
-
-/* Whether the child's history can hold the specs before and after the amendment. */
-static bool has_room_for_pending(const struct child_record *child, const struct intent *intent)
-{
-    const struct lineage largest = {.at_ms = UINT64_MAX, .deployment = UINT64_MAX};
-    g_auto(generation_scope) latest = {0};
-    generation_advance(&latest, intent->change->target, largest);
-    generation_advance(&latest, intent->target, largest);
-    generation_advance(&latest, child->spec, largest);
-    g_autoptr(GArray) kept = history_list(&latest);
-    return history_find(kept, 1) != NULL;
-}
-
-/* The new secrets must become a revision, or a rollback would lose them. A rollback that is under
- * way leaves jobs alone, so it would never deliver them. */
-static bool check_can_amend(const struct workload *workload, const struct intent *intent,
-                            struct fault *fault)
-{
-    const struct change *change = intent->change;
-    return ((workload->child == NULL || has_room_for_pending(workload->child, intent)) &&
-            !(change_is_job(change) && deployment_is_rollback(change->deployment))) ||
-           fault_set(fault, FAULT_CONFLICT, "",
-                     "'%s' is being deployed by %s: wait for that deployment, or abort it",
-                     change->name, change->deployment->head->id);
-}
-
+/* command_merge_secrets has made the request's spec the workload's whole spec. */
 static bool plan_secrets(const struct state *state, const struct workload *workload,
                          const Brood__ServiceRequest *command, struct intent *intent,
                          struct fault *fault)
 {
     const struct change *change = state_change(state, workload->name);
     if (!check_stays(workload, change, fault)) return false;
-    g_auto(generation_scope) latest = generation_latest(&workload->newest);
-    bool is_changing = change != NULL && !deployment_keeps_specs(change->deployment);
-    const struct spec *stored = is_changing ? change->target : latest.spec;
-    intent->target = with_secrets(state, stored, command->spec, fault);
+    if (intent->secrets == NULL) return true;
+    if (!secrets_check_rotation(state, intent->secrets, fault)) return false;
+    const struct spec *stored = change != NULL ? change->target : workload->newest.spec;
+    intent->target = spec_new(command->spec);
     intent->count = workload->count;
-    if (intent->target == NULL) return false;
     if (spec_equal(intent->target, stored)) return true;
     if (workload->service != NULL && adoption_doubts_spec(state, workload->name, stored, NULL))
         return fault_set(fault, FAULT_CONFLICT, "", "'%s': " REASON_DOWNGRADE, workload->name);
-    /* A first release could not roll the secret back. */
-    if (change != NULL && !deployment_only_watches(change->deployment) &&
-        change->deployment->head->kind != DEPLOYMENT_KIND(SCALE) &&
-        !deployment_keeps_specs(change->deployment)) {
-        intent->change = change;
-        return check_can_amend(workload, intent, fault);
-    }
+    if (change != NULL && !rollout_only_watches(change->rollout) &&
+        change->rollout->head->kind != ROLLOUT_KIND(SCALE) && !rollout_keeps_specs(change->rollout))
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "cannot add or remove a secret of '%s' during rollout %s: wait for that "
+                         "rollout, or abort it",
+                         change->name, change->rollout->head->id);
     g_autoptr(GPtrArray) replicas = workload_children(state, workload->name);
     EACH_POINTER (const struct child_record, replica, replicas) {
         if (child_is_in_doubt(replica))
@@ -324,52 +290,25 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
                              "manifest, with the new secrets",
                              replica->name);
         if ((spec_is_job(replica->spec) || replica->state != BROOD__CHILD_STATE__COMPLETED) &&
-            !spec_is_same_release(replica->spec, latest.spec))
+            !spec_equal(replica->spec, stored))
             return fault_set(
                 fault, FAULT_CONFLICT, "",
                 "'%s' has an earlier revision than its service, so changing the secrets would also "
                 "roll out the newest revision: apply or roll back '%s' first",
                 replica->name, workload->name);
     }
-    return plan_deployment(state, workload, command, DEPLOYMENT_KIND(SECRETS), intent, fault);
-}
-
-const struct deployment *service_request_reverses(const struct state *state,
-                                                  const Brood__ServiceRequest *command)
-{
-    const struct change *change = state_change(state, command->name);
-    if (command->kind != REQUEST(ROLLBACK) || command->has_revision || change == NULL) return NULL;
-    if (change->deployment->head->kind == DEPLOYMENT_KIND(REMOVE)) return NULL;
-    bool is_under_way = deployment_is_rollback(change->deployment);
-    return is_under_way || (change->before != NULL && !change_is_irreversible(change) &&
-                            !spec_is_same_release(change->before, change->target))
-               ? change->deployment
-               : NULL;
-}
-
-static bool plan_rollback(const struct state *state, const Brood__ServiceRequest *command,
-                          struct intent *intent, struct fault *fault)
-{
-    const struct deployment *active = service_request_reverses(state, command);
-    for (size_t i = 0; command->discard_state && active != NULL && i < active->change_count; i++)
-        if (!active->changes[i].unchanged && strcmp(active->changes[i].name, command->name) != 0)
-            return fault_set(fault, FAULT_CONFLICT, "/discard_state",
-                             "this would also discard the state of '%s'; to do that, run 'brood "
-                             "rollback %s --discard-state'",
-                             active->changes[i].name, active->head->id);
-    if (active != NULL) intent->change = state_change(state, command->name);
-    else intent->draft = rollback_of_workload(state, command, fault);
-    return intent->change != NULL || intent->draft != NULL;
+    return plan_rollout(state, workload, command, ROLLOUT_KIND(SECRETS), intent, fault);
 }
 
 /* ---------------------------------------------------------------- all of it */
 
-/* A workload that has been removed can still be restored or purged. */
+/* A workload that has been removed can still be purged. */
 static bool is_for_removed(const struct state *state, const Brood__ServiceRequest *command)
 {
-    if (command->kind != REQUEST(REMOVE)) return command->kind == REQUEST(ROLLBACK);
+    if (command->kind != REQUEST(REMOVE) || !command->purge) return false;
     g_autoptr(GPtrArray) changes = workload_stored_changes(state, command->name);
-    return command->purge && changes->len > 0;
+    g_autoptr(GPtrArray) applications = applications_listing(state, command->name);
+    return changes->len > 0 || applications->len > 0;
 }
 
 static void set_result(const struct workload *workload, struct apply_result *result)
@@ -388,16 +327,18 @@ static bool check(const struct state *state, const Brood__ServiceRequest *comman
     if (!state_workload(state, command->name, &workload) && !is_for_removed(state, command))
         return state_no_workload(state, command->name, fault);
     set_result(&workload, result);
-    if (!check_condition(command->condition, workload.modify_index, fault) ||
-        !check_pace(command->pace, fault) || !author_check(command->by, fault))
-        return false;
+    if (!check_condition(command->condition, workload.modify_index, fault)) return false;
+    if (!check_pace(command->pace, fault)) return false;
+    if (!author_check(command->by, fault)) return false;
     switch (command->kind) {
-    case REQUEST(REMOVE): return command->purge || check_removal_room(state, command->name, fault);
+    case REQUEST(REMOVE):
+        return command->purge || check_removal_capacity(state, command->name, fault);
     case REQUEST(SCALE): return plan_scale(state, &workload, command, intent, fault);
     case REQUEST(RESTART): return plan_restart(state, &workload, command, intent, fault);
     case REQUEST(RELOAD): return plan_reload(state, &workload, command, intent, fault);
-    case REQUEST(SECRETS): return plan_secrets(state, &workload, command, intent, fault);
-    case REQUEST(ROLLBACK): return plan_rollback(state, command, intent, fault);
+    case REQUEST(SECRETS):
+        intent->secrets = result->secrets;
+        return plan_secrets(state, &workload, command, intent, fault);
     default: return check_reaches_any(state, command, fault);
     }
 }
@@ -405,7 +346,7 @@ static bool check(const struct state *state, const Brood__ServiceRequest *comman
 static bool has_effect(const Brood__ServiceRequest *command, const struct intent *intent)
 {
     return intent->draft != NULL || intent->change != NULL || command->kind == REQUEST(REMOVE) ||
-           is_for_all_replicas(command->kind);
+           is_for_all_replicas(command->kind) || secrets_have_changes(intent->secrets);
 }
 
 static GPtrArray *preview(const struct state *state, const Brood__ServiceRequest *command,
@@ -413,16 +354,11 @@ static GPtrArray *preview(const struct state *state, const Brood__ServiceRequest
 {
     GPtrArray *plan = g_ptr_array_new_with_free_func(message_free);
     if (intent->draft != NULL) {
-        deployment_preview(state, intent->draft, false, plan);
-    } else if (intent->change != NULL && intent->target == NULL) {
-        const struct deployment *active = intent->change->deployment;
-        deployment_preview(state, active, !deployment_is_rollback(active), plan);
+        rollout_preview(state, intent->draft, false, plan);
     } else if (intent->change != NULL) {
         struct change amended = {
             .name = command->name, .target = intent->target, .count = intent->count};
-        bool scales = command->kind == REQUEST(SCALE);
-        change_preview(state, &amended, scales ? DEPLOYMENT_KIND(SCALE) : DEPLOYMENT_KIND(SECRETS),
-                       plan);
+        change_preview(state, &amended, ROLLOUT_KIND(SCALE), plan);
     }
     return plan;
 }
@@ -438,50 +374,49 @@ bool check_service_request(const struct state *state, const Brood__ServiceReques
     return is_valid;
 }
 
-/* Returns the number of the deployment. */
-static uint64_t change_deployment(struct state *state, const Brood__ServiceRequest *command,
-                                  const struct intent *intent)
+/* Returns the number of the rollout. */
+static uint64_t change_rollout(struct state *state, const struct intent *intent)
 {
     struct change *change = change_edit(state, intent->change);
-    struct deployment *deployment = change->deployment;
-    if (intent->target == NULL) {
-        deployment_roll_back(state, deployment, command->pace, deployment_is_rollback(deployment));
-        return deployment->head->create_index;
-    }
+    struct rollout *rollout = change->rollout;
     if (intent->count != change->count) change->count_before = intent->count; /* it stays */
-    deployment->progress_index = state->revision;
-    if (intent->target->service == NULL) {
-        /* A rollback recognises a change of secrets by two revisions that differ in nothing else.
-         */
-        struct service_settings settings = {.spec = change->target,
-                                            .deployment = deployment->head->create_index,
-                                            .returns_to = change->returns_to};
-        child_put_revision(state, change->name, &settings);
-        settings.spec = intent->target;
-        settings.returns_to = 0;
-        child_put_revision(state, change->name, &settings);
-    }
+    rollout->progress_index = state->index;
     change->returns_to = 0;
     change_amend(state, change, intent->target, intent->count);
-    return deployment->head->create_index;
+    return rollout->head->create_index;
+}
+
+/* Even values that are already stored finish an earlier rotation that was aborted. */
+static void apply_secrets(struct state *state, const Brood__ServiceRequest *command,
+                          struct intent *intent, struct apply_result *result)
+{
+    g_autoptr(GTree) users = secrets_store(state, intent->secrets, NULL, 0);
+    secrets_claim(state, command->spec);
+    const char *application = application_name(command->name, intent->target);
+    if (intent->draft != NULL)
+        result->rollout = rotation_begin(state, g_steal_pointer(&intent->draft), users);
+    else result->rollout = secrets_rotate(state, application, users, command->by);
+    result->changed = result->rollout != 0 || secrets_have_changes(intent->secrets);
 }
 
 void apply_service_request(struct state *state, const Brood__ServiceRequest *command,
                            struct apply_result *result)
 {
     struct intent intent = {0};
-    if (check(state, command, result, &intent) && has_effect(command, &intent)) {
+    bool is_valid = check(state, command, result, &intent);
+    if (is_valid && (has_effect(command, &intent) || intent.secrets != NULL)) {
         result->changed = true;
         if (intent.draft != NULL) intent.draft->head->by = g_strdup(command->by);
-        if (intent.draft != NULL)
-            result->deployment = deployment_begin(state, g_steal_pointer(&intent.draft));
-        else if (intent.change != NULL)
-            result->deployment = change_deployment(state, command, &intent);
+        if (intent.secrets != NULL) apply_secrets(state, command, &intent, result);
+        else if (intent.draft != NULL)
+            result->rollout = rollout_begin(state, g_steal_pointer(&intent.draft));
+        else if (intent.change != NULL) result->rollout = change_rollout(state, &intent);
         else if (command->kind != REQUEST(REMOVE))
             result->changed = apply_to_replicas(state, command);
         else if (command->purge) workload_purge(state, command->name);
-        else result->deployment = workload_remove(state, command->name);
-        if (command->discard_state) deployment_discard_states(state, result->deployment);
+        else result->rollout = workload_remove(state, command->name);
+        if (command->discard_state && result->rollout != 0)
+            rollout_discard_states(state, result->rollout);
         struct workload workload;
         state_workload(state, command->name, &workload);
         set_result(&workload, result);

@@ -17,6 +17,10 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
         return false;
     }
     if (!check_supervisor_stays(result->supervisor, "", &result->fault)) return false;
+    /* A manifest has its own check, because it may move the workload of this name. */
+    if (!command->by_manifest &&
+        !check_supervisor_name(state, command->spec->name, "/name", &result->fault))
+        return false;
     if (slot == NULL && g_tree_nnodes(state->supervisors) >= LIMIT_SUPERVISORS) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
                          "the cluster has reached the limit of %d supervisors", LIMIT_SUPERVISORS);

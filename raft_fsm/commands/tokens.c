@@ -5,6 +5,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/machines.h"
 #include <string.h>
 
 static void note(struct state *state, const Brood__Token *token, const char *type)
@@ -15,7 +16,7 @@ static void note(struct state *state, const Brood__Token *token, const char *typ
 static void remove_token(struct state *state, const struct token_record *record, const char *type)
 {
     note(state, record->token, type);
-    deployments_note_revocation(state, record->token->id);
+    rollouts_record_revocation(state, record->token->id);
     state_remove_token(state, record->token->id);
 }
 
@@ -25,11 +26,13 @@ uint64_t certificates_longest_ms(const struct state *state)
 }
 
 /* Whether every certificate that a former node's record refuses has expired. With the operator's
- * own PKI, that is never known. */
+ * own PKI, that is never known. The date matters too, because a clock that was ahead may have
+ * issued one. */
 static bool has_outlived_certificates(const struct state *state, const struct token_record *record)
 {
     return record->token->kind == BROOD__TOKEN__KIND__NODE && state->authority != NULL &&
            state_node(state, record->token->name) == NULL &&
+           record->token->revoked_at + certificates_longest_ms(state) <= state->stamp_ms &&
            record->stored_ms + certificates_longest_ms(state) + (uint64_t)state->retention_ms <=
                state->steady_ms;
 }
@@ -47,15 +50,6 @@ void tokens_remove_expired(struct state *state)
             remove_token(state, record, "expired");
         else if (has_outlived_certificates(state, record)) state_remove_token(state, token->id);
     }
-}
-
-void tokens_allow_import(struct state *state)
-{
-    EACH_TOKEN (record, state) {
-        const char *creator = record->token->created_by;
-        if (creator != NULL && g_str_has_prefix(creator, "server:")) return; /* already imported */
-    }
-    state->tokens->bootstrapped = false;
 }
 
 static bool too_many(struct fault *fault)
@@ -101,7 +95,7 @@ void apply_create_token(struct state *state, const Brood__CreateToken *command,
     const Brood__Caller *caller = state->caller;
     const struct token_record *maker =
         caller != NULL && caller->token != NULL ? state_token(state, caller->token) : NULL;
-    g_autofree char *id = g_strdup_printf("t-%" G_GUINT64_FORMAT, state->revision);
+    g_autofree char *id = g_strdup_printf("t-%" G_GUINT64_FORMAT, state->index);
     Brood__Token token = BROOD__TOKEN__INIT;
     token.id = id;
     token.name = requested->name;
@@ -113,6 +107,58 @@ void apply_create_token(struct state *state, const Brood__CreateToken *command,
     result->token = token_ref(state_store_token(state, &token, requested->sha256));
     result->created = result->changed = true;
     note(state, &token, "created");
+}
+
+/* ------------------------------------------------------------------ the servers' tokens */
+
+void tokens_revoke_server(struct state *state, uint64_t id)
+{
+    EACH_TOKEN (record, state) {
+        if (!record->token->has_server || record->token->server != id) continue;
+        remove_token(state, record, "revoked");
+        return;
+    }
+}
+
+void tokens_revoke_lost_server(struct state *state, const char *machine)
+{
+    if (state->era.number == 1) return;
+    /* This skips the nodes' records, which sort before all tokens. */
+    for (const struct token_record *record = state_token_after(state, "t-"), *next; record != NULL;
+         record = next) {
+        const Brood__Token *token = record->token;
+        next = state_token_after(state, token->id);
+        bool is_lost = token->has_server && state_find_server(state, token->server) == NULL;
+        if (is_lost && strcmp(token->name, machine) == 0) remove_token(state, record, "revoked");
+    }
+}
+
+/* LIMIT_TOKENS does not apply, because a full table must not lock the administrator out. */
+void tokens_grant_server(struct state *state, const Brood__ServerRecord *server)
+{
+    const struct token_record *same = state_token_by_hash(state, server->admin_sha256);
+    if (same == NULL || same->token->server != server->id) tokens_revoke_server(state, server->id);
+    /* After a recovery or a new server id, the token keeps its id, so that its rollouts go on. */
+    bool is_new = same == NULL;
+    g_autofree char *id =
+        is_new ? g_strdup_printf("t-%" G_GUINT64_FORMAT, state->index) : g_strdup(same->token->id);
+    g_autofree char *machine = server_machine_name(server);
+    g_autofree char *creator = g_strdup_printf("server:%" G_GUINT64_FORMAT, server->id);
+    Brood__Rule rule = BROOD__RULE__INIT;
+    MESSAGE_SET(&rule, right, BROOD__RULE__RIGHT__ADMIN);
+    rule.scope = (char *)"all";
+    Brood__Rule *rules[] = {&rule};
+    Brood__Token token = BROOD__TOKEN__INIT;
+    token.id = id;
+    token.name = machine;
+    token.rules = rules;
+    token.n_rules = G_N_ELEMENTS(rules);
+    token.created_by = creator;
+    MESSAGE_SET(&token, kind, BROOD__TOKEN__KIND__USER);
+    MESSAGE_SET(&token, created_at, is_new ? state->stamp_ms : same->token->created_at);
+    MESSAGE_SET(&token, server, server->id);
+    state_store_token(state, &token, server->admin_sha256);
+    if (is_new) note(state, &token, "created");
 }
 
 /* ------------------------------------------------------------------ revoke */

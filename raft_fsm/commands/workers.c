@@ -8,7 +8,7 @@
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/workload.h"
 
@@ -111,7 +111,7 @@ static void apply_wake(struct state *state, const Brood__WorkerRequest *command,
     worker_wake(state, command->service, command->key, PARAMETERS_OF(command));
     if (!command->undelivered || state_child(state, name)->rare->worker_failure != NULL) return;
     struct child_record *next = child_copy(state_child(state, name));
-    child_note_incident(state, next, "it keeps exiting before it reads its message");
+    child_record_incident(state, next, "it keeps exiting before it reads its message");
     child_store(state, next, NULL);
 }
 

@@ -1,13 +1,17 @@
-/* deploy.c — begins deployments: creates the deployment of a manifest or finds an existing one, and
- * supersedes conflicting deployments. */
+/* deploy.c — begins rollouts: creates the rollout of a manifest or finds an existing one, and
+ * supersedes conflicting rollouts. */
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest_rollout.h"
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/releases.h"
+#include "raft_fsm/store/secret_store.h"
+#include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/worker_health.h"
 #include <string.h>
 
@@ -27,9 +31,9 @@ int32_t entry_count(const struct state *state, const Brood__EntryRule *rule)
     return service != NULL && service->count >= 0 ? service->count : rule->count;
 }
 
-bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older)
+bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct rollout *older)
 {
-    if (!older->head->release || deployment_only_watches(older)) return false;
+    if (!older->head->release || rollout_only_watches(older)) return false;
     EACH_REPEATED (const Brood__ApplyManifest__Part, part, command, parts) {
         for (size_t j = 0; part->prune && j < older->change_count; j++) {
             const struct change *change = &older->changes[j];
@@ -41,94 +45,101 @@ bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct d
     return false;
 }
 
-/* The limit bounds the memory for specs that only a deployment holds. Those of a removal, or of a
+/* The limit bounds the memory for specs that only a rollout holds. Those of a removal, or of a
  * first release that has created all its children, are already bounded by the limit on children. */
-static bool is_rollout(const struct deployment *deployment)
+static bool counts_towards_limit(const struct rollout *rollout)
 {
-    return deployment->head->kind != DEPLOYMENT_KIND(REMOVE) &&
-           !deployment_only_watches(deployment);
+    return rollout->head->kind != ROLLOUT_KIND(REMOVE) && !rollout_only_watches(rollout);
 }
 
 size_t rollout_count(const struct state *state)
 {
     size_t rollouts = 0;
-    EACH_ACTIVE_DEPLOYMENT (deployment, state)
-        rollouts += is_rollout(deployment);
+    EACH_ACTIVE_ROLLOUT (rollout, state)
+        rollouts += counts_towards_limit(rollout);
     return rollouts;
 }
 
-bool check_deployment_room(const struct state *state, const struct change *replaced,
-                           struct fault *fault)
+bool check_rollout_capacity(const struct state *state, const struct change *replaced,
+                            struct fault *fault)
 {
-    if (replaced != NULL && is_rollout(replaced->deployment)) return true;
-    if (g_tree_nnodes(state->deployments->active) < LIMIT_ROLLOUTS) return true;
-    return rollout_count(state) < LIMIT_ROLLOUTS ||
-           fault_set(fault, FAULT_LIMIT, "",
+    if (replaced != NULL && counts_towards_limit(replaced->rollout)) return true;
+    if (g_tree_nnodes(state->rollouts->active) < LIMIT_ACTIVE_ROLLOUTS) return true;
+    if (rollout_count(state) < LIMIT_ACTIVE_ROLLOUTS) return true;
+    return fault_set(fault, FAULT_LIMIT, "",
                      "the cluster has reached the limit of %d running or paused rollouts",
-                     LIMIT_ROLLOUTS);
+                     LIMIT_ACTIVE_ROLLOUTS);
 }
 
 /* ------------------------------------------------------------------- drafts */
 
-void deployment_set_pace(struct deployment *deployment, const Brood__Pace *pace)
+void rollout_set_pace(struct rollout *rollout, const Brood__Pace *pace)
 {
-    Brood__Deployment *head = deployment->head;
+    Brood__Rollout *head = rollout->head;
     if (pace == NULL || !(pace->has_max_parallel || pace->has_stable_ms)) return;
     if (head->pace == NULL) head->pace = message_new(&brood__pace__descriptor);
     if (pace->has_max_parallel) MESSAGE_SET(head->pace, max_parallel, pace->max_parallel);
     if (pace->has_stable_ms) MESSAGE_SET(head->pace, stable_ms, pace->stable_ms);
-    GPtrArray *previous = deployment->policies;
-    deployment->policies = g_ptr_array_new_with_free_func(message_free);
-    for (size_t i = 0; i < deployment->change_count; i++)
-        change_set_update(&deployment->changes[i], deployment->changes[i].update);
+    GPtrArray *previous = rollout->policies;
+    rollout->policies = g_ptr_array_new_with_free_func(message_free);
+    for (size_t i = 0; i < rollout->change_count; i++)
+        change_set_update(&rollout->changes[i], rollout->changes[i].update);
     g_ptr_array_unref(previous);
 }
 
-void deployment_set_token(const struct state *state, struct deployment *deployment)
+void rollout_set_token(const struct state *state, struct rollout *rollout)
 {
-    string_set(&deployment->token, state->caller != NULL ? state->caller->token : NULL);
+    string_set(&rollout->token, state->caller != NULL ? state->caller->token : NULL);
 }
 
-struct deployment *deployment_draft(const struct state *state, Brood__Deployment__Kind kind,
-                                    const Brood__Pace *pace)
+struct rollout *rollout_draft(const struct state *state, Brood__Rollout__Kind kind,
+                              const Brood__Pace *pace)
 {
-    Brood__Deployment *head = message_new(&brood__deployment__descriptor);
-    head->id = deployment_id(state->revision);
+    Brood__Rollout *head = message_new(&brood__rollout__descriptor);
+    head->id = rollout_id(state->index);
     head->reason = g_strdup("");
     head->caller = g_strdup(state->caller != NULL ? state->caller->name : NULL);
     head->created_at = state->stamp_ms;
-    head->create_index = state->revision;
+    head->create_index = state->index;
     MESSAGE_SET(head, kind, kind);
-    struct deployment *draft = deployment_new(head);
-    deployment_set_pace(draft, pace);
-    deployment_set_token(state, draft);
+    struct rollout *draft = rollout_new(head);
+    rollout_set_pace(draft, pace);
+    rollout_set_token(state, draft);
     return draft;
 }
 
-struct deployment *workload_draft(const struct state *state, const struct workload *workload,
-                                  Brood__Deployment__Kind kind, const Brood__Pace *pace)
+struct change *rollout_add_workload(struct rollout *draft, const struct workload *workload)
 {
+    Brood__Rollout__Kind kind = draft->head->kind;
     Brood__UpdatePolicy update = BROOD__UPDATE_POLICY__INIT;
     if (workload->update != NULL) update = *workload->update;
     /* These are not undone just because an instance is slow to find a node, or to stop. */
-    if (kind == DEPLOYMENT_KIND(SCALE) || kind == DEPLOYMENT_KIND(REMOVE))
+    if (kind == ROLLOUT_KIND(SCALE) || kind == ROLLOUT_KIND(REMOVE))
         MESSAGE_SET(&update, on_failure, ON_FAILURE(CONTINUE));
-    struct deployment *draft = deployment_draft(state, kind, pace);
-    draft->head->supervisor = g_strdup(workload->newest.spec->supervisor);
-    draft->head->owner = g_strdup(workload->newest.spec->owner);
     Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
     rule.name = (char *)workload->name;
     rule.update = (Brood__UpdatePolicy *)workload->update;
     MESSAGE_SET(&rule, start_first, workload->start_first);
-    deployment_add_change(draft, &(struct change){.name = rule.name,
-                                                  .rule = &rule,
-                                                  .before = workload->newest.spec,
-                                                  .update = &update,
-                                                  .update_before = rule.update,
-                                                  .start_first_before = rule.start_first,
-                                                  .count = workload->count,
-                                                  .count_before = workload->count,
-                                                  .revision_before = workload->newest.number});
+    if (workload->keep_count) MESSAGE_SET(&rule, keep_count, true);
+    return rollout_add_change(draft, &(struct change){.name = rule.name,
+                                                      .rule = &rule,
+                                                      .before = workload->newest.spec,
+                                                      .update = &update,
+                                                      .update_before = rule.update,
+                                                      .start_first_before = rule.start_first,
+                                                      .keep_count_before = rule.keep_count,
+                                                      .count = workload->count,
+                                                      .count_before = workload->count,
+                                                      .revision_before = workload->newest.number});
+}
+
+struct rollout *workload_draft(const struct state *state, const struct workload *workload,
+                               Brood__Rollout__Kind kind, const Brood__Pace *pace)
+{
+    struct rollout *draft = rollout_draft(state, kind, pace);
+    draft->head->supervisor = g_strdup(workload->newest.spec->supervisor);
+    draft->head->owner = g_strdup(workload->newest.spec->owner);
+    rollout_add_workload(draft, workload);
     return draft;
 }
 
@@ -144,6 +155,7 @@ void change_set_policy_before(const struct state *state, struct change *change)
     if (!state_workload(state, change->name, &now)) return;
     if (now.update != NULL) change->update_before = message_copy(&now.update->base);
     change->start_first_before = now.start_first;
+    change->keep_count_before = now.keep_count;
 }
 
 void change_set_fallback(const struct state *state, struct change *change)
@@ -152,55 +164,50 @@ void change_set_fallback(const struct state *state, struct change *change)
     if (!state_workload(state, change->name, &workload)) return;
     const struct change *older = state_change(state, change->name);
     const struct service_record *service = workload.service;
-    change->count_before = service != NULL ? service->count
-                           : older != NULL ? older->count_before
-                                           : 1;
+    if (service != NULL) change->count_before = service->count;
+    else if (older != NULL) change->count_before = older->count_before;
+    else change->count_before = 1;
     change->was_stopped = workload.stopped;
-    if (workload_ran_well(state, &workload)) {
-        fall_back_to(change, workload.newest.spec, workload.newest.number);
-    } else if (older != NULL && older->before != NULL && older->deployment->head->release &&
-               older->deployment->head->kind == DEPLOYMENT_KIND(APPLY)) {
+    bool supersedes = older != NULL && older->before != NULL && older->rollout->head->release &&
+                      older->rollout->head->kind == ROLLOUT_KIND(APPLY);
+    if (supersedes && !workload_ran_well(state, &workload)) {
         fall_back_to(change, older->before, older->revision_before);
-    } else {
-        g_autoptr(GArray) list = history_list(&workload.newest);
-        const struct generation *good = history_last_good(list, NULL);
-        /* A failure must not undo an earlier addition or removal of `count`, nor return to a spec
-         * from before a recovery, which may be older than the data. */
-        if (good == NULL || (good->spec->service != NULL) != (service != NULL) ||
-            (workload.newest.spec->bound && good->lineage.deployment < state->era.index))
-            good = &workload.newest;
-        fall_back_to(change, good->spec, good->number);
+        return;
     }
+    struct revision serving = workload_serving(state, &workload);
+    fall_back_to(change, serving.spec, serving.number);
 }
 
 /* -------------------------------------------------------------- superseding */
 
-static void supersede(struct state *state, const struct deployment *older, Brood__Deployment *head)
+void rollout_supersede(struct state *state, const struct rollout *older, struct rollout *draft)
 {
-    struct deployment *own = deployment_edit(state, older);
+    Brood__Rollout *head = draft->head;
+    rotation_inherit(state, draft, older);
+    struct rollout *own = rollout_edit(state, older);
     g_autofree char *reason = g_strdup_printf("it was superseded by %s", head->id);
     string_set(&head->supersedes, own->head->id);
     string_set(&own->head->superseded_by, head->id);
-    rollout_end(state, own, DEPLOYMENT(ABORTED), reason);
+    rollout_end(state, own, ROLLOUT(ABORTED), reason);
 }
 
-/* The active deployment that has a change or a step of that name, or NULL. */
-static const struct deployment *holder_of(const struct state *state, const char *name)
+const struct rollout *rollout_holding(const struct state *state, const char *name)
 {
     const struct change *change = state_change(state, name);
     const struct step *step = change == NULL ? state_step(state, name) : NULL;
-    return change != NULL ? change->deployment : step != NULL ? step->change->deployment : NULL;
+    if (change != NULL) return change->rollout;
+    return step != NULL ? step->change->rollout : NULL;
 }
 
-static void claim_name(struct state *state, const char *name, Brood__Deployment *head)
+static void claim_name(struct state *state, const char *name, struct rollout *draft)
 {
-    for (const struct deployment *holder; (holder = holder_of(state, name)) != NULL;)
-        supersede(state, holder, head);
+    for (const struct rollout *holder; (holder = rollout_holding(state, name)) != NULL;)
+        rollout_supersede(state, holder, draft);
 }
 
 /* While a child is being replaced, its surge replica may be all that serves. It stays until the
  * child has passed under the new step. */
-static void inherit_surge_replicas(struct state *state, struct deployment *draft)
+static void inherit_surge_replicas(struct state *state, struct rollout *draft)
 {
     for (size_t i = 0; i < draft->step_count; i++) {
         struct step *step = &draft->steps[i];
@@ -219,7 +226,7 @@ static void inherit_surge_replicas(struct state *state, struct deployment *draft
 
 const Brood__UpdatePolicy *change_stored_policy(const struct change *change, bool *start_first)
 {
-    if (change->deployment->head->rolling_back && !change_is_irreversible(change)) {
+    if (change->rollout->head->rolling_back && !change_is_irreversible(change)) {
         *start_first = change->start_first_before;
         return change->update_before;
     }
@@ -230,74 +237,84 @@ const Brood__UpdatePolicy *change_stored_policy(const struct change *change, boo
 void change_put_service(struct state *state, const struct change *change)
 {
     if (change->target == NULL) return;
+    /* A rotation stores only the count of a scaling request that has joined it. */
+    if (change->only_rotates && (change->unchanged || change->target->service == NULL)) return;
     bool stopped =
         change->was_stopped || change_initial_state(change, change->name) == INITIALLY(STOPPED);
     struct service_settings settings = {.spec = change->target,
                                         .count = change->count,
                                         .stopped = stopped,
-                                        .deployment = change->deployment->head->create_index,
-                                        .returns_to = change->returns_to};
+                                        .rollout = change->rollout->head->create_index};
     settings.update = change_stored_policy(change, &settings.start_first);
+    settings.keep_count = change->rule != NULL && change->rule->keep_count;
+    if (change->rollout->head->rolling_back && !change_is_irreversible(change))
+        settings.keep_count = change->keep_count_before;
     const struct child_record *child = state_child(state, change->name);
     if (change->target->service != NULL && change->count == COUNT_ON_DEMAND)
         removed_states_restore_keys(state, change->name, change->restores);
     if (change->target->service != NULL) service_put(state, &settings);
     if (change->target->service != NULL || child == NULL) return;
-    Brood__Deployment__Kind kind = change->deployment->head->kind;
-    /* Otherwise the child's step creates the revision, which saves a write. */
-    bool is_behind =
-        child_pending_revision(child) != 0 || state_service(state, change->name) != NULL;
-    if (child->deployed || kind == DEPLOYMENT_KIND(APPLY))
+    Brood__Rollout__Kind kind = change->rollout->head->kind;
+    if (child->deployed || kind == ROLLOUT_KIND(APPLY))
         child_put_policy(state, change->name, settings.update, settings.start_first);
-    if (is_behind && !deployment_keeps_specs(change->deployment))
-        child_put_revision(state, change->name, &settings);
 }
 
-static bool is_release(const struct deployment *deployment)
+static bool is_release(const struct rollout *rollout)
 {
-    Brood__Deployment__Kind kind = deployment->head->kind;
-    if (kind != DEPLOYMENT_KIND(APPLY)) return kind == DEPLOYMENT_KIND(ROLLBACK);
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        const struct change *change = &deployment->changes[i];
+    Brood__Rollout__Kind kind = rollout->head->kind;
+    if (kind != ROLLOUT_KIND(APPLY)) return kind == ROLLOUT_KIND(ROLLBACK);
+    for (size_t i = 0; i < rollout->change_count; i++) {
+        const struct change *change = &rollout->changes[i];
         if (!change->unchanged && !change_is_irreversible(change) &&
             (change->before == NULL || change->target == NULL ||
              !spec_equal(change->before, change->target)))
             return true;
     }
-    return deployment->supervisors_before->len > 0;
+    return rollout->supervisors_before->len > 0;
 }
 
-static void begin(struct state *state, struct deployment *draft)
+/* Called while the rollouts that the draft supersedes are still active, so that their unfinished
+ * canaries prove nothing. */
+static void record_good_runs(struct state *state, const struct rollout *draft)
 {
-    for (size_t i = 0; i < draft->change_count; i++) {
-        struct workload workload;
-        const char *name = draft->changes[i].name;
-        if (state_workload(state, name, &workload) && workload_ran_well(state, &workload))
-            workload_record_good_run(state, name, workload.newest.spec);
+    EACH_IN (const struct change, change, draft->changes, draft->change_count) {
+        struct workload now;
+        if (!state_workload(state, change->name, &now)) continue;
+        bool ran_well = workload_ran_well(state, &now);
+        workload_set_ran_well(state, change->name, now.newest.spec, ran_well);
     }
+}
+
+static void begin(struct state *state, struct rollout *draft)
+{
     for (size_t i = 0; i < draft->change_count; i++)
-        if (!draft->changes[i].unchanged) claim_name(state, draft->changes[i].name, draft->head);
+        if (!draft->changes[i].unchanged) claim_name(state, draft->changes[i].name, draft);
     for (size_t i = 0; i < draft->step_count; i++)
-        claim_name(state, draft->steps[i].name, draft->head);
+        claim_name(state, draft->steps[i].name, draft);
+    if (rollout_is_rollback(draft))
+        EACH_IN (const struct change, change, draft->changes, draft->change_count)
+            secrets_follow_rollback(state, change->name, change->before, change->target);
     MESSAGE_SET(draft->head, release, is_release(draft));
-    draft->progress_index = state->revision;
+    draft->progress_index = state->index;
     rollout_defer_if_large(draft);
-    state_load_deployment(state, draft);
-    deployment_announce(state, deployment_edit(state, draft), "created");
+    state_load_rollout(state, draft);
+    releases_begin(state, draft);
+    rollout_announce(state, rollout_edit(state, draft), "created");
     for (size_t i = 0; i < draft->change_count; i++)
         change_put_service(state, &draft->changes[i]);
 }
 
-uint64_t deployment_begin(struct state *state, struct deployment *draft)
+uint64_t rollout_begin(struct state *state, struct rollout *draft)
 {
     g_autoptr(GHashTable) taken = g_hash_table_new(g_str_hash, g_str_equal);
     for (size_t i = 0; i < draft->change_count; i++)
         if (!draft->changes[i].unchanged)
             change_derive_steps(state, &draft->changes[i], true, taken);
     inherit_surge_replicas(state, draft);
-    trial_inherit(state, draft);
+    canary_inherit(state, draft);
+    record_good_runs(state, draft);
     begin(state, draft);
-    return state->revision;
+    return state->index;
 }
 
 /* ---------------------------------------------------------------- manifests */
@@ -316,14 +333,14 @@ static uint64_t digest_of(const Brood__ApplyManifest *command)
     return hash_bytes(HASH_INIT, packed, size);
 }
 
-static struct deployment *draft_of(const struct state *state, const Brood__ApplyManifest *command,
-                                   const struct manifest_plan *plan)
+static struct rollout *draft_of(const struct state *state, const Brood__ApplyManifest *command,
+                                const struct manifest_plan *plan)
 {
     const Brood__Release *release = command->release;
     Brood__Pace pace = BROOD__PACE__INIT;
     if (command->has_stable_ms) MESSAGE_SET(&pace, stable_ms, command->stable_ms);
     if (command->force) MESSAGE_SET(&pace, max_parallel, 0);
-    struct deployment *draft = deployment_draft(state, DEPLOYMENT_KIND(APPLY), &pace);
+    struct rollout *draft = rollout_draft(state, ROLLOUT_KIND(APPLY), &pace);
     const char *supervisor = NULL, *owner = NULL;
     for (size_t i = 0; i < command->n_parts; i++) {
         const Brood__ApplyManifest__Part *part = command->parts[i];
@@ -411,6 +428,10 @@ static bool has_way_back(const struct state *state, const struct change *change)
     if (change->unchanged || change->before == NULL || !state_workload(state, change->name, &now))
         return false;
     if (workload_ran_well(state, &now) || change->revision_before != now.newest.number) return true;
+    /* A release with downtime may still be starting. */
+    const struct application *application = state_application_of(state, change->name);
+    if (now.newest.number > 1 && application_last_good(application, RELEASE_NOW) != NULL)
+        return true;
     /* A revision that no request has tried yet is better than one that has failed. */
     if (now.count == COUNT_ON_DEMAND && state_key_totals(state, change->name).awake == 0 &&
         service_total_failure(state, change->name, state->steady_ms) == NULL)
@@ -423,7 +444,7 @@ static bool has_way_back(const struct state *state, const struct change *change)
 
 /* Rolling back a first release would restore nothing, and delete the children whose state and
  * output explain the failure. */
-static void set_first_release_defaults(const struct state *state, struct deployment *draft)
+static void set_first_release_defaults(const struct state *state, struct rollout *draft)
 {
     for (size_t i = 0; i < draft->change_count; i++)
         if (has_way_back(state, &draft->changes[i])) return;
@@ -435,7 +456,7 @@ static void set_first_release_defaults(const struct state *state, struct deploym
 }
 
 /* Also adds each spec to the digest, now that all are at hand in packed form. */
-static void add_changes(const struct state *state, struct deployment *draft,
+static void add_changes(const struct state *state, struct rollout *draft,
                         const Brood__ApplyManifest *command, const struct manifest_plan *plan)
 {
     g_autoptr(GHashTable) rules = manifest_rules_by_name(command->rules, command->n_rules);
@@ -447,7 +468,7 @@ static void add_changes(const struct state *state, struct deployment *draft,
         message_autofree Brood__UpdatePolicy *update =
             update_policy_merge(rule != NULL ? rule->update : NULL, command->update);
         int32_t count = rule != NULL && rule->has_count ? entry_count(state, rule) : 1;
-        struct change *change = deployment_add_change(
+        struct change *change = rollout_add_change(
             draft, &(struct change){
                        .name = planned->name, .rule = rule, .update = update, .count = count});
         if (i < command->n_children) {
@@ -459,33 +480,35 @@ static void add_changes(const struct state *state, struct deployment *draft,
         change_set_policy_before(state, change);
         if (change->target == NULL) change_set_update(change, change->update_before);
         bool stays = is_stored(state, change);
+        change->rotates = workload_has_old_secrets(state, change->name);
         change_derive_steps(state, change, !stays || !plan->has_changes, taken);
         keep_adopted(change);
         keep_recovered(state, change);
-        change->unchanged = stays && change->step_count == 0 && !trial_is_open(state, change->name);
+        change->unchanged =
+            stays && change->step_count == 0 && !canary_is_open(state, change->name);
     }
     set_first_release_defaults(state, draft);
 }
 
-static const struct deployment *newest_with_digest(const struct state *state, uint64_t digest)
+static const struct rollout *newest_with_digest(const struct state *state, uint64_t digest)
 {
-    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
-        if (deployment->digest == digest) return deployment;
+    EACH_ROLLOUT (rollout, state, UINT64_MAX)
+        if (rollout->digest == digest) return rollout;
     return NULL;
 }
 
-/* Whether `earlier`, a deployment of the same manifest, does or did all that `wanted` would do. */
-static bool covers(const struct state *state, const struct deployment *earlier,
-                   const struct deployment *wanted, const struct manifest_plan *plan)
+/* Whether `earlier`, a rollout of the same manifest, does or did all that `wanted` would do. */
+static bool covers(const struct state *state, const struct rollout *earlier,
+                   const struct rollout *wanted, const struct manifest_plan *plan)
 {
-    const Brood__Deployment *head = earlier->head;
+    const Brood__Rollout *head = earlier->head;
     if (head->create_index < state->era.index) return false; /* it confirms no recovered spec */
-    /* A deployment without changes may be visible only to its creator. */
+    /* A rollout without changes may be visible only to its creator. */
     if (earlier->change_count == 0 && g_strcmp0(head->caller, wanted->head->caller) != 0)
         return false;
-    if (!deployment_is_active(earlier)) {
-        return head->state == DEPLOYMENT(SUCCEEDED) && wanted->step_count == 0 &&
-               !plan->has_changes && g_strcmp0(head->git_sha, wanted->head->git_sha) == 0 &&
+    if (!rollout_is_active(earlier)) {
+        return head->state == ROLLOUT(SUCCEEDED) && wanted->step_count == 0 && !plan->has_changes &&
+               g_strcmp0(head->git_sha, wanted->head->git_sha) == 0 &&
                g_strcmp0(head->message, wanted->head->message) == 0;
     }
     if (head->rolling_back || head->n_failing > 0) return false;
@@ -493,51 +516,67 @@ static bool covers(const struct state *state, const struct deployment *earlier,
         const struct change *change = &wanted->changes[i], *its = state_change(state, change->name);
         bool is_service = change->target != NULL && change->target->service != NULL;
         if (is_service && !change->unchanged &&
-            (its == NULL || its->deployment != earlier || its->target == NULL ||
+            (its == NULL || its->rollout != earlier || its->target == NULL ||
              its->count != change->count || !spec_equal(its->target, change->target)))
             return false;
     }
     for (size_t i = 0; i < wanted->step_count; i++) {
         const struct step *step = state_step(state, wanted->steps[i].name);
         bool pending =
-            step != NULL && step->change->deployment == earlier && step->state != STEP(DONE);
+            step != NULL && step->change->rollout == earlier && step->state != STEP(DONE);
         if (wanted->steps[i].action != STEP_ACTION(NONE) && !pending) return false;
     }
     return true;
 }
 
-uint64_t deployment_of_manifest(struct state *state, const Brood__ApplyManifest *command,
-                                const struct manifest_plan *plan)
+uint64_t manifest_joined_rollout(const struct state *state, const Brood__ApplyManifest *command,
+                                 const struct manifest_plan *plan)
 {
-    struct deployment *draft = draft_of(state, command, plan);
+    struct rollout *draft = draft_of(state, command, plan);
     add_changes(state, draft, command, plan);
+    const struct rollout *same = newest_with_digest(state, draft->digest);
+    bool joins = same != NULL && covers(state, same, draft, plan);
+    rollout_unref(draft);
+    return joins ? same->head->create_index : 0;
+}
+
+uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *command,
+                             const struct manifest_plan *plan)
+{
+    struct rollout *draft = draft_of(state, command, plan);
+    add_changes(state, draft, command, plan);
+    rotation_add_workloads(state, draft, plan->rotated);
     g_autoptr(GArray) rivals = g_array_new(FALSE, FALSE, sizeof(uint64_t));
-    EACH_ACTIVE_DEPLOYMENT (older, state)
+    EACH_ACTIVE_ROLLOUT (older, state)
         if (manifest_prunes_rollout(command, older) && older->digest != draft->digest)
             g_array_append_val(rivals, older->head->create_index);
-    const struct deployment *same = newest_with_digest(state, draft->digest);
+    const struct rollout *same = newest_with_digest(state, draft->digest);
     /* Include the unchanged names too: another release may be about to change them. */
     for (size_t i = 0; i < command->n_children; i++) {
-        const struct deployment *holder = holder_of(state, command->children[i]->name);
-        if (holder != NULL && holder != same && !deployment_keeps_specs(holder))
+        const struct rollout *holder = rollout_holding(state, command->children[i]->name);
+        if (holder != NULL && holder != same && !rollout_keeps_specs(holder))
             g_array_append_val(rivals, holder->head->create_index);
     }
-    if (rivals->len == 0 && same != NULL && covers(state, same, draft, plan)) {
-        deployment_unref(draft);
+    bool may_join = rivals->len == 0 && g_tree_nnodes(plan->rotated) == 0;
+    if (may_join && same != NULL && covers(state, same, draft, plan)) {
+        rollout_unref(draft);
         return same->head->create_index;
     }
+    /* A pipeline that is run again finishes its rotation, also outside of the manifest. */
+    if (same != NULL && g_strcmp0(same->token, draft->token) == 0)
+        rotation_inherit(state, draft, same);
     if (same != NULL) g_array_prepend_val(rivals, same->head->create_index);
     inherit_surge_replicas(state, draft);
-    trial_inherit(state, draft);
+    canary_inherit(state, draft);
+    record_good_runs(state, draft);
     for (guint i = 0; i < rivals->len; i++) {
-        const struct deployment *rival =
-            state_deployment(state, g_array_index(rivals, uint64_t, i));
-        if (deployment_is_active(rival)) supersede(state, rival, draft->head);
+        const struct rollout *rival = state_rollout(state, g_array_index(rivals, uint64_t, i));
+        if (rollout_is_active(rival)) rollout_supersede(state, rival, draft);
     }
-    if (plan->has_changes) state->specs_index = state->revision;
+    if (plan->has_changes) state->specs_index = state->index;
     begin(state, draft);
     for (size_t i = 0; i < command->n_children; i++)
         if (command->children[i]->service != NULL)
             adoption_confirm_service(state, command->children[i]->name);
-    return state->revision;
+    return state->index;
 }

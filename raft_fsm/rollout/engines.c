@@ -20,14 +20,14 @@
 #define REASON_ENDLESS                                                                             \
     "internal error: the effects of a command did not settle; please report this as a bug"
 
-/* Far more than correct rules need. Each deployment may also wake each rollout. */
+/* Far more than correct rules need. Each rollout may also wake each rollout. */
 static int64_t round_limit(const struct state *state)
 {
-    const struct deployments *store = state->deployments;
+    const struct rollouts *store = state->rollouts;
     int64_t active = g_tree_nnodes(store->active);
     int64_t objects = (int64_t)state_node_count(state) + g_hash_table_size(store->changes) +
                       g_hash_table_size(store->steps);
-    return ROUNDS_MIN + ROUNDS_PER_OBJECT * objects + active * MIN(active, LIMIT_ROLLOUTS);
+    return ROUNDS_MIN + ROUNDS_PER_OBJECT * objects + active * MIN(active, LIMIT_ACTIVE_ROLLOUTS);
 }
 
 static void review_nodes(struct state *state, int64_t *rounds)
@@ -40,26 +40,28 @@ static void review_nodes(struct state *state, int64_t *rounds)
     }
 }
 
-static void advance_deployments(struct state *state, int64_t *rounds)
+static void advance_rollouts(struct state *state, int64_t *rounds)
 {
-    struct deployments *store = state->deployments;
+    struct rollouts *store = state->rollouts;
     while (*rounds > 0 && g_tree_nnodes(store->touched) > 0) {
-        struct deployment *deployment = g_tree_node_key(g_tree_node_first(store->touched));
-        store->acting = deployment->head->create_index;
-        for (; *rounds > 0 && g_tree_remove(store->touched, deployment); *rounds -= 1) {
-            deployment_advance(state, deployment);
+        struct rollout *rollout = g_tree_node_key(g_tree_node_first(store->touched));
+        store->acting = rollout->head->create_index;
+        for (; *rounds > 0; *rounds -= 1) {
+            bool was_touched = g_tree_remove(store->touched, rollout);
+            if (!was_touched) break;
+            rollout_advance(state, rollout);
             sibling_restarts_advance(state);
         }
         store->acting = 0;
-        if (deployment->changed) deployment_announce(state, deployment, "progress");
+        if (rollout->changed) rollout_announce(state, rollout, "progress");
     }
-    deployments_trim(state);
+    rollouts_trim(state);
 }
 
-void engines_run_deployments(struct state *state)
+void engines_run_rollouts(struct state *state)
 {
     int64_t rounds = round_limit(state);
-    advance_deployments(state, &rounds);
+    advance_rollouts(state, &rounds);
 }
 
 /* Returns false if the limit was reached first. */
@@ -68,9 +70,9 @@ static bool run_to_fixed_point(struct state *state)
     for (int64_t rounds = round_limit(state); rounds > 0; rounds--) {
         review_nodes(state, &rounds);
         sibling_restarts_advance(state);
-        advance_deployments(state, &rounds);
+        advance_rollouts(state, &rounds);
         suspensions_review(state);
-        followers_advance(state);
+        sidecars_advance(state);
         surges_advance(state);
         moves_advance(state);
         places_review(state);
@@ -82,24 +84,24 @@ static bool run_to_fixed_point(struct state *state)
     return false;
 }
 
-static void pause_marked_deployments(struct state *state)
+static void pause_marked_rollouts(struct state *state)
 {
-    GTree *touched = state->deployments->touched;
+    GTree *touched = state->rollouts->touched;
     for (GTreeNode *at = g_tree_node_first(touched); at != NULL;) {
-        struct deployment *deployment = g_tree_node_key(at);
-        deployment_enter(state, deployment, DEPLOYMENT(PAUSED), REASON_ENDLESS);
-        at = g_tree_upper_bound(touched, deployment);
+        struct rollout *rollout = g_tree_node_key(at);
+        rollout_enter(state, rollout, ROLLOUT(PAUSED), REASON_ENDLESS);
+        at = g_tree_upper_bound(touched, rollout);
     }
 }
 
 void engines_run(struct state *state)
 {
     if (run_to_fixed_point(state)) return;
-    report_defect("the effects of command %" G_GUINT64_FORMAT " did not settle", state->revision);
+    report_defect("the effects of command %" G_GUINT64_FORMAT " did not settle", state->index);
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "internal_error", "cluster", -1, -1,
                     REASON_ENDLESS);
-    /* A paused deployment begins no steps, which normally lets the remaining work finish. */
-    pause_marked_deployments(state);
+    /* A paused rollout begins no steps, which normally lets the remaining work finish. */
+    pause_marked_rollouts(state);
     if (run_to_fixed_point(state)) return;
     stops_advance(state);
     sleepers_unload(state);

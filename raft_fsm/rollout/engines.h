@@ -8,11 +8,11 @@
 #include "raft_fsm/store/state.h"
 
 /* Runs the engines to a fixed point. The number of rounds has a limit that depends only on the
- * state. If a bug exceeds it, every server pauses the same deployments, adds an event, and goes on
+ * state. If a bug exceeds it, every server pauses the same rollouts, adds an event, and goes on
  * to the next command. */
 void engines_run(struct state *state);
-/* Advances only the marked deployments, within the same limit. For a command that needs their first
+/* Advances only the marked rollouts, within the same limit. For a command that needs their first
  * steps to have begun before it ends. */
-void engines_run_deployments(struct state *state);
+void engines_run_rollouts(struct state *state);
 
 #endif

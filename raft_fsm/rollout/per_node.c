@@ -17,34 +17,34 @@ static void create_replica(struct state *state, const struct service_record *ser
         .pinned_node = node, .stopped = service->stopped, .revision = revision};
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
     if (per_node_wants(state, message, state_node(state, node)) &&
-        check_child_room(state, name, spec, &(struct fault){0}))
+        check_child_capacity(state, name, spec, &(struct fault){0}))
         child_create(state, name, spec_ref(spec), &origin);
 }
 
-/* A running deployment creates replicas in its own order, and removes those that a new constraint
- * excludes. But a node does not wait for a promotion or a paused deployment: it gets the previous
+/* A running rollout creates replicas in its own order, and removes those that a new constraint
+ * excludes. But a node does not wait for a promotion or a paused rollout: it gets the previous
  * revision meanwhile. A replica whose node is gone or drained does not wait either. */
-static void review_during_deployment(struct state *state, const struct service_record *service,
-                                     const char *node_name, const struct child_record *replica)
+static void review_during_rollout(struct state *state, const struct service_record *service,
+                                  const char *node_name, const struct child_record *replica)
 {
     const struct node_record *node = state_node(state, node_name);
     struct change *change = change_edit(state, state_change(state, service->name));
-    const Brood__Deployment *head = change->deployment->head;
-    bool is_held = head->state == DEPLOYMENT(PAUSED) || needs_canaries(change) ||
-                   trial_postpones(state, change);
+    const Brood__Rollout *head = change->rollout->head;
+    bool is_held =
+        head->state == ROLLOUT(PAUSED) || needs_canaries(change) || canary_postpones(state, change);
     bool has_previous = change->before != NULL && change->before->service != NULL &&
-                        !deployment_is_rollback(change->deployment);
+                        !rollout_is_rollback(change->rollout);
     bool keeps = node_keeps_replica(state, service->name, node);
-    state->deployments->acting = head->create_index;
+    state->rollouts->acting = head->create_index;
     if (replica != NULL && !keeps) {
         child_remove(state, replica);
     } else if (replica == NULL && keeps && is_held && has_previous) {
         create_replica(state, service, node_name, change->before, change->revision_before);
         g_autofree char *name = replica_name_on_node(service->name, node_name);
-        if (head->awaits_promotion && trial_is_canary(change, name)) /* it is a canary again */
-            deployment_enter(state, change->deployment, DEPLOYMENT(RUNNING), "");
+        if (head->awaits_promotion && canary_includes(change, name)) /* it is a canary again */
+            rollout_enter(state, change->rollout, ROLLOUT(RUNNING), "");
     }
-    state->deployments->acting = 0;
+    state->rollouts->acting = 0;
 }
 
 /* Adds the service's change to `amended` if its steps have to follow the node. */
@@ -61,15 +61,15 @@ static void review(struct state *state, const struct service_record *service, co
     const struct step *step = state_step(state, name);
     bool is_planned = step != NULL && step->change == change && step->action != STEP_ACTION(DELETE);
     if (per_node_wants(state, spec, node) ? exists : !exists && !is_planned) return;
-    if (step != NULL && step->change != change) return; /* another deployment creates it */
+    if (step != NULL && step->change != change) return; /* another rollout creates it */
     if (change != NULL) {
-        review_during_deployment(state, service, node_name, exists ? child : NULL);
+        review_during_rollout(state, service, node_name, exists ? child : NULL);
         g_ptr_array_add(amended, change_edit(state, state_change(state, service->name)));
     } else if (exists) {
         if (!child_serves(child) || budget_check_member(state, child, &(struct fault){0}))
             child_remove(state, child);
     } else {
-        const struct child_record *model = trial_find_proven_replica(state, service);
+        const struct child_record *model = canary_find_proven_replica(state, service);
         create_replica(state, service, node_name, model != NULL ? model->spec : service->spec,
                        model != NULL ? model->lineage.revision : 0);
     }
@@ -79,12 +79,12 @@ static int compare_changes(const void *a, const void *b)
 {
     const struct change *left = *(struct change *const *)a;
     const struct change *right = *(struct change *const *)b;
-    if (left->deployment == right->deployment) return (left > right) - (left < right);
-    return left->deployment->head->create_index < right->deployment->head->create_index ? -1 : 1;
+    if (left->rollout == right->rollout) return (left > right) - (left < right);
+    return left->rollout->head->create_index < right->rollout->head->create_index ? -1 : 1;
 }
 
-/* The steps of a deployment are in one array, so all of its services are handled together. */
-static void amend_deployments(struct state *state, GPtrArray *amended, const char *node)
+/* The steps of a rollout are in one array, so all of its services are handled together. */
+static void amend_rollouts(struct state *state, GPtrArray *amended, const char *node)
 {
     g_ptr_array_sort(amended, compare_changes);
     g_autoptr(GPtrArray) batch = g_ptr_array_new();
@@ -93,11 +93,11 @@ static void amend_deployments(struct state *state, GPtrArray *amended, const cha
         g_ptr_array_add(batch, change);
         if (i + 1 < amended->len) {
             const struct change *next = amended->pdata[i + 1];
-            if (next->deployment == change->deployment) continue;
+            if (next->rollout == change->rollout) continue;
         }
-        state->deployments->acting = change->deployment->head->create_index;
+        state->rollouts->acting = change->rollout->head->create_index;
         changes_follow_node(state, batch, node);
-        state->deployments->acting = 0;
+        state->rollouts->acting = 0;
         g_ptr_array_set_size(batch, 0);
     }
 }
@@ -116,5 +116,5 @@ void per_node_review(struct state *state, const char *node)
         at = g_tree_upper_bound(services, service->name);
         service_unref(service);
     }
-    amend_deployments(state, amended, node);
+    amend_rollouts(state, amended, node);
 }

@@ -3,7 +3,12 @@
 #include "lib/model/spec/spec_diff.h"
 #include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/child/spec_change.h"
+#include "raft_fsm/rollout/rollback.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/secret_rotation.h"
+#include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/store/runs.h"
+#include <string.h>
 
 /* The children are compared, because they may not have the workload's newest spec. */
 static bool restarts_any(const struct state *state, const struct change *change)
@@ -14,14 +19,37 @@ static bool restarts_any(const struct state *state, const struct change *change)
         if (child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
             spec_equal(child->spec, change->target))
             continue;
+        /* A scheduled job gets the spec with its next run. */
+        if (change->target->scheduled && (child->node == NULL || child_is_left_to_finish(child)))
+            continue;
         message_autofree Brood__ChildSpec *from = spec_unpack(child->spec);
         if (spec_needs_restart(from, to)) return true;
     }
     return false;
 }
 
+/* Warns of what a rollback cannot restore. `present` is NULL if the workload does not exist. */
+static void warn_of_rollback(const struct state *state, const struct change *change,
+                             const struct spec *present, Brood__PlanStep *step)
+{
+    const struct spec *target = change->target;
+    if (present == NULL) {
+        bool may_have_states = target->channel || target->has_state;
+        if (may_have_states && !removal_has_states(state, change->name, change->restores))
+            MESSAGE_APPEND(step, warnings, g_strdup("no stored state is kept for it"));
+        return;
+    }
+    /* Only a workload that becomes its own application takes its values along. */
+    bool joins_supervisor = strcmp(target->supervisor, present->supervisor) != 0 &&
+                            strcmp(target->supervisor, "default") != 0;
+    if (joins_supervisor && target->secrets != NULL)
+        MESSAGE_APPEND(step, warnings,
+                       g_strdup_printf("it will use the secrets of '%s', which may be older",
+                                       target->supervisor));
+}
+
 void change_preview(const struct state *state, const struct change *change,
-                    Brood__Deployment__Kind kind, GPtrArray *plan)
+                    Brood__Rollout__Kind kind, GPtrArray *plan)
 {
     struct workload now;
     bool exists = state_workload(state, change->name, &now);
@@ -39,23 +67,70 @@ void change_preview(const struct state *state, const struct change *change,
     message_autofree Brood__ChildSpec *target = spec_unpack(change->target);
     step->privileged_field = g_strdup(spec_privileged_field(target));
     if (exists) plan_step_set_specs(step, now.newest.spec, change->target);
-    if (kind == DEPLOYMENT_KIND(RELOAD)) {
+    if (kind == ROLLOUT_KIND(ROLLBACK))
+        warn_of_rollback(state, change, exists ? now.newest.spec : NULL, step);
+    if (kind == ROLLOUT_KIND(RELOAD)) {
         MESSAGE_SET(step, reloads, true);
         return;
     }
-    step->restarts = kind == DEPLOYMENT_KIND(RESTART) ||
-                     (kind != DEPLOYMENT_KIND(SCALE) && restarts_any(state, change));
+    step->restarts = kind == ROLLOUT_KIND(RESTART) ||
+                     (kind != ROLLOUT_KIND(SCALE) && restarts_any(state, change));
 }
 
-void deployment_preview(const struct state *state, const struct deployment *deployment,
-                        bool reversed, GPtrArray *plan)
+bool change_alters_policy(const struct state *state, const struct change *change)
 {
-    Brood__Deployment__Kind kind = reversed ? DEPLOYMENT_KIND(ROLLBACK) : deployment->head->kind;
-    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
-        if (change->unchanged || (reversed && change_is_irreversible(change))) continue;
-        struct change shown = *change;
-        g_autoptr(spec_scope) target = reversed ? change_turn_back(state, &shown) : NULL;
-        if (reversed) shown.target = target;
-        change_preview(state, &shown, kind, plan);
+    const Brood__EntryRule *rule = change->rule;
+    struct workload now;
+    if (change->target == NULL || !state_workload(state, change->name, &now)) return false;
+    if (now.keep_count != (rule != NULL && rule->keep_count)) return true;
+    return !workload_has_policy(&now, rule != NULL ? rule->update : NULL,
+                                rule != NULL && rule->start_first);
+}
+
+/* A rollback keeps the new values of secrets, so it still restarts the children that lack them. */
+static void preview_rotation(const struct state *state, const struct change *change,
+                             GPtrArray *plan)
+{
+    bool restarts = false;
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    EACH_POINTER (const struct child_record, child, children)
+        if (rotation_restarts_child(state, child)) restarts = true;
+    if (!restarts) return;
+    Brood__PlanStep *step = plan->len > 0 ? plan->pdata[plan->len - 1] : NULL;
+    if (step != NULL && strcmp(step->name, change->name) == 0) {
+        step->restarts = change->before != NULL;
+        return;
+    }
+    /* The change does not hold the workload, whose spec and count may be newer. */
+    struct workload now;
+    if (!state_workload(state, change->name, &now)) return;
+    struct change restart = {.name = change->name, .target = now.newest.spec, .count = now.count};
+    change_preview(state, &restart, ROLLOUT_KIND(RESTART), plan);
+}
+
+static void preview_spec(const struct state *state, const struct rollout *rollout,
+                         const struct change *change, bool reversed, GPtrArray *plan)
+{
+    Brood__Rollout__Kind kind = reversed ? ROLLOUT_KIND(ROLLBACK) : rollout->head->kind;
+    if (change->only_rotates) return;
+    bool alters_policy =
+        !reversed && !rollout->head->rolling_back && change_alters_policy(state, change);
+    if (change->unchanged && !alters_policy) return;
+    if ((reversed || rollout->head->rolling_back) && change_is_irreversible(change)) return;
+    struct change shown = *change;
+    g_autoptr(spec_scope) target = reversed ? change_turn_back(&shown) : NULL;
+    if (reversed) shown.target = target;
+    change_preview(state, &shown, kind, plan);
+    if (!alters_policy) return;
+    Brood__PlanStep *step = plan->pdata[plan->len - 1];
+    MESSAGE_APPEND(step, changes, g_strdup("update"));
+}
+
+void rollout_preview(const struct state *state, const struct rollout *rollout, bool reversed,
+                     GPtrArray *plan)
+{
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        preview_spec(state, rollout, change, reversed, plan);
+        if (reversed && change->rotates) preview_rotation(state, change, plan);
     }
 }

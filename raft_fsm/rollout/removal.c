@@ -1,28 +1,37 @@
 #include "raft_fsm/rollout/removal.h"
+#include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
-#include "raft_fsm/rollout/trial.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/secret_store.h"
 
 /* While `count` is being added or removed, the name belongs to both a service and a child. */
-static void remove_records(struct state *state, const char *name, uint64_t deployment)
+static void remove_records(struct state *state, const char *name, uint64_t rollout)
 {
     struct workload workload;
-    if (state_service(state, name) != NULL) service_remove(state, name, deployment);
+    if (state_service(state, name) != NULL) service_remove(state, name, rollout);
     if (!state_workload(state, name, &workload)) return;
-    removed_states_keep_child(state, workload.child, deployment);
+    removed_states_keep_child(state, workload.child, rollout);
     child_remove(state, workload.child);
 }
 
-/* Tidying up a job that has ended must not abort the release that ran it. */
-static bool is_undoable(const struct state *state, const struct workload *workload)
+static bool is_completed_job_of_rollout(const struct state *state, const char *name)
 {
-    const struct child_record *child = workload->child;
-    return workload->deployed && !(child != NULL && child->state == BROOD__CHILD_STATE__COMPLETED &&
-                                   state_change(state, child->name) != NULL);
+    const struct child_record *child = state_child(state, name);
+    return child != NULL && child->state == BROOD__CHILD_STATE__COMPLETED &&
+           !child->spec->scheduled && state_change(state, name) != NULL &&
+           state_service(state, name) == NULL;
+}
+
+bool removal_only_tidies(const struct state *state, const GPtrArray *names)
+{
+    EACH_POINTER (const char, name, names)
+        if (!is_completed_job_of_rollout(state, name)) return false;
+    return true;
 }
 
 /* Undoing the removal must not run a one-off job again, or resume a paused schedule. */
@@ -34,35 +43,81 @@ static bool returns_stopped(const struct workload *workload)
     return workload->stopped || (schedule != NULL ? schedule->paused : spec_is_job(spec));
 }
 
-bool check_removal_room(const struct state *state, const char *name, struct fault *fault)
+size_t removal_count(const struct state *state)
+{
+    size_t count = 0;
+    EACH_TREE_KEY (const struct rollout, removal, state->rollouts->removals)
+        count += removal->change_count;
+    return count;
+}
+
+bool check_removal_capacity(const struct state *state, const char *name, struct fault *fault)
 {
     struct workload workload;
-    return g_tree_nnodes(state->deployments->removals) < LIMIT_DEPLOYMENTS ||
-           !state_workload(state, name, &workload) || !is_undoable(state, &workload) ||
-           fault_set(fault, FAULT_LIMIT, "",
-                     "the cluster has reached the limit of %d removals that can be undone; 'brood "
-                     "rm --purge' removes a workload permanently",
-                     LIMIT_DEPLOYMENTS);
+    if (!state_workload(state, name, &workload) || !workload.deployed) return true;
+    if (is_completed_job_of_rollout(state, name)) return true;
+    if (removal_count(state) < LIMIT_KEPT_ROLLOUTS) return true;
+    fault_set(fault, FAULT_LIMIT, "",
+              "the cluster has reached the limit of %d removals that can be undone",
+              LIMIT_KEPT_ROLLOUTS);
+    return fault_advise(fault, ADVICE_PURGE, NULL, NULL);
+}
+
+/* Sets the message, and the supervisor and owner if all workloads have the same. */
+static void describe_removal(struct rollout *draft)
+{
+    const char *supervisor = draft->changes[0].before->supervisor;
+    const char *owner = draft->changes[0].before->owner;
+    EACH_IN (const struct change, change, draft->changes, draft->change_count) {
+        if (g_strcmp0(supervisor, change->before->supervisor) != 0) supervisor = NULL;
+        if (g_strcmp0(owner, change->before->owner) != 0) owner = NULL;
+    }
+    draft->head->supervisor = g_strdup(supervisor);
+    draft->head->owner = g_strdup(owner);
+    if (draft->change_count == 1)
+        draft->head->message = g_strdup_printf("remove '%s'", draft->changes[0].name);
+    else draft->head->message = g_strdup_printf("remove %zu workloads", draft->change_count);
+}
+
+/* Begins a rollout for the deployed workloads, and returns its number; 0 if there are none. */
+static uint64_t record_removal(struct state *state, const GPtrArray *names)
+{
+    if (removal_only_tidies(state, names)) return 0;
+    struct rollout *draft = NULL;
+    EACH_POINTER (const char, name, names) {
+        struct workload workload;
+        state_workload(state, name, &workload);
+        if (!workload.deployed) continue;
+        if (draft == NULL) draft = rollout_draft(state, ROLLOUT_KIND(REMOVE), NULL);
+        struct change *change = rollout_add_workload(draft, &workload);
+        change->was_stopped = returns_stopped(&workload);
+        /* Undoing the removal must not spread a revision that its release has held back. */
+        spec_unref(change->before);
+        change->before = canary_accepted_spec(state, &workload, &change->revision_before);
+    }
+    if (draft == NULL) return 0;
+    describe_removal(draft);
+    return rollout_begin(state, draft);
+}
+
+uint64_t workloads_remove(struct state *state, const GPtrArray *names)
+{
+    uint64_t number = record_removal(state, names);
+    state->rollouts->acting = number;
+    EACH_POINTER (const char, name, names) {
+        struct workload workload;
+        state_workload(state, name, &workload);
+        remove_records(state, name, workload.deployed ? number : 0);
+    }
+    state->rollouts->acting = 0;
+    return number;
 }
 
 uint64_t workload_remove(struct state *state, const char *name)
 {
-    struct workload workload;
-    uint64_t number = 0;
-    if (state_workload(state, name, &workload) && is_undoable(state, &workload)) {
-        struct deployment *draft = workload_draft(state, &workload, DEPLOYMENT_KIND(REMOVE), NULL);
-        draft->head->message = g_strdup_printf("remove '%s'", name);
-        struct change *change = &draft->changes[0];
-        change->was_stopped = returns_stopped(&workload);
-        /* Undoing the removal must not spread a revision that its release has held back. */
-        spec_unref(change->before);
-        change->before = trial_accepted_spec(state, &workload, &change->revision_before);
-        number = deployment_begin(state, draft);
-    }
-    state->deployments->acting = number;
-    remove_records(state, name, number);
-    state->deployments->acting = 0;
-    return number;
+    g_autoptr(GPtrArray) names = g_ptr_array_new();
+    g_ptr_array_add(names, (char *)name);
+    return workloads_remove(state, names);
 }
 
 void workload_purge(struct state *state, const char *name)
@@ -70,18 +125,22 @@ void workload_purge(struct state *state, const char *name)
     const struct change *change = state_change(state, name);
     if (change != NULL) {
         g_autofree char *reason = g_strdup_printf("'%s' was purged", name);
-        rollout_end(state, deployment_edit(state, change->deployment), DEPLOYMENT(ABORTED), reason);
+        rollout_end(state, rollout_edit(state, change->rollout), ROLLOUT(ABORTED), reason);
     }
+    struct workload workload;
+    bool exists = state_workload(state, name, &workload);
+    g_autoptr(spec_scope) spec = exists ? spec_ref(workload.newest.spec) : NULL;
     remove_records(state, name, 0);
-    deployments_erase_workload(state, name, 0, UINT64_MAX);
+    rollouts_erase_workload(state, name, 0, UINT64_MAX);
+    if (spec != NULL) secrets_drop_spec(state, name, spec);
 }
 
 GPtrArray *workload_stored_changes(const struct state *state, const char *name)
 {
     GPtrArray *changes = g_ptr_array_new();
-    for (GTreeNode *at = g_tree_node_last(state->deployments->all); at != NULL;
+    for (GTreeNode *at = g_tree_node_last(state->rollouts->all); at != NULL;
          at = g_tree_node_previous(at)) {
-        const struct change *change = deployment_find_change(g_tree_node_key(at), name);
+        const struct change *change = rollout_find_change(g_tree_node_key(at), name);
         if (change != NULL) g_ptr_array_add(changes, (void *)change);
     }
     return changes;

@@ -3,18 +3,25 @@
 #define BROOD_RAFT_FSM_ROLLOUT_REMOVAL_H
 
 #include "lib/model/fault.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 
+/* How many removed workloads can be restored. Cost: O(their rollouts). */
+size_t removal_count(const struct state *state);
 /* Refuses a removal whose undo record would exceed the limit. Records are never dropped early. */
-bool check_removal_room(const struct state *state, const char *name, struct fault *fault);
+bool check_removal_capacity(const struct state *state, const char *name, struct fault *fault);
 /* Removes the workload and all of its instances at once; it must exist. If it was deployed, returns
- * the number of a new deployment whose rollback restores it. Otherwise returns 0. `name` must not
+ * the number of a new rollout whose rollback restores it. Otherwise returns 0. `name` must not
  * point into the state. */
 uint64_t workload_remove(struct state *state, const char *name);
-/* Removes the workload if it exists, and erases its specs, secrets and states from all deployments.
+/* The same for several distinct names (char *), with one rollout for all that were deployed. */
+uint64_t workloads_remove(struct state *state, const GPtrArray *names);
+/* Whether all names are completed jobs of active rollouts. Their removal is final, so that tidying
+ * up does not abort the release that ran them. */
+bool removal_only_tidies(const struct state *state, const GPtrArray *names);
+/* Removes the workload if it exists, and erases its specs, secrets and states from all rollouts.
  */
 void workload_purge(struct state *state, const char *name);
-/* The changes that the stored deployments have for this name, newest first. The array borrows them
+/* The changes that the stored rollouts have for this name, newest first. The array borrows them
  * from the state, and the caller unrefs it. Cost: O(stored changes). */
 GPtrArray *workload_stored_changes(const struct state *state, const char *name);
 

@@ -1,134 +1,131 @@
-/* rollback.c — rolling back an ended deployment creates a new deployment whose targets are earlier
- * specs. That deployment can itself be rolled back. */
+#include "raft_fsm/rollout/rollback.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
+#include "lib/model/manifest/manifest.h"
 #include "raft_fsm/child/child_admission.h"
-#include "raft_fsm/rollout/removal.h"
-#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/service_changes.h"
-#include "raft_fsm/store/access.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/secret_store.h"
 #include <string.h>
 
-/* A draft, with an index of its changes. */
-struct returning {
-    const struct state *state;
-    struct deployment *draft;
-    GHashTable *positions; /* name → that of its change, plus 1 */
-    GHashTable *rescaled;  /* names that were scaled after an undone release had created them */
-    const char *adopted;   /* one of its names that another owner has taken over; or NULL */
-};
-
-static void returning_begin(struct returning *returning, const struct state *state,
-                            const Brood__Pace *pace)
+void rollback_clear(struct rollback *rollback)
 {
-    *returning = (struct returning){state, deployment_draft(state, DEPLOYMENT_KIND(ROLLBACK), pace),
-                                    g_hash_table_new(g_str_hash, g_str_equal),
-                                    g_hash_table_new(g_str_hash, g_str_equal), NULL};
+    g_clear_pointer(&rollback->draft, rollout_unref);
+    g_clear_pointer(&rollback->targets, g_ptr_array_unref);
+    g_clear_pointer(&rollback->undone, g_array_unref);
 }
 
-/* Sets the policy that is stored with the change's target. `update` may be NULL. */
-static void return_to_policy(struct change *change, const Brood__UpdatePolicy *update,
-                             bool start_first)
-{
-    message_free(change->rule->update);
-    change->rule->update = update != NULL ? message_copy(&update->base) : NULL;
-    MESSAGE_SET(change->rule, start_first, start_first);
-}
+/* ---------------------------------------------------------------- one workload */
 
-/* The policy of a change without the options of its deployment, which have ended with it. */
-static const Brood__UpdatePolicy *declared_policy(const struct change *change)
+/* A count that `brood scale` has set since the last manifest is kept. */
+static int32_t choose_count(const struct rollback_part *part, const struct release_entry *goal,
+                            int32_t present)
 {
-    if (change->rule != NULL) return change->rule->update;
-    return change->target == NULL ? change->update_before : NULL;
-}
-
-static bool has_owner(const struct spec *spec, const char *owner)
-{
-    return spec != NULL && g_strcmp0(spec->owner, owner) == 0;
-}
-
-/* The change of that name. A new one leaves everything as it is. */
-static struct change *change_of(struct returning *returning, const char *name,
-                                const struct change *model)
-{
-    struct deployment *draft = returning->draft;
-    size_t position = GPOINTER_TO_SIZE(g_hash_table_lookup(returning->positions, name));
-    if (position != 0) return &draft->changes[position - 1];
-    struct workload workload;
-    Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
-    rule.name = (char *)name;
-    struct change change = {.name = (char *)name,
-                            .rule = model->rule != NULL ? model->rule : &rule,
-                            .update = declared_policy(model),
-                            .count = model->count};
-    if (state_workload(returning->state, name, &workload)) {
-        change.target = change.before = workload.newest.spec;
-        change.revision_before = workload.newest.number;
-        const char *owner = workload.newest.spec->owner;
-        if (owner != NULL && !has_owner(model->target, owner) && !has_owner(model->before, owner))
-            returning->adopted = name;
-    } else {
-        change.was_stopped = model->was_stopped;
+    const struct change *undone =
+        part->only != NULL ? g_hash_table_lookup(part->only, goal->name) : NULL;
+    if (goal->spec->service == NULL || goal->count < 0) return goal->count;
+    bool knows_count = undone != NULL && undone->count_before >= 0;
+    int32_t former = knows_count ? undone->count_before : goal->count;
+    if (present < 0) return former;
+    g_autoptr(GPtrArray) entries = workload_entries(part->application, goal->name);
+    EACH_POINTER (const struct release_entry, entry, entries) {
+        if (entry->undone_by != 0 || entry->spec == NULL) continue;
+        if (entry->spec->service == NULL) return former;
+        if (entry->rule == NULL || !entry->rule->has_count) continue;
+        return entry->rule->keep_count || entry->rule->count != present ? present : former;
     }
-    if (workload.service != NULL) change.count = workload.service->count;
-    change.count_before = change.count;
-    struct change *added = deployment_add_change(draft, &change);
-    change_set_policy_before(returning->state, added);
-    g_hash_table_insert(returning->positions, added->name, GSIZE_TO_POINTER(draft->change_count));
-    return added;
+    return present;
 }
 
-/* `spec` may be NULL. */
-static void return_to(const struct state *state, struct change *change, const struct spec *undone,
-                      const struct spec *spec, uint64_t number)
+bool removal_has_states(const struct state *state, const char *workload, uint64_t rollout)
 {
-    struct spec_return request = {change->name, undone, spec, number, .failed = 0};
-    struct spec *target = spec != NULL ? workload_return_spec(state, &request) : NULL;
-    spec_unref(change->target);
-    change->target = target;
-    change->returns_to = number;
+    const struct key_table *kept = rollout != 0 ? removed_states(state, workload, rollout) : NULL;
+    return kept != NULL && name_set_count(kept->keys) > 0;
 }
 
-/* For an entry whose spec the release has left alone. A later change by someone else is kept. */
-static void undo_policy(struct returning *returning, const struct change *undone)
+/* The rollout that has removed the workload's states after `goal`, or 0. If anything but a rollback
+ * has created the name again, that is another workload, and the two never share their states. */
+static uint64_t find_removal(const struct state *state, const struct application *application,
+                             const struct release_entry *goal, bool exists)
 {
-    bool is_known = g_hash_table_contains(returning->positions, undone->name);
-    if (!is_known && !change_is_current(returning->state, undone)) return;
-    struct change *change = change_of(returning, undone->name, undone);
-    if (!is_known) change->unchanged = true;
-    return_to_policy(change, undone->update_before, undone->start_first_before);
-}
-
-/* Changes are undone from the newest to the oldest. What was removed after a creation belongs to
- * another workload than anything before it. */
-static void choose_states(const struct state *state, struct change *change,
-                          const struct change *undone)
-{
-    uint64_t number = undone->deployment->head->create_index;
-    if (undone->before == NULL) change->restores = 0;
-    else if (change->restores == 0 && removed_states(state, undone->name, number) != NULL)
-        change->restores = number;
-}
-
-/* A count that was changed later is kept. */
-static void undo_change(struct returning *returning, const struct change *undone)
-{
-    if (change_is_irreversible(undone)) return;
-    if (undone->unchanged) {
-        undo_policy(returning, undone);
-        return;
+    uint64_t found = 0;
+    bool is_removed = false;
+    g_autoptr(GPtrArray) entries = workload_entries(application, goal->name);
+    for (guint i = entries->len; i-- > 0;) {
+        const struct release_entry *entry = entries->pdata[i];
+        if (entry->release <= goal->release || entry->undone_by != 0) continue;
+        const Brood__ReleaseRecord *release = application_release(application, entry->release);
+        bool is_rollback = release != NULL && release->kind == RELEASE_KIND(ROLLBACK);
+        if (is_removed && entry->spec != NULL && !is_rollback) return exists ? 0 : found;
+        is_removed = entry->spec == NULL;
+        if (is_removed && !removal_has_states(state, goal->name, found)) found = entry->rollout;
     }
-    struct change *change = change_of(returning, undone->name, undone);
-    change->unchanged = false;
-    choose_states(returning->state, change, undone);
-    return_to_policy(change, undone->update_before, undone->start_first_before);
-    bool is_service = change->target != NULL && change->target->service != NULL;
-    bool was_scaled = is_service && change->count != undone->count;
-    if (was_scaled && undone->before == NULL && undone->target != NULL)
-        g_hash_table_add(returning->rescaled, change->name);
-    if (!was_scaled && !g_hash_table_contains(returning->rescaled, change->name))
-        change->count = undone->count_before;
-    return_to(returning->state, change, undone->target, undone->before, undone->revision_before);
+    return found;
+}
+
+/* Whether the workload and all of its children have the change's target, and will keep it. */
+static bool is_in_place(const struct state *state, const struct change *change, bool must_be_up)
+{
+    const struct change *active = state_change(state, change->name);
+    if (change->target == NULL)
+        return change->before == NULL && (active == NULL || active->target == NULL);
+    if (change->before == NULL || !spec_equal(change->before, change->target)) return false;
+    if (active != NULL && (active->target == NULL || !spec_equal(active->target, change->target)))
+        return false;
+    const struct service_record *service = state_service(state, change->name);
+    if (service != NULL && service->count != change->count) return false;
+    if (service != NULL && service->count != COUNT_ON_DEMAND) {
+        struct service_counts counts = state_service_counts(state, service);
+        if (counts.surplus > 0 || counts.replicas != counts.count) return false;
+    }
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    EACH_POINTER (const struct child_record, child, children) {
+        if (!spec_equal(child->spec, change->target)) return false;
+        bool should_run =
+            child->desired == BROOD__DESIRED__DESIRED_RUNNING && !spec_is_job(child->spec);
+        if (must_be_up && should_run && !child_is_up(child)) return false;
+    }
+    return true;
+}
+
+/* The change that leads from the present to `goal`, which may be NULL. `latest` is the entry that
+ * is in force. The result borrows from the state. */
+static struct change change_towards(const struct state *state, const struct rollback_part *part,
+                                    const struct release_entry *latest,
+                                    const struct release_entry *goal)
+{
+    struct change change = {.name = latest->name, .count_before = latest->count};
+    struct workload now;
+    bool exists = state_workload(state, latest->name, &now);
+    if (exists) {
+        change.before = now.newest.spec;
+        change.revision_before = now.newest.number;
+        change.count_before = now.count;
+        change.update = now.update;
+    }
+    change.count = change.count_before;
+    if (goal != NULL && goal->spec != NULL) {
+        change.target = goal->spec;
+        change.rule = goal->rule;
+        /* The present policy knows best how many replicas can be spared. */
+        if (!exists && goal->rule != NULL) change.update = goal->rule->update;
+        change.count = choose_count(part, goal, change.count_before);
+        change.restores = find_removal(state, part->application, goal, exists);
+    }
+    change.was_stopped = exists ? now.stopped : latest->was_stopped || change_is_job(&change);
+    change.returns_to = part->to != NULL ? part->to->number : 0;
+    change.unchanged = is_in_place(state, &change, part->retries);
+    return change;
+}
+
+/* Whether the workload would become an application with the name of an unrelated supervisor. */
+static bool clashes_with_supervisor(const struct state *state, const struct change *change)
+{
+    if (strcmp(change->target->supervisor, "default") != 0 || change->before == NULL) return false;
+    if (strcmp(application_name(change->name, change->before), change->name) == 0) return false;
+    return strcmp(change->name, "default") != 0 && state_supervisor(state, change->name) != NULL;
 }
 
 /* Another object may have taken one of the names since, and would get no step. */
@@ -137,6 +134,9 @@ static bool check_names(const struct state *state, const struct change *change, 
     if (change->before == NULL && (!check_name_free(state, change->name, "", fault) ||
                                    !check_not_managed(state_child(state, change->name), "", fault)))
         return false;
+    if (clashes_with_supervisor(state, change))
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "cannot move '%s' back: a supervisor has taken its name", change->name);
     bool adds_replicas = change->target->service != NULL && change->count != COUNT_PER_NODE &&
                          (change->before == NULL || change->before->service == NULL ||
                           change->count > change->count_before);
@@ -144,446 +144,212 @@ static bool check_names(const struct state *state, const struct change *change, 
                                            &(struct replica_plan){.field = ""}, fault);
 }
 
-/* An ended deployment does not keep its blobs or supervisors alive. Rejecting the rollback is
+/* Children that a service has adopted are older than it, and must not be deleted with it. */
+static bool check_can_delete(const struct state *state, const char *name, struct fault *fault)
+{
+    const struct service_record *service = state_service(state, name);
+    if (service == NULL || service->count < 0) return true;
+    g_autoptr(GPtrArray) replicas = workload_children(state, name);
+    EACH_POINTER (const struct child_record, replica, replicas) {
+        if (replica->spec->service != NULL && replica->create_index < service->create_index) {
+            fault_set(fault, FAULT_CONFLICT, "",
+                      "this would delete '%s', which existed before the service '%s' adopted it",
+                      replica->name, name);
+            return fault_advise(fault, ADVICE_ROLL_BACK_OTHERS, NULL, NULL);
+        }
+    }
+    return true;
+}
+
+/* The blobs or the supervisor of an old spec may be gone. Rejecting the rollback is
  * better than doing only a part of it. */
 static bool check_target(const struct state *state, const struct change *change,
                          struct fault *fault)
 {
-    if (change->target == NULL || change->unchanged) return true;
-    struct room_request room = {.supervisor = change->target->supervisor, .field = ""};
-    if (!check_supervisor_room(state, &room, fault) || !check_names(state, change, fault) ||
-        !workload_check_keeps_data(state, change->name, change->target->service != NULL,
+    if (change->unchanged) return true;
+    if (change->target == NULL) return check_can_delete(state, change->name, fault);
+    struct capacity_request room = {.supervisor = change->target->supervisor, .field = ""};
+    if (!check_supervisor_capacity(state, &room, fault)) return false;
+    if (!check_names(state, change, fault)) return false;
+    if (!workload_check_keeps_data(state, change->name, change->target->service != NULL,
                                    change->count, "", fault))
         return false;
+    if (!state_check_has_secrets(state, change->name, change->target, fault)) return false;
     if (change->target->blobs == NULL) return true;
     message_autofree Brood__ChildSpec *spec = spec_unpack(change->target);
     return check_blobs_exist(state, spec, "", fault);
 }
 
-/* Returns the draft, or frees it. */
-static struct deployment *returning_end(struct returning *returning, struct fault *fault)
+/* Whether the change would run or remove a one-off job. */
+static bool concerns_job(const struct change *change, const struct release_entry *latest)
 {
-    const struct state *state = returning->state;
-    struct deployment *draft = returning->draft;
-    g_hash_table_unref(returning->positions);
-    g_hash_table_unref(returning->rescaled);
-    const struct change *replaced = NULL;
-    bool is_possible =
-        returning->adopted == NULL ||
-        fault_set(fault, FAULT_CONFLICT, "",
-                  "cannot roll back '%s': another owner has taken it over", returning->adopted);
-    for (size_t i = 0; is_possible && i < draft->change_count; i++) {
-        is_possible = check_target(state, &draft->changes[i], fault);
-        if (replaced == NULL) replaced = state_change(state, draft->changes[i].name);
-    }
-    if (is_possible && check_deployment_room(state, replaced, fault)) return draft;
-    deployment_unref(draft);
-    return NULL;
+    struct change forward = {.target = change->before ?: latest->spec, .before = change->target};
+    return change_is_irreversible(&forward);
 }
 
-static gboolean is_same_supervisor(const void *a, const void *b)
+/* A finished job can be deleted without a release, and another application can then use its name.
+ */
+static bool is_job_of_reused_name(const struct state *state, const struct release_entry *latest)
 {
-    const Brood__SupervisorSpec *left = a, *right = b;
-    return strcmp(left->name, right->name) == 0;
+    struct workload now;
+    if (latest->spec == NULL || !spec_is_job(latest->spec)) return false;
+    if (!state_workload(state, latest->name, &now)) return false;
+    if (strcmp(now.newest.spec->supervisor, latest->spec->supervisor) == 0) return false;
+    return now.create_index > latest->rollout;
 }
 
-static bool filter_matches(const struct release_filter *filter, const char *owner,
-                           const char *supervisor)
+/* Whether the change restores a removed job whose last run with that spec has completed. */
+static bool restores_completed_job(const struct application *application,
+                                   const struct change *change)
 {
-    return (filter->owner == NULL || g_strcmp0(filter->owner, owner) == 0) &&
-           (filter->supervisor == NULL || g_strcmp0(filter->supervisor, supervisor) == 0);
-}
-
-static bool selects_change(const struct release_filter *filter, const struct change *change)
-{
-    const struct spec *spec = change->target != NULL ? change->target : change->before;
-    const Brood__Deployment *head = change->deployment->head;
-    return spec != NULL ? filter_matches(filter, spec->owner, spec->supervisor)
-                        : filter_matches(filter, head->owner, head->supervisor);
-}
-
-/* Until the draft begins, `supervisors_before` holds the settings to return to. */
-static void undo_deployment(struct returning *returning, const struct deployment *undone,
-                            const struct release_filter *filter)
-{
-    bool is_whole = filter_matches(filter, undone->head->owner, undone->head->supervisor);
-    for (size_t i = 0; i < undone->change_count; i++)
-        if (is_whole || selects_change(filter, &undone->changes[i]))
-            undo_change(returning, &undone->changes[i]);
-    GPtrArray *settings = returning->draft->supervisors_before;
-    for (guint i = 0, known; i < undone->supervisors_before->len; i++) {
-        const Brood__SupervisorSpec *spec = undone->supervisors_before->pdata[i];
-        if (!is_whole && !(filter_matches(filter, filter->owner, spec->name) &&
-                           deployment_concerns(undone, filter->owner, spec->name)))
-            continue;
-        if (g_ptr_array_find_with_equal_func(settings, spec, is_same_supervisor, &known))
-            g_ptr_array_remove_index(settings, known);
-        g_ptr_array_add(settings, message_copy(&spec->base));
-    }
-}
-
-uint64_t rollback_begin(struct state *state, struct deployment *draft)
-{
-    g_autoptr(GPtrArray) settings = draft->supervisors_before;
-    draft->supervisors_before = g_ptr_array_new_with_free_func(message_free);
-    EACH_POINTER (const Brood__SupervisorSpec, spec, settings) {
-        const struct supervisor_record *now = state_supervisor(state, spec->name);
-        if (now != NULL) g_ptr_array_add(draft->supervisors_before, message_copy(&now->spec->base));
-    }
-    uint64_t number = deployment_begin(state, draft);
-    rollout_restore_supervisors(state, settings);
-    return number;
-}
-
-/* -------------------------------------------------------------- deployments */
-
-static void returning_begin_like(struct returning *returning, const struct state *state,
-                                 const struct deployment *ended, const Brood__Pace *pace,
-                                 const char *relation)
-{
-    returning_begin(returning, state, pace);
-    Brood__Deployment *head = returning->draft->head;
-    head->supervisor = g_strdup(ended->head->supervisor);
-    head->owner = g_strdup(ended->head->owner);
-    head->message = g_strdup_printf("rollback %s %s", relation, ended->head->id);
-}
-
-static bool check_has_past(const struct deployment *ended, struct fault *fault)
-{
-    const char *created = NULL;
-    EACH_IN (const struct change, change, ended->changes, ended->change_count) {
-        if (change->unchanged || change_is_irreversible(change)) continue;
-        if (change->before == NULL) created = change->name;
-        else if (change->target == NULL || !spec_equal(change->before, change->target) ||
-                 (change->target->service != NULL && change->count != change->count_before))
-            return true;
-    }
-    if (created != NULL)
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "%s only created children or services, such as '%s', so there is no "
-                         "earlier spec to return to; run 'brood rm' to remove them",
-                         ended->head->id, created);
-    return ended->supervisors_before->len > 0 ||
-           fault_set(fault, FAULT_CONFLICT, "",
-                     "%s changed nothing that can be rolled back (jobs are never rolled back)",
-                     ended->head->id);
-}
-
-/* A late rollback must not undo somebody else's release. */
-static bool check_is_latest(const struct state *state, const struct change *change,
-                            struct fault *fault)
-{
-    const Brood__Deployment *head = change->deployment->head;
-    const struct change *later = state_change(state, change->name);
-    if (later != NULL && later->deployment->head->release)
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' is being deployed by %s: roll back or abort that deployment",
-                         change->name, later->deployment->head->id);
-    struct workload workload;
-    const struct spec *now =
-        state_workload(state, change->name, &workload) ? workload.newest.spec : NULL;
-    uint64_t made_by = workload.newest.lineage.deployment;
-    if ((made_by != 0 && made_by <= head->create_index) ||
-        spec_is_same_release(now, change->target) || spec_is_same_release(now, change->before))
-        return true;
-    if (now == NULL)
-        return fault_set(fault, FAULT_CONFLICT, "", "'%s' has been removed since %s", change->name,
-                         head->id);
-    return fault_set(fault, FAULT_CONFLICT, "",
-                     "'%s' has been changed since %s: roll the later change back first, or name "
-                     "the revision to return to with 'brood rollback %s --to N'",
-                     change->name, head->id, change->name);
-}
-
-/* A workload that has been created again keeps its own states. Undoing the removal would then
- * succeed without effect, and the removed states would expire unnoticed. */
-static bool check_states_can_return(const struct state *state, const struct deployment *removal,
-                                    struct fault *fault)
-{
-    const char *name = removal->changes[0].name;
-    const struct key_table *kept = removed_states(state, name, removal->head->create_index);
-    if (kept == NULL || name_set_count(kept->keys) == 0) return true;
-    if (!state_workload(state, name, &(struct workload){0})) return true;
-    g_autoptr(GPtrArray) changes = workload_stored_changes(state, name);
-    const struct change *last = changes->pdata[0];
-    if (last->restores == removal->head->create_index) return true; /* an unfinished undo */
-    return fault_set(fault, FAULT_CONFLICT, "",
-                     "'%s' has been created again, so its removed states cannot be restored: run "
-                     "'brood rm %s', and then roll back %s",
-                     name, name, removal->head->id);
-}
-
-struct deployment *rollback_of_deployment(const struct state *state, const struct deployment *ended,
-                                          const Brood__Pace *pace, struct fault *fault)
-{
-    if (ended->head->kind == DEPLOYMENT_KIND(SCALE)) {
-        fault_set(fault, FAULT_CONFLICT, "",
-                  "%s only changed the number of replicas; run 'brood scale' to change it back",
-                  ended->head->id);
-        return NULL;
-    }
-    if (!check_has_past(ended, fault)) return NULL;
-    if (ended->head->kind == DEPLOYMENT_KIND(REMOVE) && ended->change_count > 0 &&
-        !check_states_can_return(state, ended, fault))
-        return NULL;
-    for (size_t i = 0; i < ended->change_count; i++)
-        if (!ended->changes[i].unchanged && !change_is_irreversible(&ended->changes[i]) &&
-            !check_is_latest(state, &ended->changes[i], fault))
-            return NULL;
-    struct returning returning;
-    returning_begin_like(&returning, state, ended, pace, "of");
-    returning.draft->head->rollback_of = g_strdup(ended->head->id);
-    undo_deployment(&returning, ended, &(struct release_filter){0});
-    return returning_end(&returning, fault);
-}
-
-struct release_filter release_filter_of(const struct state *state,
-                                        const Brood__DeploymentRequest *request,
-                                        const Brood__Token *token)
-{
-    const struct deployment *named = state_deployment(state, request->deployment);
-    if (request->owner != NULL || request->supervisor != NULL || named == NULL)
-        return (struct release_filter){request->owner, request->supervisor, token};
-    const Brood__Deployment *head = named->head;
-    return (struct release_filter){head->owner, head->owner == NULL ? head->supervisor : NULL,
-                                   token};
-}
-
-static bool is_selected(const struct release_filter *filter, const struct deployment *deployment)
-{
-    return (filter->owner != NULL || filter->supervisor != NULL) &&
-           deployment_concerns(deployment, filter->owner, filter->supervisor);
-}
-
-GPtrArray *releases_after(const struct state *state, const struct release_filter *filter,
-                          uint64_t after)
-{
-    GPtrArray *found = g_ptr_array_new();
-    /* Any team can name any owner, and must not be able to block another team's rollback that way.
-     */
-    EACH_DEPLOYMENT (deployment, state, UINT64_MAX) {
-        const Brood__Deployment *head = deployment->head;
-        if (head->create_index <= after) break;
-        if ((head->kind == DEPLOYMENT_KIND(APPLY) || head->kind == DEPLOYMENT_KIND(ROLLBACK)) &&
-            is_selected(filter, deployment) &&
-            access_deployment(state, filter->token, BROOD__RULE__RIGHT__READ, head->create_index,
-                              NULL))
-            g_ptr_array_add(found, (void *)deployment);
-    }
-    return found;
-}
-
-/* A release of several manifests may list the selected entries, but change only others. */
-static bool changes_selected(const struct release_filter *filter, const struct deployment *release)
-{
-    EACH_IN (const struct change, change, release->changes, release->change_count) {
-        const struct spec *spec = change->target != NULL ? change->target : change->before;
-        if (spec == NULL || !filter_matches(filter, spec->owner, spec->supervisor)) continue;
-        Brood__SupervisorSpec own = {.name = (char *)spec->supervisor};
-        if (!change->unchanged || g_ptr_array_find_with_equal_func(release->supervisors_before,
-                                                                   &own, is_same_supervisor, NULL))
-            return true;
-    }
-    return filter_matches(filter, release->head->owner, release->head->supervisor);
-}
-
-const struct deployment *release_latest(const struct state *state,
-                                        const struct release_filter *filter)
-{
-    g_autoptr(GPtrArray) all = releases_after(state, filter, 0);
-    EACH_POINTER (const struct deployment, deployment, all) {
-        if (deployment->head->release && changes_selected(filter, deployment)) return deployment;
-    }
-    return NULL;
-}
-
-/* The newest generation that the deployment has made; 0 if that is not kept. */
-static uint64_t generation_made(const struct state *state, const struct change *change)
-{
-    struct workload workload;
-    if (!state_workload(state, change->name, &workload)) return 0;
-    g_autoptr(GArray) list = history_list(&workload.newest);
-    EACH_ELEMENT (const struct generation, generation, list) {
-        if (spec_equal(generation->spec, change->target) &&
-            generation->lineage.deployment <= change->deployment->head->create_index)
-            return generation->number;
-    }
-    return 0;
-}
-
-/* Whether deployment_reverse has replaced its targets with the earlier specs. The state does not
- * tell: a release that is undone after its end is `rolled_back` too, but keeps its targets. */
-static bool was_reversed(const struct deployment *ended)
-{
-    if (ended->head->kind == DEPLOYMENT_KIND(ROLLBACK)) return false;
-    EACH_IN (const struct change, change, ended->changes, ended->change_count) {
-        if (change->unchanged) continue;
-        if (change->returns_to != 0 || (change->before == NULL && change->target == NULL))
-            return true;
+    if (change->before != NULL || change->target == NULL) return false;
+    /* The nodes of a per-node job need not be those on which it ran. */
+    if (change->target->service != NULL && change->count < 0) return false;
+    g_autoptr(GPtrArray) entries = workload_entries(application, change->name);
+    EACH_POINTER (const struct release_entry, entry, entries) {
+        if (entry->job == JOB_RESULT(NOT_RUN) || !spec_equal(entry->spec, change->target)) continue;
+        return entry->job == JOB_RESULT(COMPLETED);
     }
     return false;
 }
 
-/* A `brood rm` is not among the releases that are undone, but the workload that returns needs its
- * states. Returns the last deployment after `after` that removed it, or 0. Another team may have
- * used the name in between, so the supervisor and the owner must match. */
-static uint64_t find_removal(const struct state *state, const struct change *change, uint64_t after)
+/* A stopped job would block the next apply until somebody ran it a second time. */
+static void create_as_completed(struct change *change)
 {
-    uint64_t found = 0;
-    g_autoptr(GPtrArray) changes = workload_stored_changes(state, change->name);
-    for (guint i = changes->len; i-- > 0;) {
-        const struct change *later = changes->pdata[i];
-        uint64_t number = later->deployment->head->create_index;
-        if (number <= after) continue;
-        bool creates = !later->unchanged && later->before == NULL;
-        bool undoes_removal = found != 0 && later->restores == found;
-        if (creates && !undoes_removal) break; /* this is another workload */
-        if (later->target == NULL && has_owner(later->before, change->target->owner) &&
-            strcmp(later->before->supervisor, change->target->supervisor) == 0)
-            found = number;
+    if (change->rule == NULL) {
+        change->rule = message_new(&brood__entry_rule__descriptor);
+        change->rule->name = g_strdup(change->name);
     }
-    return found;
+    Brood__InitialState *initial = message_new(&brood__initial_state__descriptor);
+    initial->name = g_strdup(change->name);
+    initial->kind = INITIALLY(COMPLETED);
+    MESSAGE_APPEND(change->rule, initial, initial);
+    change->was_stopped = false;
 }
 
-struct deployment *rollback_to_deployment(const struct state *state, const struct deployment *ended,
-                                          const struct release_filter *filter,
-                                          const Brood__Pace *pace, struct fault *fault)
+static bool add_workload(const struct state *state, struct rollback *rollback,
+                         const struct rollback_part *part, const struct release_entry *latest,
+                         struct fault *fault)
 {
-    if (!is_selected(filter, ended)) {
-        fault_set(fault, FAULT_NOT_FOUND, "/to", "%s is not a release of this owner or supervisor",
-                  ended->head->id);
-        return NULL;
-    }
-    if (was_reversed(ended)) {
-        fault_set(fault, FAULT_CONFLICT, "/to",
-                  "cannot return to %s: it was rolled back before it had finished; choose another "
-                  "release, or apply its manifest again",
-                  ended->head->id);
-        return NULL;
-    }
-    struct returning returning;
-    returning_begin_like(&returning, state, ended, pace, "to");
-    /* Newest first, so the result is the state before the oldest of them. */
-    g_autoptr(GPtrArray) later = releases_after(state, filter, ended->head->create_index);
-    for (guint i = 0; i < later->len; i++)
-        undo_deployment(&returning, later->pdata[i], filter);
-    EACH_IN (const struct change, own, ended->changes, ended->change_count) {
-        if (own->target == NULL || change_is_job(own) || !selects_change(filter, own)) continue;
-        struct change *change = change_of(&returning, own->name, own);
-        /* It was removed in between, so the later releases do not know its count. */
-        if (change->target == NULL && !g_hash_table_contains(returning.rescaled, change->name))
-            change->count = own->count;
-        change->unchanged = change->unchanged && spec_equal(change->target, own->target);
-        if (!change->unchanged)
-            return_to(state, change, NULL, own->target, generation_made(state, own));
-    }
-    EACH_IN (struct change, change, returning.draft->changes, returning.draft->change_count) {
-        if (change->before != NULL || change->target == NULL) continue;
-        uint64_t removal = find_removal(state, change, ended->head->create_index);
-        if (removal != 0) change->restores = removal;
-    }
-    return returning_end(&returning, fault);
-}
-
-/* ---------------------------------------------------- one service or child */
-
-/* The newest generation of another release that ran well; 0 if there is none. */
-static uint64_t rolled_back_revision(const GArray *list)
-{
-    const struct generation *all = &g_array_index(list, struct generation, 0);
-    for (guint i = 1; i < list->len; i++)
-        if (all[i].lineage.ran_well && !spec_is_same_release(all[i].spec, all[0].spec))
-            return all[i].number;
-    return 0;
-}
-
-static const struct generation *
-choose_generation(const GArray *list, const Brood__ServiceRequest *request, struct fault *fault)
-{
-    const struct generation *newest = &g_array_index(list, struct generation, 0);
-    const struct generation *chosen = request->has_revision ? history_find(list, request->revision)
-                                                            : history_last_good(list, newest->spec);
-    if (chosen == NULL && request->has_revision) {
-        fault_set(fault, FAULT_NOT_FOUND, "/revision",
-                  "revision %" G_GUINT64_FORMAT
-                  " of '%s' not found; run 'brood rollout history %s' to list the stored revisions",
-                  request->revision, request->name, request->name);
-    } else if (chosen == NULL && rolled_back_revision(list) != 0) {
-        fault_set(fault, FAULT_CONFLICT, "",
-                  "every earlier revision of '%s' that ran successfully was later undone by a "
-                  "rollback; run 'brood rollback %s --to %" G_GUINT64_FORMAT
-                  "' to return to the last of them",
-                  request->name, request->name, rolled_back_revision(list));
-    } else if (chosen == NULL) {
-        fault_set(fault, FAULT_CONFLICT, "",
-                  "no earlier revision of '%s' is known to have run successfully; choose one from "
-                  "'brood rollout history %s', and specify it with --to",
-                  request->name, request->name);
-    }
-    return chosen;
-}
-
-/* Restores one workload that a removal or a pruning release has deleted. */
-static struct deployment *rollback_of_removal(const struct state *state,
-                                              const Brood__ServiceRequest *request,
-                                              struct fault *fault)
-{
-    g_autoptr(GPtrArray) changes = workload_stored_changes(state, request->name);
-    const struct change *last = changes->len > 0 ? changes->pdata[0] : NULL;
-    if (last == NULL || last->target != NULL || last->before == NULL || request->has_revision) {
-        state_no_workload(state, request->name, fault);
-        return NULL;
-    }
-    struct returning returning;
-    returning_begin_like(&returning, state, last->deployment, request->pace, "of a removal by");
-    undo_change(&returning, last);
-    return returning_end(&returning, fault);
-}
-
-/* A revision does not include the count, but the deployment that removed the count has it. */
-static bool find_former_count(const struct state *state, const char *name, int32_t *count,
-                              struct fault *fault)
-{
-    g_autoptr(GPtrArray) changes = workload_stored_changes(state, name);
-    EACH_POINTER (const struct change, change, changes) {
-        if (change->before == NULL || change->before->service == NULL) continue;
-        *count = change->count_before;
+    Brood__RollbackTarget *target = rollback->targets->pdata[rollback->targets->len - 1];
+    const char *name = latest->name;
+    const struct release_entry *goal = application_entry(part->application, name, target->release);
+    if (goal != NULL && goal->moved) return true; /* it was in another application at the time */
+    struct change change = change_towards(state, part, latest, goal);
+    struct workload now;
+    bool is_foreign =
+        false; /* the name now belongs to something that no release here has created */
+    if (state_workload(state, name, &now) && latest->spec == NULL)
+        is_foreign = !now.deployed ||
+                     strcmp(application_name(name, now.newest.spec), target->application) != 0;
+    if (change.target == NULL && (change.unchanged || is_foreign)) return true;
+    if (change.unchanged && goal == latest) return true;
+    if (!change.unchanged && concerns_job(&change, latest)) {
+        MESSAGE_APPEND(target, jobs, g_strdup(name));
         return true;
     }
-    return fault_set(
-        fault, FAULT_CONFLICT, "/revision",
-        "that revision of '%s' had a 'count', which is no longer stored; apply its manifest again",
-        name);
+    if (part->only != NULL && !g_hash_table_contains(part->only, name)) {
+        if (!change.unchanged) MESSAGE_APPEND(target, kept, g_strdup(name));
+        return true;
+    }
+    if (is_foreign)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "cannot restore '%s': another workload has taken its name", name);
+    if (!check_target(state, &change, fault)) return false;
+    struct change *added = rollout_add_change(rollback->draft, &change);
+    change_set_policy_before(state, added);
+    /* `initial_state` applied to the workload's first creation. */
+    while (added->rule != NULL && added->rule->n_initial > 0)
+        message_free(added->rule->initial[--added->rule->n_initial]);
+    if (restores_completed_job(part->application, added)) create_as_completed(added);
+    return true;
 }
 
-struct deployment *rollback_of_workload(const struct state *state,
-                                        const Brood__ServiceRequest *request, struct fault *fault)
+/* ---------------------------------------------------------------- applications */
+
+Brood__RollbackTarget *rollback_add_target(struct rollback *rollback,
+                                           const struct rollback_part *part)
 {
-    struct workload workload;
-    if (!state_workload(state, request->name, &workload))
-        return rollback_of_removal(state, request, fault);
-    g_autoptr(GArray) list = history_list(&workload.newest);
-    const struct generation *chosen = choose_generation(list, request, fault);
-    if (chosen == NULL) return NULL;
-    int32_t count = 1;
-    if (workload.service == NULL && chosen->spec->service != NULL &&
-        !find_former_count(state, request->name, &count, fault))
-        return NULL;
-    Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
-    rule.name = request->name;
-    rule.update = (Brood__UpdatePolicy *)workload.update;
-    MESSAGE_SET(&rule, start_first, workload.start_first);
-    struct returning returning;
-    returning_begin(&returning, state, request->pace);
-    Brood__Deployment *head = returning.draft->head;
-    head->supervisor = g_strdup(workload.newest.spec->supervisor);
-    head->owner = g_strdup(workload.newest.spec->owner);
-    head->message = g_strdup_printf("rollback of '%s' to revision %" G_GUINT64_FORMAT,
-                                    request->name, chosen->number);
-    struct change *change =
-        change_of(&returning, request->name,
-                  &(struct change){.rule = &rule, .target = workload.newest.spec, .count = count});
-    change->was_stopped = workload.stopped;
-    return_to(state, change, workload.newest.spec, chosen->spec, chosen->number);
-    return returning_end(&returning, fault);
+    Brood__RollbackTarget *target = message_new(&brood__rollback_target__descriptor);
+    g_ptr_array_add(rollback->targets, target);
+    target->application = g_strdup(part->application->name);
+    MESSAGE_SET(target, from_release, part->from->number);
+    target->from_git_sha = g_strdup(part->from->git_sha);
+    if (part->to == NULL) return target;
+    MESSAGE_SET(target, release, part->to->number);
+    target->git_sha = g_strdup(part->to->git_sha);
+    target->message = g_strdup(part->to->message);
+    return target;
+}
+
+/* Settings that were changed directly, and not by a release, are kept. */
+static bool restores_settings(const struct state *state, const struct rollback_part *part)
+{
+    const struct supervisor_record *now = state_supervisor(state, part->application->name);
+    if (part->keeps_settings || now == NULL) return false;
+    if (part->to == NULL || part->to->supervisor == NULL) return false;
+    if (message_equal(&now->spec->base, &part->to->supervisor->base)) return false;
+    EACH_POINTER (const Brood__ReleaseRecord, release, part->application->releases)
+        if (release->number > part->to->number && release->changes_supervisor) return true;
+    return false;
+}
+
+bool rollback_add_part(const struct state *state, struct rollback *rollback,
+                       const struct rollback_part *part, struct fault *fault)
+{
+    Brood__RollbackTarget *target = rollback_add_target(rollback, part);
+    g_autoptr(GPtrArray) content = application_content(part->application, RELEASE_NOW);
+    EACH_POINTER (const struct release_entry, latest, content) {
+        if (latest->moved || is_job_of_reused_name(state, latest)) continue;
+        if (!add_workload(state, rollback, part, latest, fault)) return false;
+    }
+    target->settings = restores_settings(state, part);
+    if (target->settings)
+        g_ptr_array_add(rollback->draft->supervisors_before,
+                        message_copy(&part->to->supervisor->base));
+    return true;
+}
+
+/* Adds what the new release cannot learn from the changes, of which it may have none. */
+static void record_target(struct state *state, uint64_t rollout,
+                          const Brood__RollbackTarget *target)
+{
+    const struct application *application = state_application(state, target->application);
+    const Brood__ReleaseRecord *newest = application_newest(application);
+    if (newest == NULL || newest->rollout != rollout) return;
+    const Brood__ReleaseRecord *to = application_release(application, target->release);
+    uint64_t origin = to != NULL && to->origin != 0 && !to->partial ? to->origin : target->release;
+    Brood__ReleaseRecord *release = release_edit(state, newest);
+    release->partial = target->n_kept > 0;
+    if (release->returns_to != 0) return;
+    release->returns_to = target->release;
+    release->origin = origin;
+}
+
+uint64_t rollback_begin(struct state *state, struct rollback *rollback)
+{
+    struct rollout *draft = g_steal_pointer(&rollback->draft);
+    g_autoptr(GPtrArray) settings = draft->supervisors_before;
+    draft->supervisors_before = g_ptr_array_new_with_free_func(message_free);
+    EACH_POINTER (const Brood__SupervisorSpec, spec, settings) {
+        const struct supervisor_record *now = state_supervisor(state, spec->name);
+        g_ptr_array_add(draft->supervisors_before, message_copy(&now->spec->base));
+    }
+    EACH_ELEMENT (const uint64_t, undone, rollback->undone) {
+        const struct rollout *rollout = state_rollout(state, *undone);
+        if (rollout_is_active(rollout)) rotation_inherit(state, draft, rollout);
+    }
+    uint64_t number = rollout_begin(state, draft);
+    rollout_restore_supervisors(state, settings);
+    EACH_POINTER (const Brood__RollbackTarget, target, rollback->targets)
+        record_target(state, number, target);
+    EACH_ELEMENT (const uint64_t, undone, rollback->undone) {
+        const struct rollout *rollout = state_rollout(state, *undone);
+        if (rollout == NULL) continue;
+        if (rollout_is_active(rollout)) rollout = rollout_edit(state, rollout);
+        rollout_withdraw_runs(state, rollout);
+        if (rollout_is_active(rollout))
+            rollout_end(state, rollout_edit(state, rollout), ROLLOUT(ABORTED), REASON_ROLLBACK);
+    }
+    return number;
 }

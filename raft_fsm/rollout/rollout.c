@@ -1,12 +1,14 @@
-/* rollout.c — takes a deployment's steps from waiting to done, or back.
+/* rollout.c — takes a rollout's steps from waiting to done, or back.
  *
  *     waiting → starting ⇄ watching → done        and from each of them → failed
  *
- * A deployment advances after each command that changes one of its children, so a step is decided
+ * A rollout advances after each command that changes one of its children, so a step is decided
  * on the very state that it changes, and a new leader has nothing to work out. The leader adds only
  * what needs a clock: that stable_ms or deadline_ms has passed. */
 #include "raft_fsm/rollout/rollout.h"
+#include "lib/base/exit_text.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/child_admission.h"
@@ -20,30 +22,33 @@
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/rollout/rollout_pacer.h"
+#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/rollout/suspension.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/tokens.h"
 
-void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next)
+void step_enter(struct state *state, struct step *step, Brood__RolloutStep__State next)
 {
     step_set_state(step, next);
-    step->since_index = state->revision;
+    step->since_index = state->index;
     step_touch(step);
     step_index_update(state, step);
-    deployment_edit(state, step->change->deployment)->changed = true;
+    rollout_edit(state, step->change->rollout)->changed = true;
 }
 
-bool deployment_confirms_specs(const struct state *state, const struct deployment *deployment)
+bool rollout_confirms_specs(const struct state *state, const struct rollout *rollout)
 {
-    const Brood__Deployment *head = deployment->head;
-    return head->kind == DEPLOYMENT_KIND(APPLY) && !head->rolling_back &&
+    const Brood__Rollout *head = rollout->head;
+    return head->kind == ROLLOUT_KIND(APPLY) && !head->rolling_back &&
            head->create_index > state->era.index;
 }
 
@@ -52,7 +57,7 @@ static bool has_quit(const struct state *state, const struct step *step,
                      const struct child_record *child)
 {
     /* A spec that has run well must still survive the stable time after a restart or reload. */
-    if (deployment_keeps_specs(step->change->deployment) && step->state != STEP(DONE))
+    if (rollout_keeps_specs(step->change->rollout) && step->state != STEP(DONE))
         return child_is_completed_server(child);
     return !change_is_job(step->change) && child_has_quit(state, child);
 }
@@ -82,11 +87,12 @@ static void step_fail(struct state *state, struct step *step, const struct child
                       const char *reason)
 {
     bool blames_worker = step_is_of_worker(step) && child != NULL;
+    if (blames_worker) worker_step_consider_as_trial(state, step);
     if (blames_worker && (!step->counts || step->compares)) {
         worker_step_excuse(state, step);
         return;
     }
-    Brood__Deployment *head = step->change->deployment->head;
+    Brood__Rollout *head = step->change->rollout->head;
     Brood__FailingChild *failing = message_new(&brood__failing_child__descriptor);
     failing->name = step_subject(step);
     failing->reason = g_strdup(reason);
@@ -101,14 +107,14 @@ static void step_fail(struct state *state, struct step *step, const struct child
     MESSAGE_APPEND(head, failing, failing);
     if (step->surge == SURGE_STARTING) remove_surge_replica(state, step);
     step->was_stranded = false;
-    step->change->deployment->progress_index = state->revision;
+    step->change->rollout->progress_index = state->index;
     step_enter(state, step, STEP(FAILED));
     if (blames_worker) worker_step_compare(state, step);
 }
 
 static void step_pass(struct state *state, struct step *step)
 {
-    step->change->deployment->progress_index = state->revision;
+    step->change->rollout->progress_index = state->index;
     if (step->compares) { /* the previous revision works, so the recorded failure stands */
         step->compares = false;
         step_enter(state, step, STEP(FAILED));
@@ -120,12 +126,13 @@ static void step_pass(struct state *state, struct step *step)
         step_enter(state, step, STEP(WAITING));
         return;
     }
-    step->change->trial.has_passed |= step_target(step) != NULL && subject_of(state, step) != NULL;
+    step->change->canary_state.has_passed |=
+        step_target(step) != NULL && subject_of(state, step) != NULL;
     remove_surge_replica(state, step);
     step_enter(state, step, STEP(DONE));
 }
 
-/* ------------------------------------------------------------------ judging */
+/* ------------------------------------------------------------------ evaluating */
 
 /* Describes the child's failure. While the child is restarting, its agent reports the cause; once
  * it runs again, only its last exit is known, unless a check has caused that. For g_free. */
@@ -141,15 +148,13 @@ static char *failure_of(const struct child_record *child)
         child->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
         return g_strdup(child->reason);
     if (child->exit_oom) return g_strdup("out of memory");
-    if (child->exit_signal != NULL)
-        return g_strconcat("killed by signal ", child->exit_signal, NULL);
-    return g_strdup_printf("exited with code %d", child->exit_code);
+    return g_strdup(exit_text(child->exit_code, 0, child->exit_signal).text);
 }
 
 /* A rollback cannot restore the files, but the process still uses what it read earlier. */
 static bool reload_has_failed(const struct step *step, const struct child_record *child)
 {
-    const Brood__Deployment *head = step->change->deployment->head;
+    const Brood__Rollout *head = step->change->rollout->head;
     return child_reload_error(child) != NULL &&
            child->assigned->reload_index >= head->create_index && !head->rolling_back;
 }
@@ -165,7 +170,8 @@ static bool must_complete(const struct change *change)
     return change->rule != NULL && (change->rule->update != NULL || change->rule->n_after > 0);
 }
 
-static void judge_starting(struct state *state, struct step *step, const struct child_record *child)
+static void evaluate_starting(struct state *state, struct step *step,
+                              const struct child_record *child)
 {
     if (child->state == BROOD__CHILD_STATE__COMPLETED ||
         child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
@@ -178,8 +184,8 @@ static void judge_starting(struct state *state, struct step *step, const struct 
     }
 }
 
-/* A child that has passed can still fail, until the whole deployment has ended. */
-static void judge(struct state *state, struct step *step)
+/* A child that has passed can still fail, until the whole rollout has ended. */
+static void evaluate(struct state *state, struct step *step)
 {
     if (step->state != STEP(STARTING) && step->state != STEP(WATCHING) && step->state != STEP(DONE))
         return;
@@ -188,19 +194,19 @@ static void judge(struct state *state, struct step *step)
         worker_step_excuse(state, step);
         return;
     }
+    if (step->excused) return; /* it only waits for a process to stop */
     if (child == NULL || step_target(step) == NULL) {
         if (child == NULL && step->state != STEP(DONE)) step_pass(state, step);
         return;
     }
     /* The child may have adopted a process when it was created, or when its node returned. */
     if (step->state == STEP(STARTING) && step->action != STEP_ACTION(NONE) &&
-        deployment_confirms_specs(state, step->change->deployment) &&
-        adoption_confirm(state, child))
+        rollout_confirms_specs(state, step->change->rollout) && adoption_confirm(state, child))
         child = subject_of(state, step);
     if (step->surge != SURGE_STARTING && spec_equal(child->spec, step_target(step)))
-        step->generation = child_revision(child);
+        step->revision = child_revision(child);
     if (child->spec->scheduled || change_starts_no_run(step->change)) {
-        /* Its runs are not part of the deployment. */
+        /* Its runs are not part of the rollout. */
         if (step->state != STEP(DONE)) step_pass(state, step);
         return;
     }
@@ -214,18 +220,17 @@ static void judge(struct state *state, struct step *step)
         g_autofree char *reason = failure_of(child);
         step_fail(state, step, child, reason);
     } else if (step->state != STEP(DONE) && change_has_stopped_job(step->change, child)) {
-        g_autofree char *reason = g_strdup_printf(
-            "the job is stopped and has not completed; run 'brood start %s' to start it",
-            child->name);
+        g_autofree char *reason = advice_append("the job is stopped and has not completed",
+                                                ADVICE_START, child->name, NULL);
         step_fail(state, step, NULL, reason);
     } else if (step->state == STEP(STARTING)) {
-        judge_starting(state, step, child);
+        evaluate_starting(state, step, child);
     }
 }
 
 /* ---------------------------------------------------------------- beginning */
 
-static void request_child(struct state *state, const char *name, Brood__ChildRequest__Kind kind)
+void rollout_request_child(struct state *state, const char *name, Brood__ChildRequest__Kind kind)
 {
     Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
     request.kind = kind;
@@ -237,9 +242,9 @@ static void request_child(struct state *state, const char *name, Brood__ChildReq
         child_request_apply(state, child, &request);
 }
 
-void rollout_restart_siblings(struct state *state, const struct deployment *deployment)
+void rollout_restart_siblings(struct state *state, const struct rollout *rollout)
 {
-    EACH_IN (const struct step, step, deployment->steps, deployment->step_count) {
+    EACH_IN (const struct step, step, rollout->steps, rollout->step_count) {
         if (step->state != STEP(FAILED) || step_target(step) == NULL) continue;
         const struct supervisor_record *supervisor =
             state_supervisor(state, step_target(step)->supervisor);
@@ -249,7 +254,7 @@ void rollout_restart_siblings(struct state *state, const struct deployment *depl
             if (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
                 child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
                 child->rare->stopped_by_supervisor)
-                request_child(state, child->name, BROOD__CHILD_REQUEST__KIND__START);
+                rollout_request_child(state, child->name, BROOD__CHILD_REQUEST__KIND__START);
         }
     }
 }
@@ -268,8 +273,8 @@ static void retry(struct state *state, const struct step *step)
     if (change_is_job(step->change) && child->rare->given_up != NULL) is_down = true;
     bool is_stale = child_reload_error(child) != NULL;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->spec->scheduled) return;
-    if (is_down) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
-    else if (is_stale) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
+    if (is_down) rollout_request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
+    else if (is_stale) rollout_request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
 }
 
 /* A starting process may have read the old files, so its agent reloads it once it is ready. */
@@ -288,15 +293,25 @@ static void begin_reload(struct state *state, struct step *step, const struct ch
     }
 }
 
+/* A child may have got its new secrets while the step was waiting. */
+static void begin_restart(struct state *state, struct step *step, const struct child_record *child)
+{
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return;
+    bool rotates = step->change->rollout->head->kind != ROLLOUT_KIND(RESTART);
+    if (rotates && !rotation_restarts_child(state, child)) retry(state, step);
+    else if (rotates && child_is_in_doubt(child))
+        step_fail(state, step, NULL, "its recovered spec may be out of date: apply its manifest");
+    else rollout_request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RESTART);
+}
+
 static void create_child(struct state *state, const struct step *step)
 {
     const char *name = step->name;
     const struct change *change = step->change;
     const struct service_record *service = state_service(state, change->name);
     struct child_origin origin = {0};
-    origin.stopped = service != NULL
-                         ? service->stopped
-                         : change->was_stopped && deployment_is_rollback(change->deployment);
+    origin.stopped = service != NULL ? service->stopped
+                                     : change->was_stopped && rollout_is_rollback(change->rollout);
     Brood__InitialState__Kind initial = change_initial_state(change, name);
     origin.stopped = origin.stopped || initial == INITIALLY(STOPPED);
     origin.paused = initial == INITIALLY(PAUSED);
@@ -307,11 +322,10 @@ static void create_child(struct state *state, const struct step *step)
     }
     if (change->target->service != NULL && change->count == COUNT_PER_NODE)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);
-    Brood__Deployment__Kind kind = change->deployment->head->kind;
-    bool keeps_revisions =
-        kind == DEPLOYMENT_KIND(SCALE) || deployment_keeps_specs(change->deployment);
+    Brood__Rollout__Kind kind = change->rollout->head->kind;
+    bool keeps_revisions = kind == ROLLOUT_KIND(SCALE) || rollout_keeps_specs(change->rollout);
     const struct child_record *model =
-        keeps_revisions && service != NULL ? trial_find_proven_replica(state, service) : NULL;
+        keeps_revisions && service != NULL ? canary_find_proven_replica(state, service) : NULL;
     if (model != NULL) origin.revision = model->lineage.revision;
     g_autoptr(stored_state_scope) stored =
         removed_states_take(state, change->name, name, change->restores);
@@ -319,11 +333,11 @@ static void create_child(struct state *state, const struct step *step)
     child_create(state, name, spec_ref(model != NULL ? model->spec : change->target), &origin);
 }
 
-/* The deployment whose rollback would bring back what this change removes; 0 if there is none. */
+/* The rollout whose rollback would bring back what this change removes; 0 if there is none. */
 static uint64_t undone_through(const struct change *change)
 {
-    const Brood__Deployment *head = change->deployment->head;
-    return change->before != NULL && head->kind != DEPLOYMENT_KIND(SCALE) ? head->create_index : 0;
+    const Brood__Rollout *head = change->rollout->head;
+    return change->before != NULL && head->kind != ROLLOUT_KIND(SCALE) ? head->create_index : 0;
 }
 
 static void remove_subject(struct state *state, const struct step *step,
@@ -341,7 +355,7 @@ static bool is_stranded_already(const struct step *step, const struct child_reco
 {
     const struct change *change = step->change;
     return child->no_node_fits &&
-           (child->has_run || deployment_is_rollback(change->deployment) ||
+           (child->has_run || rollout_is_rollback(change->rollout) ||
             (change->before != NULL && spec_equal(child->spec, change->before)));
 }
 
@@ -353,7 +367,7 @@ static void step_begin(struct state *state, struct step *step)
     step->counts = step_is_of_worker(step) && worker_step_counts(state, step);
     step->was_stranded = child != NULL && is_stranded_already(step, child);
     step_enter(state, step, STEP(STARTING));
-    trial_note_begin(step);
+    canary_record_begin(step);
     if (target == NULL) {
         if (child != NULL) remove_subject(state, step, child);
         return;
@@ -365,7 +379,7 @@ static void step_begin(struct state *state, struct step *step)
     if (step_needs_surge(state, step, child)) step->surge = SURGE_STARTING;
     g_autofree char *name = step_subject(step);
     struct fault fault;
-    if (!check_child_room(state, name, target, &fault)) { /* time has passed since the check */
+    if (!check_child_capacity(state, name, target, &fault)) { /* time has passed since the check */
         step_fail(state, step, NULL, fault.detail);
     } else if (step->surge == SURGE_STARTING) {
         surge_create(state, child, step_surge_spec(step, child));
@@ -375,11 +389,10 @@ static void step_begin(struct state *state, struct step *step)
     } else if (step->action == STEP_ACTION(RELOAD)) {
         begin_reload(state, step, child);
     } else if (step->action != STEP_ACTION(NONE) && child_risks_downgrade(child) &&
-               !deployment_confirms_specs(state, step->change->deployment)) {
+               !rollout_confirms_specs(state, step->change->rollout)) {
         step_fail(state, step, NULL, REASON_DOWNGRADE);
     } else if (step->action == STEP_ACTION(RESTART)) {
-        if (child->desired == BROOD__DESIRED__DESIRED_RUNNING)
-            request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
+        begin_restart(state, step, child);
     } else {
         if (step->action != STEP_ACTION(NONE)) {
             child_change_spec(state, child, target);
@@ -416,19 +429,19 @@ static void book_destination(struct state *state, const struct step *step,
     else child_unref(next);
 }
 
-static void note_block(struct state *state, struct deployment *deployment,
-                       const struct pacer_conclusion *conclusion)
+static void record_block(struct state *state, struct rollout *rollout,
+                         const struct pacer_conclusion *conclusion)
 {
-    if (conclusion->blocked_by == deployment->blocked_by) return;
-    deployment_set_blocked(state, deployment, conclusion->blocked_by);
-    string_set(&deployment->head->reason, conclusion->reason != NULL ? conclusion->reason : "");
-    string_set(&deployment->head->unplaced, conclusion->unplaced);
-    deployment->changed = true;
+    if (conclusion->blocked_by == rollout->blocked_by) return;
+    rollout_set_blocked(state, rollout, conclusion->blocked_by);
+    string_set(&rollout->head->reason, conclusion->reason != NULL ? conclusion->reason : "");
+    string_set(&rollout->head->unplaced, conclusion->unplaced);
+    rollout->changed = true;
 }
 
-void rollout_defer_if_large(struct deployment *deployment)
+void rollout_defer_if_large(struct rollout *rollout)
 {
-    if (deployment->step_count > LIMIT_COMMAND_CHILDREN) deployment->is_deferred = true;
+    if (rollout->step_count > LIMIT_COMMAND_CHILDREN) rollout->is_deferred = true;
 }
 
 /* Whether a step that may begin is left to a later command. `in_slot` is the change that last took
@@ -437,19 +450,19 @@ static bool must_defer(const struct state *state, const struct step *step,
                        const struct change *in_slot)
 {
     if (step->change == in_slot) return false;
-    return step->change->deployment->is_deferred || state->begun_steps >= LIMIT_COMMAND_CHILDREN;
+    return step->change->rollout->is_deferred || state->begun_steps >= LIMIT_COMMAND_CHILDREN;
 }
 
-static struct pacer_conclusion carry_out_plan(struct state *state, struct deployment *deployment)
+static struct pacer_conclusion carry_out_plan(struct state *state, struct rollout *rollout)
 {
     uint32_t made = state->made;
-    struct pacer *pacer = pacer_open(state, deployment);
+    struct pacer *pacer = pacer_open(state, rollout);
     struct pacer_action action;
     const struct change *in_slot = NULL;
     while (pacer_next(pacer, &action)) {
-        struct step *step = &deployment->steps[action.position];
+        struct step *step = &rollout->steps[action.position];
         if (action.kind == PACER_BEGIN && must_defer(state, step, in_slot)) {
-            deployment->is_deferred = true;
+            rollout->is_deferred = true;
             break;
         }
         switch (action.kind) {
@@ -465,8 +478,7 @@ static struct pacer_conclusion carry_out_plan(struct state *state, struct deploy
         }
         if (action.kind != PACER_SKIP) suspend_dependents(state, step);
     }
-    if (state->made != made && deployment->order != NULL)
-        siblings_set_order(state, deployment->order);
+    if (state->made != made && rollout->order != NULL) siblings_set_order(state, rollout->order);
     return pacer_close(pacer);
 }
 
@@ -475,7 +487,7 @@ static struct pacer_conclusion carry_out_plan(struct state *state, struct deploy
 /* Have all of its children passed with the target, and has one of them run it? */
 static bool has_run_well(const struct state *state, const struct change *change)
 {
-    bool returns = deployment_is_rollback(change->deployment), has_run = returns;
+    bool returns = rollout_is_rollback(change->rollout), has_run = returns;
     if (change->target == NULL || change->has_no_fallback || (returns && change_is_job(change)))
         return false;
     for (size_t i = 0; i < change->step_count; i++) {
@@ -485,32 +497,33 @@ static bool has_run_well(const struct state *state, const struct change *change)
             (step->state == STEP(FAILED) && step->was_stranded) || step->excused)
             continue;
         if (step->state != STEP(DONE)) return false;
-        has_run = has_run || (child != NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING);
+        has_run = has_run || step->trusted ||
+                  (child != NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING);
     }
-    return change->count == COUNT_ON_DEMAND ? worker_trial_has_proven(state, change) : has_run;
+    if (change->count != COUNT_ON_DEMAND) return has_run;
+    return change->canary_state.has_passed || (returns && !change->canary_state.lacks_proof);
 }
 
-/* What an aborted deployment has finished is not recorded: a later rollback would return to a mix
+/* What an aborted rollout has finished is not recorded: a later rollback would return to a mix
  * of two releases. */
-static void record_outcome(struct state *state, const struct deployment *deployment,
-                           Brood__Deployment__State end)
+static void record_outcome(struct state *state, const struct rollout *rollout,
+                           Brood__Rollout__State end)
 {
-    Brood__Deployment__Kind kind = deployment->head->kind;
-    if (end == DEPLOYMENT(ABORTED) || kind == DEPLOYMENT_KIND(SCALE) ||
-        deployment_keeps_specs(deployment))
+    Brood__Rollout__Kind kind = rollout->head->kind;
+    if (end == ROLLOUT(ABORTED) || kind == ROLLOUT_KIND(SCALE) || rollout_keeps_specs(rollout))
         return;
-    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         if (!change->unchanged && has_run_well(state, change) && !change_starts_no_run(change))
-            workload_record_good_run(state, change->name, change->target);
+            workload_set_ran_well(state, change->name, change->target, true);
     }
 }
 
 /* A service that is pruned, or becomes a single child, stays until its last replica goes. Sleeping
- * workers have no steps, so their states go only if the deployment has reached its goal. */
-static void remove_emptied_services(struct state *state, const struct deployment *ended)
+ * workers have no steps, so their states go only if the rollout has reached its goal. */
+static void remove_emptied_services(struct state *state, const struct rollout *ended)
 {
-    bool is_complete = ended->head->state == DEPLOYMENT(SUCCEEDED) ||
-                       ended->head->state == DEPLOYMENT(ROLLED_BACK);
+    bool is_complete =
+        ended->head->state == ROLLOUT(SUCCEEDED) || ended->head->state == ROLLOUT(ROLLED_BACK);
     EACH_IN (const struct change, change, ended->changes, ended->change_count) {
         const struct service_record *service = state_service(state, change->name);
         if (service == NULL || (service->count == COUNT_ON_DEMAND && !is_complete)) continue;
@@ -520,20 +533,22 @@ static void remove_emptied_services(struct state *state, const struct deployment
     }
 }
 
-void rollout_end(struct state *state, struct deployment *deployment, Brood__Deployment__State end,
+void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__State end,
                  const char *reason)
 {
-    record_outcome(state, deployment, end);
-    worker_steps_stop_waiting(state, deployment);
-    EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
+    record_outcome(state, rollout, end);
+    worker_steps_stop_waiting(state, rollout);
+    EACH_IN (struct step, step, rollout->steps, rollout->step_count) {
         remove_surge_replica(state, step);
         /* The node reports the fetch again, and prefetch_apply_status decides who may stop the
          * child. */
         if (fetched_child(state, step) != NULL) prefetch_retry(state, fetched_child(state, step));
         if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
     }
-    deployment_enter(state, deployment, end, reason);
-    remove_emptied_services(state, deployment);
+    rollout_enter(state, rollout, end, reason);
+    remove_emptied_services(state, rollout);
+    rollouts_touch_blocked(state); /* a rotation may be waiting for its names */
+    releases_record_end(state, rollout);
 }
 
 void rollout_restore_supervisors(struct state *state, const GPtrArray *settings)
@@ -545,19 +560,20 @@ void rollout_restore_supervisors(struct state *state, const GPtrArray *settings)
     }
 }
 
-void rollout_withdraw_runs(struct state *state, const struct deployment *deployment)
+void rollout_withdraw_runs(struct state *state, const struct rollout *rollout)
 {
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct step *step = &deployment->steps[i], *holder = state_step(state, step->name);
+    for (size_t i = 0; i < rollout->step_count; i++) {
+        const struct step *step = &rollout->steps[i], *holder = state_step(state, step->name);
         const struct child_record *job = state_child(state, step->name);
         if (job == NULL || !change_is_job(step->change) || !spec_is_job(job->spec) ||
-            !spec_is_same_release(job->spec, step->change->target))
+            !spec_equal(job->spec, step->change->target))
             continue;
         /* The run may belong to a later release, or have been started by hand. */
         const Brood__Run *run = child_current_run(job);
-        if (run != NULL &&
-            (holder != NULL ? holder == step : run->create_index <= deployment->head->modify_index))
-            run_withdraw(state, job);
+        if (run == NULL) continue;
+        bool is_own =
+            holder != NULL ? holder == step : run->create_index <= rollout->head->modify_index;
+        if (is_own) run_withdraw(state, job);
     }
 }
 
@@ -567,12 +583,12 @@ static void collect_with_state(const struct child_record *child, GPtrArray *chil
         g_ptr_array_add(children, child_copy(child));
 }
 
-void deployment_discard_states(struct state *state, uint64_t number)
+void rollout_discard_states(struct state *state, uint64_t number)
 {
-    struct deployment *deployment = deployment_edit(state, state_deployment(state, number));
-    MESSAGE_SET(deployment->head, discard_state, true);
+    struct rollout *rollout = rollout_edit(state, state_rollout(state, number));
+    MESSAGE_SET(rollout->head, discard_state, true);
     g_autoptr(GPtrArray) children = g_ptr_array_new();
-    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         if (change->unchanged) continue;
         sleepers_discard_states(state, change->name);
         removed_states_drop(state, change->name, change->restores);
@@ -587,124 +603,128 @@ void deployment_discard_states(struct state *state, uint64_t number)
     }
 }
 
-void rollout_roll_back(struct state *state, struct deployment *deployment, const char *reason)
+void rollout_roll_back(struct state *state, struct rollout *rollout, const char *reason)
 {
-    deployment->head->rolling_back = true;
-    worker_steps_stop_waiting(state, deployment);
-    rollout_restart_siblings(state, deployment);
-    rollout_withdraw_runs(state, deployment);
-    deployment_reverse(state, deployment);
-    rollout_defer_if_large(deployment);
-    rollout_restore_supervisors(state, deployment->supervisors_before);
-    deployment_enter(state, deployment, DEPLOYMENT(RUNNING), reason);
+    rollout->head->rolling_back = true;
+    worker_steps_stop_waiting(state, rollout);
+    rollout_restart_siblings(state, rollout);
+    rollout_withdraw_runs(state, rollout);
+    rollout_reverse(state, rollout);
+    releases_record_reversal(state, rollout);
+    rollout_defer_if_large(rollout);
+    rollout_restore_supervisors(state, rollout->supervisors_before);
+    rollout_enter(state, rollout, ROLLOUT(RUNNING), reason);
 }
 
 /* For g_free. */
-static char *last_failure(const Brood__Deployment *head, const char *prefix)
+static char *last_failure(const Brood__Rollout *head, const char *prefix)
 {
     if (head->n_failing == 0) return g_strdup(REASON_ROLLBACK);
     const Brood__FailingChild *last = head->failing[head->n_failing - 1];
     return g_strdup_printf("%s'%s' has failed: %s", prefix, last->name, last->reason);
 }
 
-static void succeed(struct state *state, struct deployment *deployment)
+static void succeed(struct state *state, struct rollout *rollout)
 {
-    const Brood__Deployment *head = deployment->head;
+    const Brood__Rollout *head = rollout->head;
     if (head->rolling_back) {
         bool no_better_spec = false;
-        for (size_t i = 0; i < deployment->change_count; i++)
-            no_better_spec = no_better_spec || deployment->changes[i].has_no_fallback;
+        for (size_t i = 0; i < rollout->change_count; i++)
+            no_better_spec = no_better_spec || rollout->changes[i].has_no_fallback;
         g_autofree char *reason = last_failure(
             head, no_better_spec ? "no working spec is available for a rollback; " : "");
-        rollout_end(state, deployment,
-                    no_better_spec ? DEPLOYMENT(FAILED) : DEPLOYMENT(ROLLED_BACK), reason);
+        rollout_end(state, rollout, no_better_spec ? ROLLOUT(FAILED) : ROLLOUT(ROLLED_BACK),
+                    reason);
         return;
     }
-    rollout_end(state, deployment, DEPLOYMENT(SUCCEEDED), "");
-    const struct deployment *undone =
-        head->rollback_of != NULL ? state_deployment(state, deployment_number(head->rollback_of))
-                                  : NULL;
+    rollout_end(state, rollout, ROLLOUT(SUCCEEDED), "");
+    const struct rollout *undone =
+        head->rollback_of != NULL ? state_rollout(state, rollout_number(head->rollback_of)) : NULL;
     if (undone == NULL) return;
     g_autofree char *reason = g_strdup_printf("it was rolled back by %s", head->id);
-    deployment_enter(state, deployment_edit(state, undone), DEPLOYMENT(ROLLED_BACK), reason);
+    rollout_enter(state, rollout_edit(state, undone), ROLLOUT(ROLLED_BACK), reason);
 }
 
 /* The only remaining children have their target but cannot run on any node. The release is not at
  * fault, so it is not rolled back, but it does not count as a success either. */
-static void end_stranded(struct state *state, struct deployment *deployment)
+static void end_stranded(struct state *state, struct rollout *rollout)
 {
-    EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
+    EACH_IN (struct step, step, rollout->steps, rollout->step_count) {
         if (step->state != STEP(STARTING)) continue;
         const struct child_record *child = subject_of(state, step);
         g_autofree char *condition = child_condition(child);
         step_fail(state, step, child, condition);
         step->was_stranded = true;
     }
-    const Brood__Deployment *head = deployment->head;
+    const Brood__Rollout *head = rollout->head;
     const Brood__FailingChild *last = head->failing[head->n_failing - 1];
     g_autofree char *reason = g_strdup_printf(
         "all other children are done, but '%s' cannot run at present (%s); it starts with its new "
         "spec as soon as it can",
         last->name, last->reason);
-    rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
+    rollout_end(state, rollout, ROLLOUT(FAILED), reason);
 }
 
-/* Called before the deployment writes: returns false, and pauses it, if its token has ended.
- * `failure` is the reason for a rollback, or NULL. The request that begins a deployment was
+/* Called before the rollout writes: returns false, and pauses it, if its token has ended.
+ * `failure` is the reason for a rollback, or NULL. The request that begins a rollout was
  * admitted in time, even if it is applied a moment after the expiry. */
-static bool keeps_token(struct state *state, struct deployment *deployment, const char *failure)
+static bool keeps_token(struct state *state, struct rollout *rollout, const char *failure)
 {
-    if (deployment->head->create_index == state->revision ||
-        !deployment_token_has_ended(state, deployment, state->stamp_ms))
+    if (rollout->head->create_index == state->index ||
+        !rollout_token_has_ended(state, rollout, state->stamp_ms))
         return true;
-    const struct token_record *record = state_token(state, deployment->token);
+    const struct token_record *record = state_token(state, rollout->token);
     g_autofree char *reason =
-        g_strdup_printf("%s%sthe deployment's token %s has %s; use another token to resume or "
-                        "roll back the deployment",
-                        failure != NULL ? failure : "", failure != NULL ? "; " : "",
-                        deployment->token, record != NULL ? "expired" : "been revoked");
-    deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
+        g_strdup_printf("%s%sthe rollout's token %s has %s; use another token to resume or "
+                        "roll back the rollout",
+                        failure != NULL ? failure : "", failure != NULL ? "; " : "", rollout->token,
+                        record != NULL ? "expired" : "been revoked");
+    rollout_enter(state, rollout, ROLLOUT(PAUSED), reason);
     return false;
 }
 
-static const char *promotion_reason(const struct deployment *deployment)
+static const char *promotion_reason(const struct rollout *rollout)
 {
-    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
-        if (trial_needs_promotion(change) && change->count == COUNT_ON_DEMAND &&
-            !change->trial.has_passed)
-            return "no worker was able to try the new revision; promote it, or roll it back";
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        if (canary_needs_promotion(change) && change->count == COUNT_ON_DEMAND &&
+            !change->canary_state.has_passed)
+            return "no worker was able to try the new release; promote it, or roll it back";
     }
     return "its canaries have passed; promote it, or roll it back";
 }
 
 /* Begins the steps that are allowed to begin, and handles the case that none is. */
-static void pace(struct state *state, struct deployment *deployment)
+static void pace(struct state *state, struct rollout *rollout)
 {
-    /* A review may derive the steps again, which replaces the deployment's array. */
-    g_autoptr(GPtrArray) trials = g_ptr_array_ref(deployment_trials(deployment));
-    EACH_POINTER (struct change, change, trials)
+    /* A review may derive the steps again, which replaces the rollout's array. */
+    g_autoptr(GPtrArray) canary_changes = g_ptr_array_ref(rollout_canary_changes(rollout));
+    EACH_POINTER (struct change, change, canary_changes)
         worker_trial_review(state, change);
-    if (deployment->by_state[STEP(WAITING)] > 0 && !keeps_token(state, deployment, NULL)) return;
-    if (!trial_review(state, deployment)) return;
-    struct pacer_conclusion conclusion = carry_out_plan(state, deployment);
+    if (rollout->by_state[STEP(WAITING)] > 0 && !keeps_token(state, rollout, NULL)) return;
+    if (!canary_review(state, rollout)) return;
+    struct pacer_conclusion conclusion = carry_out_plan(state, rollout);
+    if (conclusion.outcome == PACER_SUCCEEDED) {
+        g_free(conclusion.reason);
+        conclusion = rotation_advance(state, rollout);
+    }
     switch (conclusion.outcome) {
-    case PACER_CONTINUES: note_block(state, deployment, &conclusion); break;
+    case PACER_CONTINUES: record_block(state, rollout, &conclusion); break;
     case PACER_NEEDS_PROMOTION:
-        deployment_enter(state, deployment, DEPLOYMENT(PAUSED), promotion_reason(deployment));
-        MESSAGE_SET(deployment->head, awaits_promotion, true);
+        rollout_enter(state, rollout, ROLLOUT(PAUSED), promotion_reason(rollout));
+        MESSAGE_SET(rollout->head, awaits_promotion, true);
         break;
-    case PACER_SUCCEEDED: succeed(state, deployment); break;
-    case PACER_STRANDED: end_stranded(state, deployment); break;
+    case PACER_SUCCEEDED: succeed(state, rollout); break;
+    case PACER_STRANDED: end_stranded(state, rollout); break;
     }
     g_free(conclusion.reason);
 }
 
 /* The entries that have failed decide for the whole release. If they disagree, a pause leaves the
  * choice to the operator. */
-static Brood__UpdatePolicy__OnFailure failure_action(const struct deployment *deployment)
+static Brood__UpdatePolicy__OnFailure failure_action(const struct rollout *rollout)
 {
     Brood__UpdatePolicy__OnFailure action = ON_FAILURE(CONTINUE);
-    EACH_CHANGE_WITH_STEP (change, deployment, STEPS_FAILED) {
+    EACH_CHANGE_WITH_STEP (change, rollout, STEPS_FAILED) {
         if (change->update->on_failure != ON_FAILURE(CONTINUE)) action = change->update->on_failure;
         if (action == ON_FAILURE(PAUSE)) break;
     }
@@ -712,53 +732,55 @@ static Brood__UpdatePolicy__OnFailure failure_action(const struct deployment *de
 }
 
 /* A rollback that fails stops immediately: continuing would take down what still works. */
-static void handle_failure(struct state *state, struct deployment *deployment, bool has_open_steps)
+static void handle_failure(struct state *state, struct rollout *rollout, bool has_open_steps)
 {
-    const Brood__Deployment *head = deployment->head;
-    bool returns = deployment_is_rollback(deployment);
-    g_autofree char *reason =
-        last_failure(head, returns ? "the rollback has stopped, because " : "");
-    Brood__UpdatePolicy__OnFailure on_failure = failure_action(deployment);
-    bool has_no_way_back =
-        returns || (deployment_keeps_specs(deployment) && on_failure != ON_FAILURE(PAUSE));
+    const Brood__Rollout *head = rollout->head;
+    bool returns = rollout_is_rollback(rollout);
+    const char *prefix = returns ? "the rollback has stopped, because " : "";
+    if (!returns && head->kind != ROLLOUT_KIND(RESTART) && rotation_has_failed(rollout))
+        prefix = "the new secrets remain stored, but ";
+    g_autofree char *reason = last_failure(head, prefix);
+    Brood__UpdatePolicy__OnFailure on_failure = failure_action(rollout);
+    bool keeps_specs = rollout_keeps_specs(rollout) || rotation_has_failed(rollout);
+    bool has_no_way_back = returns || (keeps_specs && on_failure != ON_FAILURE(PAUSE));
     if (has_no_way_back || (on_failure == ON_FAILURE(CONTINUE) && !has_open_steps)) {
-        rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
+        rollout_end(state, rollout, ROLLOUT(FAILED), reason);
     } else if (on_failure == ON_FAILURE(ROLLBACK)) {
-        if (keeps_token(state, deployment, reason)) rollout_roll_back(state, deployment, reason);
+        if (keeps_token(state, rollout, reason)) rollout_roll_back(state, rollout, reason);
     } else if (on_failure == ON_FAILURE(PAUSE)) {
-        deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
+        rollout_enter(state, rollout, ROLLOUT(PAUSED), reason);
     } else {
-        pace(state, deployment);
+        pace(state, rollout);
     }
 }
 
-/* Judging may touch more steps. Those before the present one are left for the next call. */
-static void judge_touched(struct state *state, struct deployment *deployment)
+/* Evaluating may touch more steps. Those before the present one are left for the next call. */
+static void evaluate_touched(struct state *state, struct rollout *rollout)
 {
-    size_t first = deployment->touched_first, end = deployment->touched_end;
-    deployment->touched_first = deployment->step_count;
-    deployment->touched_end = 0;
-    for (size_t i = first; i < MAX(end, deployment->touched_end); i++) {
-        struct step *step = &deployment->steps[i];
-        if (step->touched) judge(state, step);
+    size_t first = rollout->touched_first, end = rollout->touched_end;
+    rollout->touched_first = rollout->step_count;
+    rollout->touched_end = 0;
+    for (size_t i = first; i < MAX(end, rollout->touched_end); i++) {
+        struct step *step = &rollout->steps[i];
+        if (step->touched) evaluate(state, step);
         step->touched = false;
     }
 }
 
-void deployment_advance(struct state *state, struct deployment *deployment)
+void rollout_advance(struct state *state, struct rollout *rollout)
 {
-    const size_t *counts = deployment->by_state;
-    if (deployment->head->superseded_by != NULL) {
-        rollout_end(state, deployment, DEPLOYMENT(ABORTED), deployment->head->reason);
+    const size_t *counts = rollout->by_state;
+    if (rollout->head->superseded_by != NULL) {
+        rollout_end(state, rollout, ROLLOUT(ABORTED), rollout->head->reason);
         return;
     }
-    judge_touched(state, deployment);
-    bool canary_has_failed = deployment->head->awaits_promotion && counts[STEP(FAILED)] > 0;
-    if (deployment->head->state == DEPLOYMENT(PAUSED) && !canary_has_failed) return;
+    evaluate_touched(state, rollout);
+    bool canary_has_failed = rollout->head->awaits_promotion && counts[STEP(FAILED)] > 0;
+    if (rollout->head->state == ROLLOUT(PAUSED) && !canary_has_failed) return;
     bool has_open_steps =
         counts[STEP(WAITING)] + counts[STEP(STARTING)] + counts[STEP(WATCHING)] > 0;
-    if (counts[STEP(FAILED)] > 0) handle_failure(state, deployment, has_open_steps);
-    else pace(state, deployment);
+    if (counts[STEP(FAILED)] > 0) handle_failure(state, rollout, has_open_steps);
+    else pace(state, rollout);
 }
 
 /* --------------------------------------------------------------------- time */
@@ -772,43 +794,43 @@ static void stop_overdue_job(struct state *state, const struct step *step)
 
 /* Fails the steps that are not ready; if none has begun, those that wait. A step that is being
  * watched is about to make progress, and a wait for sleep has its own deadline. */
-static void miss_deadline(struct state *state, struct deployment *deployment)
+static void miss_deadline(struct state *state, struct rollout *rollout)
 {
-    Brood__DeploymentStep__State late = STEP(WAITING);
-    for (size_t i = 0; i < deployment->step_count; i++)
-        if (deployment->steps[i].state == STEP(STARTING) ||
-            deployment->steps[i].state == STEP(WATCHING) ||
-            worker_step_awaits_sleep(state, &deployment->steps[i]))
+    Brood__RolloutStep__State late = STEP(WAITING);
+    for (size_t i = 0; i < rollout->step_count; i++)
+        if (rollout->steps[i].state == STEP(STARTING) ||
+            rollout->steps[i].state == STEP(WATCHING) ||
+            worker_step_awaits_sleep(state, &rollout->steps[i]))
             late = STEP(STARTING);
-    EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
+    EACH_IN (struct step, step, rollout->steps, rollout->step_count) {
         if (step->state != late) continue;
         const struct child_record *child = late == STEP(STARTING) ? subject_of(state, step) : NULL;
         g_autofree char *why =
-            child != NULL ? child_condition(child) : g_strdup(deployment->head->reason);
+            child != NULL ? child_condition(child) : g_strdup(rollout->head->reason);
         g_autofree char *reason =
             g_strdup_printf("the deadline of %" G_GINT64_FORMAT " ms has passed; %s",
                             step->change->update->deadline_ms, why);
         step_fail(state, step, child, reason);
         if (late == STEP(STARTING)) stop_overdue_job(state, step);
     }
-    deployment->progress_index = state->revision;
+    rollout->progress_index = state->index;
 }
 
-bool deployment_time_out(struct state *state, const Brood__DeploymentTimeout *command)
+bool rollout_time_out(struct state *state, const Brood__RolloutTimeout *command)
 {
-    const struct deployment *found = state_deployment(state, command->deployment);
-    if (found == NULL || !deployment_is_active(found)) return false;
-    struct deployment *deployment = deployment_edit(state, found);
+    const struct rollout *found = state_rollout(state, command->rollout);
+    if (found == NULL || !rollout_is_active(found)) return false;
+    struct rollout *rollout = rollout_edit(state, found);
     /* Deferred steps have only waited for this command, so they get the whole deadline. */
-    if (deployment->is_deferred) deployment->progress_index = state->revision;
-    deployment->is_deferred = false;
-    EACH_STEP (step, deployment, STEPS_WATCHING) {
+    if (rollout->is_deferred) rollout->progress_index = state->index;
+    rollout->is_deferred = false;
+    EACH_STEP (step, rollout, STEPS_WATCHING) {
         if (step->since_index <= command->stable_index &&
             (!command->has_stable_ms || step->change->update->stable_ms <= command->stable_ms))
             step_pass(state, step);
     }
-    if (deployment->head->state == DEPLOYMENT(RUNNING) &&
-        deployment->progress_index <= command->deadline_index)
-        miss_deadline(state, deployment);
-    return deployment->changed;
+    if (rollout->head->state == ROLLOUT(RUNNING) &&
+        rollout->progress_index <= command->deadline_index)
+        miss_deadline(state, rollout);
+    return rollout->changed;
 }

@@ -10,6 +10,7 @@
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/step_index.h"
@@ -21,7 +22,7 @@
 
 /* Why a step does or does not begin. */
 enum reason {
-    /* The step is blocked: it waits for something that the deployment may not bring about. */
+    /* The step is blocked: it waits for something that the rollout may not bring about. */
     BLOCKED_UNTIL_READY,
     BLOCKED_UNTIL_COMPLETED,
     BLOCKED_UNTIL_RUN_ENDS,
@@ -29,7 +30,7 @@ enum reason {
     BLOCKED_UNTIL_HEARD,
     BLOCKED_UNTIL_FITS,
     BLOCKED_UNTIL_ASLEEP,
-    /* The step waits for the progress of its own deployment. */
+    /* The step waits for the progress of its own rollout. */
     WAITS_FOR_SLOT,         /* max_parallel is reached */
     WAITS_FOR_SLEEPER,      /* the target is being tried on a sleeping worker */
     WAITS_FOR_PREDECESSOR,  /* an entry in `after` is still being rolled out */
@@ -45,6 +46,7 @@ struct decision {
     enum reason reason;
     char awaited[LIMIT_NAME_SIZE + 1]; /* the child or node that blocks it */
     uint32_t held_queues;              /* the change's later steps in these queues must wait too */
+    bool fits_nowhere;                 /* all nodes were searched for its target, in vain */
 
     /* Only for MAY_BEGIN. */
     bool takes_slot;
@@ -63,10 +65,10 @@ struct tally {
     bool has_failed;            /* a replica that will remain has failed */
     bool has_had_slot;          /* one of its steps took a slot in an earlier plan */
     bool tries_sleeper;         /* a step that wakes a sleeper is open */
-    enum canary_rank best_rank; /* see trial_best_rank */
+    enum canary_rank best_rank; /* see canary_best_rank */
 
     bool shares_slot;      /* its first slot has gone to a replica that is down */
-    bool cannot_move;      /* a search of all nodes has found no room for the target */
+    bool cannot_move;      /* a search of all nodes has found no capacity for the target */
     bool is_ordered;       /* `order` has been worked out */
     struct decision order; /* by its `after` */
 
@@ -82,17 +84,17 @@ static const uint32_t phases[] = {STEPS_FETCHED, STEPS_DOWN, STEPS_UP};
 
 struct pacer {
     const struct state *state;
-    const struct deployment *deployment;
+    const struct rollout *rollout;
     struct budget budget;
     GHashTable *tallies;   /* struct change → struct tally */
     GHashTable *stranded;  /* the steps that have begun, and whose child cannot run anywhere */
-    GHashTable *leading;   /* see trial_leading_changes */
+    GHashTable *leading;   /* see canary_leading_changes */
     size_t used_slots;     /* steps that count for max_parallel */
-    size_t refusing_nodes; /* examined by searches that found no room */
+    size_t refusing_nodes; /* examined by searches that found no capacity */
     bool has_open_puts;    /* other than stranded ones */
     bool moving;           /* some step is in progress, other than a stranded one */
     bool failed;           /* some step has failed */
-    bool needs_promotion;  /* see trial_needs_promotion */
+    bool needs_promotion;  /* see canary_needs_promotion */
     struct pacer_conclusion conclusion;
 
     /* The steps that have yet to be evaluated. */
@@ -121,7 +123,7 @@ static struct decision blocked(enum reason reason, const char *awaited)
 static const struct step *own_step(const struct pacer *pacer, const char *name)
 {
     const struct step *step = state_step(pacer->state, name);
-    return step != NULL && step->change->deployment == pacer->deployment ? step : NULL;
+    return step != NULL && step->change->rollout == pacer->rollout ? step : NULL;
 }
 
 /* ----------------------------------------------------------------- counting */
@@ -130,19 +132,21 @@ static const struct step *own_step(const struct pacer *pacer, const char *name)
 static void add_stranded(struct pacer *pacer, struct step *step)
 {
     bool is_new = g_hash_table_add(pacer->stranded, step);
-    if (is_new && step_uses_slot(step)) pacer->used_slots -= 1;
+    if (!is_new || !step_uses_slot(step)) return;
+    assert_rule(pacer->used_slots > 0);
+    pacer->used_slots -= 1;
 }
 
 /* A replica that had no node may take the place of one that is being replaced. So only the number
  * of stranded replicas matters, not their identity. */
 static void find_stranded(struct pacer *pacer)
 {
-    EACH_STEP (step, pacer->deployment, STEPS_STRANDED)
+    EACH_STEP (step, pacer->rollout, STEPS_STRANDED)
         add_stranded(pacer, step);
-    EACH_CHANGE_WITH_STEP (change, pacer->deployment, STEPS_WAS_STRANDED) {
+    EACH_CHANGE_WITH_STEP (change, pacer->rollout, STEPS_WAS_STRANDED) {
         struct step_search allowance = steps_of_change(change, STEPS_WAS_STRANDED);
         EACH_STEP_OF_CHANGE (step, change, STEPS_UNPLACED) {
-            if (steps_next(pacer->deployment, &allowance) == NULL) break;
+            if (steps_next(pacer->rollout, &allowance) == NULL) break;
             add_stranded(pacer, step);
         }
     }
@@ -156,7 +160,7 @@ static bool is_stranded(const struct pacer *pacer, const struct step *step)
 /* Whether the search finds a step that is not stranded. */
 static bool finds_step(const struct pacer *pacer, struct step_search search)
 {
-    EACH_FOUND_STEP (step, pacer->deployment, search)
+    EACH_FOUND_STEP (step, pacer->rollout, search)
         if (!is_stranded(pacer, step)) return true;
     return false;
 }
@@ -181,7 +185,7 @@ static struct tally *tally_of(const struct pacer *pacer, const struct change *ch
     }
     EACH_STEP_OF_CHANGE (step, change, STEPS_WAKING)
         if (step_is_open(step) && !is_stranded(pacer, step)) tally->tries_sleeper = true;
-    if (trial_needs_promotion(change)) tally->best_rank = trial_best_rank(pacer->state, change);
+    if (canary_needs_promotion(change)) tally->best_rank = canary_best_rank(pacer->state, change);
     tally->order = decided(MAY_BEGIN);
     g_hash_table_insert(pacer->tallies, (void *)change, tally);
     return tally;
@@ -194,7 +198,7 @@ static enum reason check_earlier_change(const struct pacer *pacer, const struct 
     if (change_has_step(change, STEPS_ABANDONED)) return PREREQUISITE_FAILED;
     EACH_STEP_OF_CHANGE (step, change, STEPS_OPEN_PUT)
         if (!step->excused && !is_stranded(pacer, step)) return WAITS_FOR_PREDECESSOR;
-    return trial_needs_promotion(change) ? WAITS_FOR_PREDECESSOR : MAY_BEGIN;
+    return canary_needs_promotion(change) ? WAITS_FOR_PREDECESSOR : MAY_BEGIN;
 }
 
 /* A completed job may have been removed. */
@@ -249,7 +253,7 @@ static struct decision check_predecessor(const struct pacer *pacer,
                                          const Brood__EntryRule__After *after)
 {
     const struct change *change = state_change(pacer->state, after->name);
-    if (change != NULL && change->deployment == pacer->deployment) {
+    if (change != NULL && change->rollout == pacer->rollout) {
         enum reason reason = check_earlier_change(pacer, change);
         if (reason != MAY_BEGIN) return decided(reason);
     }
@@ -265,8 +269,7 @@ static bool is_postponed(const struct pacer *pacer, const struct change *change)
 static struct decision check_order(const struct pacer *pacer, const struct change *change)
 {
     if (is_postponed(pacer, change)) return all_wait(WAITS_FOR_PROMOTION, PUT_QUEUES);
-    if (change->rule == NULL || deployment_is_rollback(pacer->deployment))
-        return decided(MAY_BEGIN);
+    if (change->rule == NULL || rollout_is_rollback(pacer->rollout)) return decided(MAY_BEGIN);
     struct tally *tally = tally_of(pacer, change);
     struct decision *order = &tally->order;
     if (tally->is_ordered) return *order;
@@ -311,10 +314,10 @@ bool step_needs_surge(const struct state *state, const struct step *step,
 {
     const struct change *change = step->change;
     if (step->action == STEP_ACTION(RELOAD)) return false;
-    if (change->rule == NULL || !change->rule->start_first || step->surge != SURGE_NONE ||
-        step_target(step) == NULL || !child_serves(child) ||
-        (step->action == STEP_ACTION(NONE) && child->prefetch == NULL))
-        return false;
+    if (change->rule == NULL || !change->rule->start_first) return false;
+    if (step->surge != SURGE_NONE) return false;
+    if (step_target(step) == NULL || !child_serves(child)) return false;
+    if (step->action == STEP_ACTION(NONE) && child->prefetch == NULL) return false;
     if (!surge_is_possible(child, step_surge_spec(step, child))) return false;
     if (step->action == STEP_ACTION(RESTART)) return true;
     message_autofree Brood__ChildSpec *now =
@@ -344,8 +347,8 @@ static struct decision check_surge(const struct state *state, const struct step 
 /* --------------------------------------------------------------- placement */
 
 /* A child that serves is stopped only if its replacement has a node. */
-static struct decision check_room(struct pacer *pacer, const struct step *step,
-                                  const struct child_record *child)
+static struct decision check_free_capacity(const struct pacer *pacer, const struct step *step,
+                                           const struct child_record *child)
 {
     const struct state *state = pacer->state;
     g_autoptr(child_scope) next =
@@ -359,13 +362,13 @@ static struct decision check_room(struct pacer *pacer, const struct step *step,
     bool stays =
         child->rare->pinned_node != NULL ||
         (next->spec->bound && (child_binding(child) == NULL || !child_binding(child)->rebind));
+    struct decision decision = blocked(BLOCKED_UNTIL_FITS, child->node);
     if (!stays && !tally->cannot_move && pacer->refusing_nodes < REFUSING_NODES_MAX) {
         node = fit_find(&fit, NULL, NULL);
         if (node != NULL) return (struct decision){MAY_BEGIN, .destination = node};
-        tally->cannot_move = true;
-        pacer->refusing_nodes += state_node_count(state);
+        decision.fits_nowhere = true;
     }
-    return blocked(BLOCKED_UNTIL_FITS, child->node);
+    return decision;
 }
 
 /* Why the node of the step's child refuses its replacement. For g_free. */
@@ -385,19 +388,21 @@ static char *describe_refusal(const struct state *state, const struct step *step
  * continue` has accepted. When no other step is in progress, it does not wait for a child that
  * `after` blocks either, because the two would wait for each other. A rollback may stop the last
  * serving replica, because that replica runs the release that is being removed. */
-static enum absence judge_absence(const struct child_record *peer, void *data)
+static enum absence evaluate_absence(const struct child_record *peer, void *data)
 {
     const struct pacer *pacer = data;
     const struct step *its = own_step(pacer, peer->name);
-    if (its != NULL && ((its->action == STEP_ACTION(DELETE) && its->state != STEP(SKIPPED)) ||
-                        (!pacer->moving && is_held(pacer, its))))
-        return ABSENCE_IGNORED;
-    if (its != NULL && its->state == STEP(FAILED))
-        return its->action != STEP_ACTION(NONE) ||
-                       (pacer->deployment->head->kind == DEPLOYMENT_KIND(APPLY) && its->disrupts)
-                   ? ABSENCE_EXCUSED
-                   : ABSENCE_COUNTS;
-    bool returns = deployment_is_rollback(pacer->deployment);
+    if (its != NULL) {
+        if (its->action == STEP_ACTION(DELETE) && its->state != STEP(SKIPPED))
+            return ABSENCE_IGNORED;
+        if (!pacer->moving && is_held(pacer, its)) return ABSENCE_IGNORED;
+        if (its->state == STEP(FAILED)) {
+            if (its->action != STEP_ACTION(NONE)) return ABSENCE_EXCUSED;
+            bool is_release = pacer->rollout->head->kind == ROLLOUT_KIND(APPLY);
+            return is_release && its->disrupts ? ABSENCE_EXCUSED : ABSENCE_COUNTS;
+        }
+    }
+    bool returns = rollout_is_rollback(pacer->rollout);
     if (is_stranded(pacer, its) || child_is_stranded(pacer->state, peer))
         return returns ? ABSENCE_EXCUSED : ABSENCE_STRANDED;
     /* A new spec clears no_node_fits, but the peer is not known to fit until it has a node. */
@@ -411,8 +416,10 @@ static enum absence judge_absence(const struct child_record *peer, void *data)
 static bool are_too_many_unknown(const struct state *state, const char *service, uint32_t limit)
 {
     uint32_t unknown = 0;
-    EACH_CHILD (replica, walk_peers_not_up(state, PEERS_OF_SERVICE, service))
-        if (replica->state == BROOD__CHILD_STATE__UNKNOWN && ++unknown > limit) return true;
+    EACH_CHILD (replica, walk_peers_not_up(state, PEERS_OF_SERVICE, service)) {
+        if (replica->state == BROOD__CHILD_STATE__UNKNOWN) unknown += 1;
+        if (unknown > limit) return true;
+    }
     return false;
 }
 
@@ -420,8 +427,8 @@ static struct decision check_budget(struct pacer *pacer, const struct step *step
                                     const struct child_record *child)
 {
     uint32_t limit = step->change->update->max_parallel;
-    /* Children that are replaced all at once may be exchanging their places, so they need no room
-     * either. */
+    /* Children that are replaced all at once may be exchanging their places, so they need no
+     * capacity either. */
     if (limit == 0) return decided(MAY_BEGIN);
     if (child->state == BROOD__CHILD_STATE__UNKNOWN) {
         if (!node_is_gone(state_node(pacer->state, child->node)))
@@ -438,7 +445,8 @@ static struct decision check_budget(struct pacer *pacer, const struct step *step
             decision.held_queues = STEPS_UP_STOP;
         return decision;
     }
-    if (step_target(step) != NULL && child_serves(child)) decision = check_room(pacer, step, child);
+    if (step_target(step) != NULL && child_serves(child))
+        decision = check_free_capacity(pacer, step, child);
     decision.uses_budget = true;
     return decision;
 }
@@ -474,7 +482,8 @@ static struct decision evaluate_surplus(struct pacer *pacer, const struct step *
     if (!child_serves(child) && child->state != BROOD__CHILD_STATE__UNKNOWN)
         return decided(MAY_BEGIN);
     if (tally->has_failed) return decided(PREREQUISITE_FAILED);
-    if (trial_needs_promotion(step->change)) return all_wait(WAITS_FOR_PROMOTION, STEPS_UP_SURPLUS);
+    if (canary_needs_promotion(step->change))
+        return all_wait(WAITS_FOR_PROMOTION, STEPS_UP_SURPLUS);
     if (tally->is_replacing) return all_wait(WAITS_FOR_REPLACEMENTS, STEPS_UP_SURPLUS);
     return check_budget(pacer, step, child);
 }
@@ -495,7 +504,7 @@ static bool waits_for_run(const struct step *step, const struct child_record *ch
 static bool keeps_slot(const struct pacer *pacer, const struct step *step)
 {
     return step->state == STEP(WAITING) && step->surge != SURGE_NONE && !is_held(pacer, step) &&
-           (!trial_needs_promotion(step->change) || trial_is_canary(step->change, step->name));
+           (!canary_needs_promotion(step->change) || canary_includes(step->change, step->name));
 }
 
 /* Replicas that are down from the beginning share one slot, because they may need each other to
@@ -504,7 +513,7 @@ static bool is_down_already(const struct pacer *pacer, const struct step *step,
                             const struct child_record *child)
 {
     return !tally_of(pacer, step->change)->has_had_slot && child != NULL && !child->is_worker &&
-           child_is_missed(child) && !child_is_stranded(pacer->state, child);
+           child_is_unavailable(child) && !child_is_stranded(pacer->state, child);
 }
 
 static bool joins_shared_slot(const struct pacer *pacer, const struct step *step,
@@ -523,7 +532,7 @@ static bool lacks_slot(const struct pacer *pacer, const struct step *step,
                        const struct child_record *child)
 {
     if (!needs_slot(pacer, step) || joins_shared_slot(pacer, step, child)) return false;
-    if (deployment_is_rollback(pacer->deployment) && !child_is_up(child)) return false;
+    if (rollout_is_rollback(pacer->rollout) && !child_is_up(child)) return false;
     return pacer->used_slots >= step->change->update->max_parallel;
 }
 
@@ -532,10 +541,10 @@ static struct decision check_canaries(const struct pacer *pacer, const struct st
 {
     const struct tally *tally = tally_of(pacer, step->change);
     if (joins_shared_slot(pacer, step, child) && child_is_member(child)) return decided(MAY_BEGIN);
-    if (!trial_withholds(pacer->state, step, tally->best_rank)) return decided(MAY_BEGIN);
+    if (!canary_withholds(pacer->state, step, tally->best_rank)) return decided(MAY_BEGIN);
     /* A later step may become a canary, join a shared slot, or be blocked by its run. */
     bool may_share_slot = step->change->update->max_parallel > 0 && !tally->has_had_slot;
-    if (trial_canaries_left(step->change) > 0 || may_share_slot || change_is_job(step->change))
+    if (canary_slots_left(step->change) > 0 || may_share_slot || change_is_job(step->change))
         return decided(WAITS_FOR_PROMOTION);
     return all_wait(WAITS_FOR_PROMOTION, PUT_QUEUES);
 }
@@ -573,6 +582,7 @@ static struct decision evaluate(struct pacer *pacer, const struct step *step)
 {
     const struct child_record *child = state_child(pacer->state, step->name);
     if (step->state == STEP(STARTING)) return evaluate_stop(pacer, step, child);
+    assert_rule(step->state == STEP(WAITING));
     if (step->change->target == NULL) return evaluate_prune(pacer);
     if (step->action == STEP_ACTION(DELETE)) return evaluate_surplus(pacer, step, child);
     return evaluate_put(pacer, step, child);
@@ -621,6 +631,10 @@ static void record_first_block(struct pacer *pacer, const struct step *step,
 /* Records what a decision means for the rest of the plan. */
 static void account(struct pacer *pacer, const struct step *step, const struct decision *decision)
 {
+    if (decision->fits_nowhere) {
+        tally_of(pacer, step->change)->cannot_move = true;
+        pacer->refusing_nodes += state_node_count(pacer->state);
+    }
     if (decision->reason != MAY_BEGIN) {
         record_first_block(pacer, step, decision);
         pacer->in_change.classes &= ~decision->held_queues;
@@ -640,7 +654,7 @@ static void begin_phase(struct pacer *pacer, size_t phase)
 {
     pacer->phase = phase;
     pacer->change = NULL;
-    pacer->after_change = steps_of_deployment(pacer->deployment, phases[phase]);
+    pacer->after_change = steps_of_rollout(pacer->rollout, phases[phase]);
 }
 
 /* Leaves out the steps that are known to wait. Returns NULL at the end of the phase. */
@@ -649,11 +663,11 @@ static const struct step *next_in_phase(struct pacer *pacer)
     size_t used_slots = phases[pacer->phase] == STEPS_FETCHED ? 0 : pacer->used_slots;
     if (pacer->change != NULL) {
         pacer->in_change.used_slots = tally_of(pacer, pacer->change)->shares_slot ? 0 : used_slots;
-        const struct step *step = steps_next(pacer->deployment, &pacer->in_change);
+        const struct step *step = steps_next(pacer->rollout, &pacer->in_change);
         if (step != NULL) return step;
     }
     pacer->after_change.used_slots = used_slots;
-    const struct step *step = steps_next(pacer->deployment, &pacer->after_change);
+    const struct step *step = steps_next(pacer->rollout, &pacer->after_change);
     if (step == NULL) return NULL;
     pacer->change = step->change;
     pacer->in_change = pacer->after_change;
@@ -672,23 +686,24 @@ static const struct step *next_candidate(struct pacer *pacer)
     return step;
 }
 
-struct pacer *pacer_open(const struct state *state, const struct deployment *deployment)
+struct pacer *pacer_open(const struct state *state, const struct rollout *rollout)
 {
+    assert_rule(rollout_is_active(rollout));
     struct pacer *pacer = g_new0(struct pacer, 1);
     pacer->state = state;
-    pacer->deployment = deployment;
+    pacer->rollout = rollout;
     pacer->tallies = g_hash_table_new_full(NULL, NULL, NULL, tally_free);
     pacer->stranded = g_hash_table_new(NULL, NULL);
-    pacer->leading = trial_leading_changes(state, deployment);
+    pacer->leading = canary_leading_changes(state, rollout);
     pacer->needs_promotion = g_hash_table_size(pacer->leading) > 0;
-    budget_open(&pacer->budget, state, judge_absence, pacer);
-    pacer->used_slots = deployment_used_slots(deployment);
+    budget_open(&pacer->budget, state, evaluate_absence, pacer);
+    pacer->used_slots = rollout_used_slots(rollout);
     find_stranded(pacer);
-    EACH_STEP (step, deployment, STEPS_SURGED)
+    EACH_STEP (step, rollout, STEPS_SURGED)
         if (step_uses_slot(step) && keeps_slot(pacer, step)) pacer->used_slots += 1;
-    pacer->has_open_puts = finds_step(pacer, steps_of_deployment(deployment, STEPS_OPEN_PUT));
-    pacer->moving = finds_step(pacer, steps_of_deployment(deployment, STEPS_IN_PROGRESS));
-    pacer->failed = deployment->by_state[STEP(FAILED)] > 0;
+    pacer->has_open_puts = finds_step(pacer, steps_of_rollout(rollout, STEPS_OPEN_PUT));
+    pacer->moving = finds_step(pacer, steps_of_rollout(rollout, STEPS_IN_PROGRESS));
+    pacer->failed = rollout->by_state[STEP(FAILED)] > 0;
     begin_phase(pacer, 0);
     return pacer;
 }
@@ -702,7 +717,7 @@ bool pacer_next(struct pacer *pacer, struct pacer_action *action)
         if (decision.reason == PREREQUISITE_FAILED) action->kind = PACER_SKIP;
         else if (decision.reason != MAY_BEGIN) continue;
         else action->kind = step->state == STEP(WAITING) ? PACER_BEGIN : PACER_STOP;
-        action->position = (size_t)(step - pacer->deployment->steps);
+        action->position = (size_t)(step - pacer->rollout->steps);
         action->destination = decision.destination;
         return true;
     }
@@ -710,11 +725,12 @@ bool pacer_next(struct pacer *pacer, struct pacer_action *action)
 }
 
 /* A stranded canary does not count as moving, but has not passed either. */
-static bool have_canaries_passed(const struct deployment *deployment)
+static bool have_canaries_passed(const struct rollout *rollout)
 {
-    EACH_POINTER (const struct change, change, deployment_trials(deployment)) {
-        if (trial_needs_promotion(change) && change->trial.has_begun && !change->trial.has_passed &&
-            change->count != 0 && change->count != COUNT_ON_DEMAND)
+    EACH_POINTER (const struct change, change, rollout_canary_changes(rollout)) {
+        if (canary_needs_promotion(change) && change->canary_state.has_begun &&
+            !change->canary_state.has_passed && change->count != 0 &&
+            change->count != COUNT_ON_DEMAND)
             return false;
     }
     return true;
@@ -722,10 +738,10 @@ static bool have_canaries_passed(const struct deployment *deployment)
 
 static enum pacer_outcome outcome_of(const struct pacer *pacer)
 {
-    const size_t *counts = pacer->deployment->by_state;
+    const size_t *counts = pacer->rollout->by_state;
     if (pacer->moving) return PACER_CONTINUES;
     if (pacer->needs_promotion && pacer->conclusion.reason == NULL &&
-        have_canaries_passed(pacer->deployment))
+        have_canaries_passed(pacer->rollout))
         return PACER_NEEDS_PROMOTION;
     if (pacer->failed || counts[STEP(WAITING)] > 0) return PACER_CONTINUES;
     if (counts[STEP(STARTING)] == 0) return PACER_SUCCEEDED;

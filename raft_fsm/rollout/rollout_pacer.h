@@ -1,4 +1,4 @@
-/* rollout_pacer.h — plans what a running deployment does next. A step may begin after the entries
+/* rollout_pacer.h — plans what a running rollout does next. A step may begin after the entries
  * that it names, within max_parallel and the number of canaries, as far as the availability budget
  * allows, and if the new process has a node. Pure: the pacer never changes the state.
  *
@@ -7,7 +7,7 @@
 #ifndef BROOD_RAFT_FSM_ROLLOUT_ROLLOUT_PACER_H
 #define BROOD_RAFT_FSM_ROLLOUT_ROLLOUT_PACER_H
 
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 
 struct pacer_action {
     enum {
@@ -15,7 +15,7 @@ struct pacer_action {
         PACER_SKIP,  /* the waiting step, because something that it needs has failed */
         PACER_STOP,  /* the child of the starting step, whose new artifacts have arrived */
     } kind;
-    size_t position;                       /* of the step in its deployment */
+    size_t position;                       /* of the step in its rollout */
     const struct node_record *destination; /* to book for the child that is stopped; or NULL */
 };
 
@@ -30,11 +30,11 @@ struct pacer_conclusion {
     enum pacer_outcome outcome;
     char *reason;         /* why the first blocked step waits, for g_free; NULL: none is blocked */
     const char *unplaced; /* the name of that step, if it waits for a node that fits. Borrowed */
-    uint64_t blocked_by;  /* see struct deployment */
+    uint64_t blocked_by;  /* see struct rollout */
 };
 
-/* Begins a plan for an active deployment. No step may be added or removed until it is closed. */
-struct pacer *pacer_open(const struct state *state, const struct deployment *deployment);
+/* Begins a plan for an active rollout. No step may be added or removed until it is closed. */
+struct pacer *pacer_open(const struct state *state, const struct rollout *rollout);
 /* Sets the next action, or returns false if there is none. */
 bool pacer_next(struct pacer *pacer, struct pacer_action *action);
 /* Frees the pacer, after pacer_next has returned false or a PACER_BEGIN. */

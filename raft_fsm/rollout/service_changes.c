@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/services_internal.h"
@@ -36,25 +37,15 @@ bool workload_has_policy(const struct workload *workload, const Brood__UpdatePol
            own->canary == update->canary;
 }
 
-static void advance(const struct state *state, struct generation *latest,
-                    const struct service_settings *settings)
-{
-    generation_advance(latest, settings->spec,
-                       (struct lineage){.at_ms = state->stamp_ms,
-                                        .deployment = settings->deployment,
-                                        .returns_to = (uint32_t)settings->returns_to});
-}
-
 static void begin_revision(const struct state *state, struct service_record *next,
-                           struct generation *latest, const struct service_settings *settings)
+                           const struct service_settings *settings)
 {
-    advance(state, latest, settings);
-    /* If the removal of `count` is undone, the replicas may never have left this template. */
-    latest->lineage.ran_well = next->lineage.ran_well && spec_equal(next->spec, settings->spec);
-    history_unref(next->lineage.history);
-    next->lineage = latest->lineage;
-    history_ref(next->lineage.history);
-    next->revision = latest->number;
+    /* No key is woken to try a template that leaves the workers' processes as they are. */
+    bool ran_well = next->lineage.ran_well && settings->count == COUNT_ON_DEMAND &&
+                    !spec_change_disrupts(next->spec, settings->spec);
+    next->lineage = (struct lineage){
+        .at_ms = state->stamp_ms, .rollout = settings->rollout, .ran_well = ran_well};
+    next->revision = workload_revision_for(state, next->name, settings->spec);
     spec_unref(next->spec);
     next->spec = spec_ref(settings->spec);
     next->name = next->spec->service;
@@ -75,59 +66,29 @@ static void renumber_replicas(struct state *state, const struct service_record *
 void service_put(struct state *state, const struct service_settings *settings)
 {
     const struct service_record *old = state_service(state, settings->spec->service);
-    g_auto(generation_scope) latest = workload_latest(state, settings->spec->service);
-    bool revises = old == NULL || !spec_equal(latest.spec, settings->spec);
+    bool revises = old == NULL || !spec_equal(old->spec, settings->spec);
     struct workload workload = old != NULL ? service_workload(old) : (struct workload){0};
-    bool keeps_policy =
-        old != NULL && workload_has_policy(&workload, settings->update, settings->start_first);
+    bool keeps_policy = old != NULL && old->keep_count == settings->keep_count &&
+                        workload_has_policy(&workload, settings->update, settings->start_first);
     if (!revises && keeps_policy && old->count == settings->count) return;
     struct service_record *next =
         old != NULL ? service_copy(old) : service_record_new(spec_ref(settings->spec));
     if (old == NULL) {
-        next->create_index = state->revision;
+        next->create_index = state->index;
         next->stopped = settings->stopped;
     }
-    if (revises) begin_revision(state, next, &latest, settings);
+    if (revises) begin_revision(state, next, settings);
     message_free(next->update);
     next->update = settings->update != NULL ? message_copy(&settings->update->base) : NULL;
     next->start_first = settings->start_first;
+    next->keep_count = settings->keep_count;
     next->count = settings->count;
-    state->specs_index = state->revision;
-    const char *type = old == NULL ? "created" : revises || !keeps_policy ? "updated" : "scaled";
+    state->specs_index = state->index;
+    const char *type = "scaled";
+    if (old == NULL) type = "created";
+    else if (revises || !keeps_policy) type = "updated";
     state_store_service(state, next, type);
     if (revises) renumber_replicas(state, next);
-}
-
-void child_put_revision(struct state *state, const char *name,
-                        const struct service_settings *settings)
-{
-    const struct child_record *child = state_child(state, name);
-    if (child == NULL || child->removing || child->spec->service != NULL || child->rare->surge)
-        return;
-    g_auto(generation_scope) latest = workload_latest(state, name);
-    if (spec_equal(latest.spec, settings->spec)) return;
-    advance(state, &latest, settings);
-    struct child_record *next = child_copy(child);
-    history_unref(next->lineage.history);
-    if (spec_equal(child->spec, latest.spec)) { /* a return to the spec that it has never left */
-        if (next->assigned_generation == next->generation)
-            next->assigned_generation = latest.number;
-        next->generation = latest.number;
-        next->lineage = latest.lineage;
-        next->lineage.ran_well = child->lineage.ran_well;
-        history_ref(next->lineage.history);
-    } else {
-        next->lineage.history = history_extend(&latest, child->spec);
-        child_set_revision(next, latest.number);
-        struct generation base = child_generation(next);
-        g_autoptr(GArray) kept = history_list(&base);
-        if (history_find(kept, latest.number) == NULL) { /* it exceeds LIMIT_HISTORY_BYTES */
-            child_unref(next);
-            return;
-        }
-    }
-    state->specs_index = state->revision;
-    child_store(state, next, NULL);
 }
 
 void child_put_policy(struct state *state, const char *name, const Brood__UpdatePolicy *update,
@@ -139,19 +100,19 @@ void child_put_policy(struct state *state, const char *name, const Brood__Update
     if (old.deployed && workload_has_policy(&old, update, start_first)) return;
     struct child_record *next = child_copy(child);
     child_set_policy(next, update, start_first);
-    state->specs_index = state->revision;
+    state->specs_index = state->index;
     child_store(state, next, "policy");
 }
 
-void service_remove(struct state *state, const char *name, uint64_t deployment)
+void service_remove(struct state *state, const char *name, uint64_t rollout)
 {
     g_autoptr(GPtrArray) replicas = replicas_of(state, name);
     state_remove_service(state, name);
     EACH_POINTER (const struct child_record, replica, replicas) {
-        removed_states_keep_child(state, replica, deployment);
+        removed_states_keep_child(state, replica, rollout);
         child_remove(state, replica);
     }
-    removed_states_keep_keys(state, name, deployment);
+    removed_states_keep_keys(state, name, rollout);
 }
 
 struct planning {

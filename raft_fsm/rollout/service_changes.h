@@ -22,25 +22,21 @@ struct service_settings {
     struct spec *spec;
     int32_t count;
     const Brood__UpdatePolicy *update;
-    bool start_first;
-    bool stopped;                    /* if it is created */
-    uint64_t deployment, returns_to; /* of the new revision, if `spec` makes one */
+    bool start_first, keep_count;
+    bool stopped;     /* if it is created */
+    uint64_t rollout; /* of the new revision, if `spec` makes one */
 };
 /* Creates or updates the service's record, unless it has these settings. Starts and stops
  * nothing. */
 void service_put(struct state *state, const struct service_settings *settings);
-/* Makes `settings->spec` the latest revision of a workload without a count, if its child exists.
- * The revision is pending until the child gets that spec. Starts and stops nothing. */
-void child_put_revision(struct state *state, const char *name,
-                        const struct service_settings *settings);
 /* Stores the policy of a workload without a count, if its child exists. */
 void child_put_policy(struct state *state, const char *name, const Brood__UpdatePolicy *update,
                       bool start_first);
 bool workload_has_policy(const struct workload *workload, const Brood__UpdatePolicy *update,
                          bool start_first);
 /* Removes the record, and all replicas at once. Their stored states are kept for a rollback of
- * `deployment`, unless that is 0. */
-void service_remove(struct state *state, const char *name, uint64_t deployment);
+ * `rollout`, unless that is 0. */
+void service_remove(struct state *state, const char *name, uint64_t rollout);
 /* Does it have a replica that is not being removed? */
 bool service_has_replicas(const struct state *state, const char *name);
 

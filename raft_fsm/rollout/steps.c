@@ -5,8 +5,11 @@
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/worker_trial.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/step_records.h"
 #include <string.h>
 
@@ -50,15 +53,26 @@ static bool disrupts(struct derivation *derivation, const struct spec *from)
  * fail a rollout. */
 static bool needs_watching(const struct derivation *derivation, const struct child_record *child)
 {
-    const struct deployment *deployment = derivation->change->deployment;
+    const struct rollout *rollout = derivation->change->rollout;
     if (child->spec->scheduled || change_expects_idle(derivation->change, child)) return false;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING)
         return change_has_stopped_job(derivation->change, child);
     if (child->state == BROOD__CHILD_STATE__COMPLETED)
         return !derivation->is_proven && child_has_quit(derivation->state, child);
-    bool is_on_trial = !derivation->is_proven && deployment->head->kind == DEPLOYMENT_KIND(APPLY) &&
-                       !deployment->head->rolling_back;
+    bool is_on_trial = !derivation->is_proven && rollout->head->kind == ROLLOUT_KIND(APPLY) &&
+                       !rollout->head->rolling_back;
     return is_on_trial || (derivation->watches && !child_is_up(child));
+}
+
+/* A rollback restores the specs first, and leaves working children to rotation_advance. */
+static bool restarts_for_secrets(const struct derivation *derivation,
+                                 const struct child_record *child)
+{
+    const struct change *change = derivation->change;
+    if (!change->rotates || !spec_equal(child->spec, change->target)) return false;
+    if (child->prefetch != NULL || child_is_in_doubt(child)) return false;
+    if (rollout_is_rollback(change->rollout) && child_is_up(child)) return false;
+    return rotation_restarts_child(derivation->state, child);
 }
 
 /* Sets `action`, `disrupts` and `trusted` for a child that should exist. False: it needs no step.
@@ -67,7 +81,7 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
                           struct step *step)
 {
     const struct change *change = derivation->change;
-    const struct deployment *deployment = change->deployment;
+    const struct rollout *rollout = change->rollout;
     if (child == NULL) {
         step->action = STEP_ACTION(CREATE);
         const Brood__Stray *stray = state_stray(derivation->state, step->name);
@@ -75,35 +89,39 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
                          stray->live->spec_digest != spec_digest(change->target);
         return !change_starts_no_run(change);
     }
-    if (deployment->head->kind == DEPLOYMENT_KIND(RELOAD)) {
+    if (change->only_rotates || restarts_for_secrets(derivation, child)) {
+        step->action = STEP_ACTION(RESTART);
+        step->disrupts = true;
+        return rotation_restarts_child(derivation->state, child);
+    }
+    if (rollout->head->kind == ROLLOUT_KIND(RELOAD)) {
         step->action = STEP_ACTION(RELOAD);
         step->disrupts = true;
         return child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
                child->state != BROOD__CHILD_STATE__COMPLETED;
     }
-    if (deployment->head->kind == DEPLOYMENT_KIND(RESTART)) {
+    if (rollout->head->kind == ROLLOUT_KIND(RESTART)) {
         step->action = STEP_ACTION(RESTART);
         step->disrupts = true;
         return child->desired == BROOD__DESIRED__DESIRED_RUNNING;
     }
-    if (deployment_is_rollback(deployment) && child->state == BROOD__CHILD_STATE__COMPLETED &&
+    if (rollout_is_rollback(rollout) && child->state == BROOD__CHILD_STATE__COMPLETED &&
         !child->spec->scheduled && !change->target->scheduled &&
         change->target->restart != BROOD__RESTART_POLICY__PERMANENT &&
         !child_has_quit(derivation->state, child))
         return false;
-    if (child_is_in_doubt(child) && deployment_confirms_specs(derivation->state, deployment)) {
+    if (child_is_in_doubt(child) && rollout_confirms_specs(derivation->state, rollout)) {
         step->action = STEP_ACTION(UPDATE);
         step->disrupts = child->node != NULL && !child_lost_spec_is(child, change->target);
         return true;
     }
-    if (!spec_equal(child->spec, change->target) &&
-        deployment->head->kind != DEPLOYMENT_KIND(SCALE)) {
+    if (!spec_equal(child->spec, change->target) && rollout->head->kind != ROLLOUT_KIND(SCALE)) {
         step->action = STEP_ACTION(UPDATE);
         step->disrupts = child->prefetch != NULL || disrupts(derivation, child->spec);
         step->trusted = !step->disrupts && child_ran_well(derivation->state, child);
         return true;
     }
-    /* If it was being replaced when its deployment was superseded, it keeps its turn. */
+    /* If it was being replaced when its rollout was superseded, it keeps its turn. */
     step->action = STEP_ACTION(NONE);
     step->disrupts = disrupts(derivation, change->before);
     return child->prefetch != NULL || needs_watching(derivation, child);
@@ -130,6 +148,7 @@ static void append_skipped(struct derivation *derivation, const struct step *for
     struct step step = *former;
     step.state = STEP(SKIPPED);
     step.surge = SURGE_NONE;
+    step.revision = 0;
     append(derivation, &step);
 }
 
@@ -137,12 +156,12 @@ static void append_skipped(struct derivation *derivation, const struct step *for
 static void append_new(struct derivation *derivation, struct step *step, const struct step *former)
 {
     step->state = STEP(WAITING);
-    step->since_index = derivation->state->revision;
+    step->since_index = derivation->state->index;
     if (former != NULL) step->failures = former->failures;
     /* A worker that an unfinished release has broken still counts for the next one. */
     const struct step *older = former != NULL ? former : state_step(derivation->state, step->name);
     step->counts =
-        older != NULL && older->counts && !deployment_is_rollback(derivation->change->deployment);
+        older != NULL && older->counts && !rollout_is_rollback(derivation->change->rollout);
     if (former != NULL && former->surge == SURGE_SERVING && step->action != STEP_ACTION(DELETE)) {
         g_autofree char *name = step_surge_name(former);
         if (child_is_up(state_child(derivation->state, name))) step->surge = SURGE_SERVING;
@@ -150,7 +169,7 @@ static void append_new(struct derivation *derivation, struct step *step, const s
     append(derivation, step);
 }
 
-/* Whether the name belongs to another object, now or once another deployment reaches it. */
+/* Whether the name belongs to another object, now or once another rollout reaches it. */
 static bool is_foreign(const struct derivation *derivation, const char *name,
                        const struct child_record *child)
 {
@@ -223,7 +242,7 @@ static bool is_wanted(const struct change *change, GHashTable *per_node,
     return index >= 0 && index < change->count;
 }
 
-static void derive_trial(struct derivation *derivation)
+static void derive_canary_state(struct derivation *derivation)
 {
     const struct key_record *key = worker_trial_choose(derivation->state, derivation->change);
     if (key == NULL) return;
@@ -255,7 +274,7 @@ static void derive(struct derivation *derivation)
     for (guint i = children->len; i-- > 0;)
         if (!is_wanted(change, per_node, children->pdata[i]))
             derive_unwanted(derivation, children->pdata[i]);
-    derive_trial(derivation);
+    derive_canary_state(derivation);
 }
 
 void change_derive_steps(const struct state *state, struct change *change, bool watches,
@@ -266,24 +285,23 @@ void change_derive_steps(const struct state *state, struct change *change, bool 
 
 /* -------------------------------------------------------------- deriving again */
 
-/* The steps of a detached deployment, which are being replaced. */
+/* The steps of a detached rollout, which are being replaced. */
 struct replacement {
     struct state *state;
-    struct deployment *deployment;
+    struct rollout *rollout;
     struct step *steps;
     size_t step_count;
     GHashTable *taken;
 };
 
 static void replacement_begin(struct replacement *replacement, struct state *state,
-                              struct deployment *deployment)
+                              struct rollout *rollout)
 {
-    deployment_detach(state, deployment);
-    *replacement =
-        (struct replacement){state, deployment, deployment->steps, deployment->step_count,
-                             g_hash_table_new(g_str_hash, g_str_equal)};
-    deployment->steps = NULL;
-    deployment->step_count = 0;
+    rollout_detach(state, rollout);
+    *replacement = (struct replacement){state, rollout, rollout->steps, rollout->step_count,
+                                        g_hash_table_new(g_str_hash, g_str_equal)};
+    rollout->steps = NULL;
+    rollout->step_count = 0;
 }
 
 /* Returns the steps that the change had, and leaves it without any. */
@@ -314,7 +332,8 @@ static void replace_steps(struct replacement *replacement, struct change *change
                                     .former = former,   .reverses = reverses};
     struct spec *previous = change->target;
     derivation.retargets = target == NULL || previous == NULL || !spec_equal(target, previous);
-    change->target = target != NULL ? spec_ref(derivation.retargets ? target : previous) : NULL;
+    if (target == NULL) change->target = NULL;
+    else change->target = spec_ref(derivation.retargets ? target : previous);
     spec_unref(previous);
     size_t count;
     const struct step *steps = take_steps(replacement, change, &count);
@@ -332,8 +351,8 @@ static void replace_steps(struct replacement *replacement, struct change *change
 static void replacement_end(struct replacement *replacement)
 {
     struct state *state = replacement->state;
-    deployment_attach(state, replacement->deployment);
-    deployment_edit(state, replacement->deployment)->changed = true;
+    rollout_attach(state, replacement->rollout);
+    rollout_edit(state, replacement->rollout)->changed = true;
     for (size_t i = 0; i < replacement->step_count; i++) {
         if (replacement->steps[i].surge == SURGE_NONE) continue;
         g_autofree char *name = step_surge_name(&replacement->steps[i]);
@@ -345,27 +364,57 @@ static void replacement_end(struct replacement *replacement)
 }
 
 /* The failure for which a step was skipped may be gone. If not, it is skipped again. */
-static void reopen_skipped_steps(struct state *state, struct deployment *deployment)
+static void reopen_skipped_steps(struct state *state, struct rollout *rollout)
 {
-    for (size_t i = 0; !deployment_is_rollback(deployment) && i < deployment->step_count; i++)
-        if (deployment->steps[i].state == STEP(SKIPPED) && !deployment->steps[i].excused)
-            step_enter(state, &deployment->steps[i], STEP(WAITING));
+    for (size_t i = 0; !rollout_is_rollback(rollout) && i < rollout->step_count; i++)
+        if (rollout->steps[i].state == STEP(SKIPPED) && !rollout->steps[i].excused)
+            step_enter(state, &rollout->steps[i], STEP(WAITING));
 }
 
 void change_amend(struct state *state, struct change *change, const struct spec *target,
                   int32_t count)
 {
-    struct deployment *deployment = change->deployment;
+    struct rollout *rollout = change->rollout;
     struct replacement replacement;
-    replacement_begin(&replacement, state, deployment);
+    replacement_begin(&replacement, state, rollout);
     change->count = count;
-    for (struct change *at = deployment->changes;
-         at < deployment->changes + deployment->change_count; at++)
+    for (struct change *at = rollout->changes; at < rollout->changes + rollout->change_count; at++)
         if (at == change) replace_steps(&replacement, change, target, false);
         else keep_steps(&replacement, at, false);
     replacement_end(&replacement);
-    reopen_skipped_steps(state, deployment);
+    reopen_skipped_steps(state, rollout);
     change_put_service(state, change);
+}
+
+static void add_restarts(struct replacement *replacement, struct change *change)
+{
+    struct derivation derivation = {replacement->state, change, replacement->taken, .former = NULL};
+    size_t count;
+    const struct step *ended = take_steps(replacement, change, &count);
+    g_autoptr(GPtrArray) children = workload_children(replacement->state, change->name);
+    EACH_POINTER (const struct child_record, child, children) {
+        struct step step = {.name = child->name, .action = STEP_ACTION(RESTART), .disrupts = true};
+        if (rotation_restarts_child(replacement->state, child))
+            append_new(&derivation, &step, NULL);
+    }
+    for (size_t i = 0; i < count; i++)
+        append(&derivation, &ended[i]);
+    /* A child that already fails with the new values must stop them from spreading. */
+    EACH_POINTER (const struct child_record, child, children) {
+        struct step step = {.name = child->name, .action = STEP_ACTION(NONE)};
+        if (child_is_unavailable(child) && !child->is_worker) append_new(&derivation, &step, NULL);
+    }
+}
+
+void rollout_add_restarts(struct state *state, struct rollout *rollout, GHashTable *changes)
+{
+    struct replacement replacement;
+    replacement_begin(&replacement, state, rollout);
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
+        if (g_hash_table_contains(changes, change)) add_restarts(&replacement, change);
+        else keep_steps(&replacement, change, false);
+    }
+    replacement_end(&replacement);
 }
 
 /* --------------------------------------------------------- following a node */
@@ -398,7 +447,7 @@ static bool plan_splice(const struct state *state, struct change *change, const 
     if (per_node_wants(state, spec, state_node(state, node))) {
         if (former != NULL) return suits_wanted_child(former, child);
         struct step_splice insertion = {
-            .step = {change, name, .state = STEP(WAITING), .since_index = state->revision},
+            .step = {change, name, .state = STEP(WAITING), .since_index = state->index},
             .offset = insertion_offset(change, name)};
         if (choose_action(&derivation, child, &insertion.step))
             g_array_append_val(splices, insertion);
@@ -415,7 +464,7 @@ static bool plan_splice(const struct state *state, struct change *change, const 
 }
 
 /* Returns false, and changes nothing, unless every change can do with a splice. */
-static bool splice_node(struct state *state, struct deployment *deployment, GPtrArray *changes,
+static bool splice_node(struct state *state, struct rollout *rollout, GPtrArray *changes,
                         const char *node)
 {
     g_autoptr(GArray) splices = g_array_new(FALSE, FALSE, sizeof(struct step_splice));
@@ -426,63 +475,61 @@ static bool splice_node(struct state *state, struct deployment *deployment, GPtr
         if (!is_unique) return false;
         if (!plan_splice(state, change, node, name, splices)) return false;
     }
-    deployment_splice_steps(state, deployment, splices);
-    deployment->changed = true;
+    rollout_splice_steps(state, rollout, splices);
+    rollout->changed = true;
     return true;
 }
 
 void changes_follow_node(struct state *state, GPtrArray *changes, const char *node)
 {
     const struct change *first = changes->pdata[0];
-    struct deployment *deployment = first->deployment;
-    if (!splice_node(state, deployment, changes, node)) {
+    struct rollout *rollout = first->rollout;
+    if (!splice_node(state, rollout, changes, node)) {
         struct replacement replacement;
-        replacement_begin(&replacement, state, deployment);
-        EACH_IN (struct change, change, deployment->changes, deployment->change_count) {
+        replacement_begin(&replacement, state, rollout);
+        EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
             if (g_ptr_array_find(changes, change, NULL))
                 replace_steps(&replacement, change, change->target, false);
             else keep_steps(&replacement, change, false);
         }
         replacement_end(&replacement);
     }
-    reopen_skipped_steps(state, deployment);
+    reopen_skipped_steps(state, rollout);
 }
 
 /* ---------------------------------------------------------------- reversing */
 
-struct spec *change_turn_back(const struct state *state, struct change *change)
+struct spec *change_turn_back(struct change *change)
 {
-    const Brood__Deployment *head = change->deployment->head;
-    struct spec_return request = {change->name, change->target, change->before,
-                                  change->revision_before, .failed = 0};
-    /* A secret that was added to the rollout may have caused the failure. */
-    if (head->n_failing > 0) request.failed = head->create_index;
-    struct spec *target = change->before != NULL ? workload_return_spec(state, &request) : NULL;
+    struct spec *target = change->before != NULL ? spec_ref(change->before) : NULL;
     change->count = change->count_before;
-    change->returns_to = change->revision_before;
+    change->returns_to = 0;
     change->adopts = false;
     return target;
 }
 
 static void reverse_change(struct replacement *replacement, struct change *change)
 {
-    g_autoptr(spec_scope) target = change_turn_back(replacement->state, change);
+    g_autoptr(spec_scope) target = change_turn_back(change);
+    bool has_new_values =
+        secrets_follow_rollback(replacement->state, change->name, change->target, target);
+    if (has_new_values) change->rotates = true;
     replace_steps(replacement, change, target, true);
 }
 
-void deployment_reverse(struct state *state, struct deployment *deployment)
+void rollout_reverse(struct state *state, struct rollout *rollout)
 {
-    deployment_record_forward_steps(state, deployment);
+    rollout_record_forward_steps(state, rollout);
     struct replacement replacement;
-    replacement_begin(&replacement, state, deployment);
-    EACH_IN (struct change, change, deployment->changes, deployment->change_count) {
-        change->restores = deployment->head->create_index;
-        if (change->unchanged || change_is_irreversible(change))
+    replacement_begin(&replacement, state, rollout);
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
+        change->restores = rollout->head->create_index;
+        if (change->unchanged || change->only_rotates || change_is_irreversible(change))
             keep_steps(&replacement, change, true);
         else reverse_change(&replacement, change);
     }
     replacement_end(&replacement);
-    for (size_t i = 0; i < deployment->change_count; i++)
-        if (!deployment->changes[i].unchanged || change_is_current(state, &deployment->changes[i]))
-            change_put_service(state, &deployment->changes[i]);
+    for (size_t i = 0; i < rollout->change_count; i++)
+        if (!rollout->changes[i].unchanged || change_is_current(state, &rollout->changes[i]))
+            change_put_service(state, &rollout->changes[i]);
 }

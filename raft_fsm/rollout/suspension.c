@@ -18,25 +18,25 @@ static bool interrupts_workload(const struct change *change)
     const struct spec *target = change->target;
     if (target == NULL || change->before == NULL || spec_is_job(target)) return false;
     if (change->rule != NULL && change->rule->start_first) return false;
-    if (trial_needs_promotion(change)) return false;
+    if (canary_needs_promotion(change)) return false;
     if (change->update->max_parallel == 0) return true;
     if (target->group_count > 0) return false;
     if (change->before->service == NULL) return target->service == NULL;
     return change->count == 1 && change->count_before == 1;
 }
 
-/* The child's step, if it has yet to begin in a deployment that is running; otherwise NULL. */
+/* The child's step, if it has yet to begin in a rollout that is running; otherwise NULL. */
 static const struct step *find_waiting_step(const struct state *state,
                                             const struct child_record *child)
 {
     const struct step *step = state_step(state, child->name);
     if (step == NULL || step->state != STEP(WAITING)) return NULL;
-    return step->change->deployment->head->state == DEPLOYMENT(RUNNING) ? step : NULL;
+    return step->change->rollout->head->state == ROLLOUT(RUNNING) ? step : NULL;
 }
 
 struct search {
     const struct state *state;
-    const struct deployment *deployment;
+    const struct rollout *rollout;
     const struct child_record *dependency;
     GPtrArray *names; /* of the children to suspend */
 };
@@ -48,11 +48,11 @@ static bool must_suspend(const struct search *search, const struct child_record 
     /* In these cases, the dependency might not be able to start without the child. */
     if (child->ordered || child_needs(search->dependency, child)) return false;
     const struct step *step = find_waiting_step(search->state, child);
-    if (step == NULL || step->change->deployment != search->deployment) return false;
+    if (step == NULL || step->change->rollout != search->rollout) return false;
     if (step->action != STEP_ACTION(UPDATE) || !interrupts_workload(step->change)) return false;
     if (child->rare->n_joined > 0 || child->spec->group_count > step->change->target->group_count)
         return false;
-    if (trial_postpones(search->state, step->change)) return false;
+    if (canary_postpones(search->state, step->change)) return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child->spec);
     message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
     return spec_needs_restart(now, target);
@@ -68,12 +68,12 @@ static bool collect_dependent(const struct child_record *child, void *data)
 void suspend_dependents(struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
-    if (child == NULL || child->assigned->stop_index != state_revision(state)) return;
+    if (child == NULL || child->assigned->stop_index != state_index(state)) return;
     if (child->reported_state != BROOD__CHILD_STATE__RUNNING || child->removing) return;
-    /* A follower cannot be placed while its target is suspended. */
+    /* A sidecar cannot be placed while its target is suspended. */
     if (child->spec->follows != NULL || !interrupts_workload(step->change)) return;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    struct search search = {state, step->change->deployment, child, names};
+    struct search search = {state, step->change->rollout, child, names};
     dependents_find(state, child, DEPENDENTS_RUNNING, collect_dependent, &search);
     EACH_POINTER (const char, name, names) {
         struct child_record *next = child_copy(state_child(state, name));
@@ -89,7 +89,7 @@ static bool stays_suspended(const struct state *state, const struct child_record
     if (step == NULL || child->ordered || child->spec->stop_before == NULL) return false;
     for (char **name = child->spec->stop_before; *name != NULL; name++) {
         const struct change *change = state_change(state, *name);
-        if (change == NULL || change->deployment != step->change->deployment) continue;
+        if (change == NULL || change->rollout != step->change->rollout) continue;
         if (!interrupts_workload(change) || change->target->follows != NULL) continue;
         if (change_has_step(change, STEPS_STARTING | STEPS_WATCHING)) return true;
     }

@@ -11,7 +11,7 @@
 #ifndef BROOD_RAFT_FSM_ROLLOUT_SUSPENSION_H
 #define BROOD_RAFT_FSM_ROLLOUT_SUSPENSION_H
 
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 
 /* Suspends the dependents of the step's child, if the current command has begun to stop it. */
 void suspend_dependents(struct state *state, const struct step *step);

@@ -5,8 +5,8 @@
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
+#include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/trial.h"
 
 static bool refuse_at_limit(const struct service_record *service, const char *limit, uint64_t value,
                             struct fault *fault)
@@ -29,8 +29,8 @@ bool worker_exists(const struct state *state, const char *name)
     return (child != NULL && !child->removing) || state_sleeper(state, name) != NULL;
 }
 
-static bool check_state_room(const struct state *state, const struct service_record *service,
-                             struct fault *fault)
+static bool check_state_capacity(const struct state *state, const struct service_record *service,
+                                 struct fault *fault)
 {
     uint64_t limit = worker_limits(service).max_state_bytes;
     if (state_key_totals(state, service->name).state_bytes < limit) return true;
@@ -60,12 +60,12 @@ bool worker_check_record(const struct state *state, const struct service_record 
     if (state_child(state, name) != NULL && state_sleeper(state, name) != NULL)
         return fault_set(fault, FAULT_UNAVAILABLE, "",
                          "the worker's process from before its removal is still stopping");
-    struct room_request room = {service->spec->supervisor, .field = ""};
-    if (!check_supervisor_room(state, &room, fault)) return false;
+    struct capacity_request room = {service->spec->supervisor, .field = ""};
+    if (!check_supervisor_capacity(state, &room, fault)) return false;
     if (worker_exists(state, name)) return true;
     Brood__OnDemand limits = worker_limits(service);
     struct key_totals totals = state_key_totals(state, service->name);
-    if (!check_state_room(state, service, fault)) return false;
+    if (!check_state_capacity(state, service, fault)) return false;
     if (totals.awake + totals.asleep >= limits.max_workers)
         return refuse_at_limit(service, "max_workers", limits.max_workers, fault);
     return true;
@@ -84,26 +84,28 @@ bool worker_check_wake(const struct state *state, const struct service_record *s
     if (!worker_check_record(state, service, key, fault)) return false;
     g_autofree char *name = worker_name(service->name, key);
     if (counts_as_running(state, name)) return true;
-    if (!service_has_room_to_wake(state, service))
+    if (!service_has_capacity_to_wake(state, service))
         return refuse_at_limit(service, "max_running", worker_limits(service).max_running, fault);
     if (is_awake(state, name)) return true;
-    struct room_request room = {service->spec->supervisor, .joining = 1, .field = ""};
-    return check_supervisor_room(state, &room, fault) && check_cluster_room(state, 1, "", fault);
+    struct capacity_request room = {service->spec->supervisor, .joining = 1, .field = ""};
+    return check_supervisor_capacity(state, &room, fault) &&
+           check_cluster_capacity(state, 1, "", fault);
 }
 
 /* While a release is held back, only workers that it has already reached start with it. The others
- * join the deployment, so that they are updated when it continues. */
+ * join the rollout, so that they are updated when it continues. */
 void worker_wake(struct state *state, const char *service, const char *key,
                  struct parameters parameters)
 {
     g_autofree char *name = worker_name(service, key);
-    if (!counts_as_running(state, name)) service_make_room(state, state_service(state, service));
+    if (!counts_as_running(state, name))
+        service_free_capacity(state, state_service(state, service));
     struct workload workload = service_workload(state_service(state, service));
     const struct step *step = state_step(state, name);
     uint64_t revision = workload.newest.number;
     g_autoptr(spec_scope) spec = step != NULL && step->state != STEP(WAITING)
                                      ? spec_ref(workload.newest.spec)
-                                     : trial_accepted_spec(state, &workload, &revision);
+                                     : canary_accepted_spec(state, &workload, &revision);
     bool joins = step == NULL && !is_awake(state, name) && !spec_equal(spec, workload.newest.spec);
     if (worker_exists(state, name)) worker_start(state, name, spec, revision);
     else

@@ -1,5 +1,5 @@
 /* wake.h — wakes or creates a worker, within its service's limits and in the revision that the
- * service's deployment allows. Pure. `key` is a valid key, and may belong to a key record. */
+ * service's rollout allows. Pure. `key` is a valid key, and may belong to a key record. */
 #ifndef BROOD_RAFT_FSM_ROLLOUT_WAKE_H
 #define BROOD_RAFT_FSM_ROLLOUT_WAKE_H
 

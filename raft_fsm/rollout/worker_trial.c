@@ -34,8 +34,8 @@ bool worker_step_counts(const struct state *state, const struct step *step)
     const struct child_record *worker = state_child(state, step->name);
     if (!is_awake(worker) || is_stranded(state, worker)) return false;
     if (step->counts) return true; /* it is being tried again */
-    /* A key that first runs during the deployment may be mistyped, and about to crash. */
-    uint64_t begun_index = step->change->deployment->head->create_index;
+    /* A key that first runs during the rollout may be mistyped, and about to crash. */
+    uint64_t begun_index = step->change->rollout->head->create_index;
     bool is_new = worker->create_index > begun_index ||
                   (worker->rare->worked_revision == 0 && worker->modify_index > begun_index);
     if (is_new && !worker_has_served_for(worker, WORKER_SETTLE_MS, state->steady_ms)) return false;
@@ -49,16 +49,16 @@ static bool may_await_sleep(const struct step *step)
 {
     return step_is_of_worker(step) && step->change->target->wait_for_sleep_ms > 0 &&
            step->state == STEP(WAITING) && step->action == STEP_ACTION(UPDATE) && step->disrupts &&
-           !deployment_is_rollback(step->change->deployment);
+           !rollout_is_rollback(step->change->rollout);
 }
 
 /* A wait can begin only once the worker serves. Until then, a key that was woken in the previous
  * revision must not be given the untried one. */
-static bool starts_during_trial(const struct state *state, const struct step *step,
-                                const struct child_record *worker)
+static bool starts_before_promotion(const struct state *state, const struct step *step,
+                                    const struct child_record *worker)
 {
-    const struct exposure *trial = &step->change->trial;
-    if (!trial->uses_sleeper || trial->has_passed || step->wakes) return false;
+    const struct canary_state *canary_state = &step->change->canary_state;
+    if (!canary_state->uses_sleeper || canary_state->has_passed || step->wakes) return false;
     if (worker->assigned->sleep_by_ms != 0 || is_stranded(state, worker)) return false;
     bool is_starting = worker->state == BROOD__CHILD_STATE__PENDING ||
                        worker->state == BROOD__CHILD_STATE__STARTING;
@@ -73,7 +73,7 @@ bool worker_step_awaits_sleep(const struct state *state, const struct step *step
         may_await_sleep(step) ? state_child(state, step->name) : NULL;
     if (worker == NULL) return false;
     return child_is_left_to_sleep(worker) || child_is_asleep(worker) ||
-           starts_during_trial(state, step, worker);
+           starts_before_promotion(state, step, worker);
 }
 
 static bool needs_restart(const struct spec *from, const struct spec *to)
@@ -102,9 +102,9 @@ static bool begin_sleep_waits(struct state *state, const struct change *change)
     return waits;
 }
 
-void worker_steps_stop_waiting(struct state *state, const struct deployment *deployment)
+void worker_steps_stop_waiting(struct state *state, const struct rollout *rollout)
 {
-    EACH_IN (const struct step, step, deployment->steps, deployment->step_count) {
+    EACH_IN (const struct step, step, rollout->steps, rollout->step_count) {
         const struct child_record *worker =
             step_is_of_worker(step) ? state_child(state, step->name) : NULL;
         if (worker == NULL || worker->assigned->sleep_by_ms == 0 ||
@@ -124,7 +124,7 @@ static bool awaits_proof(const struct change *change)
 {
     if (change->count != COUNT_ON_DEMAND || change->target == NULL || change->before == NULL)
         return false;
-    return !change->trial.has_passed && !change->deployment->head->rolling_back &&
+    return !change->canary_state.has_passed && !change->rollout->head->rolling_back &&
            spec_change_disrupts(change->before, change->target);
 }
 
@@ -141,14 +141,14 @@ static bool can_start(const struct state *state, const struct change *change,
            !node->leaving;
 }
 
-/* Leaves out the keys that have failed during this deployment. */
+/* Leaves out the keys that have failed during this rollout. */
 static const struct key_record *find_sleeper(const struct state *state, const struct change *change,
                                              struct record_walk sleepers, bool must_have_worked)
 {
     unsigned examined = 0;
     EACH_KEY (key, sleepers) {
         bool was_tried =
-            key_failure(key) != NULL && key->modify_index > change->deployment->head->create_index;
+            key_failure(key) != NULL && key->modify_index > change->rollout->head->create_index;
         if (!was_tried && (key->worked_revision != 0 || !must_have_worked) &&
             can_start(state, change, key))
             return key;
@@ -168,7 +168,7 @@ static bool may_wake(const struct state *state, const struct change *change)
 {
     const struct service_record *service = state_service(state, change->name);
     return service != NULL && !service->stopped &&
-           change->trial.sleepers_tried < SLEEPERS_TRIED_MAX;
+           change->canary_state.sleepers_tried < SLEEPERS_TRIED_MAX;
 }
 
 const struct key_record *worker_trial_choose(const struct state *state, const struct change *change)
@@ -184,8 +184,9 @@ const struct key_record *worker_trial_choose(const struct state *state, const st
     const struct key_record *key = find_healthy_sleeper(state, change);
     if (key != NULL) return key;
     /* The release may be the repair for keys that have failed. */
-    key = find_sleeper(state, change, walk_troubled_sleepers(state, change->name), true);
-    if (key != NULL || change->step_count > 0 || change->trial.sleepers_tried > 0) return key;
+    key = find_sleeper(state, change, walk_failing_sleepers(state, change->name), true);
+    if (key != NULL || change->step_count > 0 || change->canary_state.sleepers_tried > 0)
+        return key;
     return find_sleeper(state, change, walk_sleepers(state, change->name, NULL), false);
 }
 
@@ -201,28 +202,16 @@ void worker_trial_review(struct state *state, struct change *change)
 {
     if (change->count != COUNT_ON_DEMAND || change->target == NULL) return;
     bool is_unproven = awaits_proof(change);
-    change->trial.lacks_proof = is_unproven && service_has_working_key(state, change->name, 0);
+    change->canary_state.lacks_proof =
+        is_unproven && service_has_working_key(state, change->name, 0);
     if (change->unchanged) return;
-    if (begin_sleep_waits(state, change)) change->trial.uses_sleeper = true;
+    if (begin_sleep_waits(state, change)) change->canary_state.uses_sleeper = true;
     const struct key_record *key = worker_trial_choose(state, change);
     if (key != NULL) change_amend(state, change, change->target, change->count);
-    if (change_has_step(change, STEPS_WAKING)) change->trial.uses_sleeper = true;
+    if (change_has_step(change, STEPS_WAKING)) change->canary_state.uses_sleeper = true;
     if (is_unproven) return;
     EACH_STEP_OF_CHANGE (step, change, STEPS_DOUBTFUL)
         if (!has_former_process(state, step)) worker_step_excuse(state, step);
-}
-
-bool worker_trial_has_proven(const struct state *state, const struct change *change)
-{
-    if (change->trial.has_passed) return true;
-    if (deployment_is_rollback(change->deployment)) return !change->trial.lacks_proof;
-    const struct service_record *service = state_service(state, change->name);
-    if (service == NULL || change->before == NULL || awaits_proof(change)) return false;
-    /* The processes are the same as before, so the target is as good as its predecessor. */
-    struct generation newest = service_generation(service);
-    g_autoptr(GArray) history = history_list(&newest);
-    const struct generation *before = history_find(history, change->revision_before);
-    return before != NULL && before->lineage.ran_well;
 }
 
 /* -------------------------------------------------------------------- steps */
@@ -233,13 +222,13 @@ static void wake_sleeper(struct state *state, struct step *step)
     struct change *change = step->change;
     const struct service_record *service = state_service(state, change->name);
     uint64_t revision = service->revision;
-    service_make_room(state, service);
+    service_free_capacity(state, service);
     worker_start(state, step->name, change->target, revision);
     struct child_record *next = child_copy(state_child(state, step->name));
     next->rare->woken_for_trial = true;
     bool has_only_failed = next->rare->worked_revision == 0 && next->rare->worker_failure != NULL;
-    step->counts = !has_only_failed && !deployment_is_rollback(change->deployment);
-    change->trial.sleepers_tried += 1;
+    step->counts = !has_only_failed && !rollout_is_rollback(change->rollout);
+    change->canary_state.sleepers_tried += 1;
     child_store(state, next, NULL);
 }
 
@@ -247,8 +236,12 @@ bool worker_step_begin(struct state *state, struct step *step)
 {
     step->excused = false;
     step->compares = false;
-    if (is_awake(state_child(state, step->name))) {
+    const struct child_record *worker = state_child(state, step->name);
+    if (is_awake(worker)) {
         step->wakes &= step->counts;
+        /* A target that cannot be placed never fails a step that does not count. */
+        bool is_recovering = child_serves(worker) && !worker_is_sound(worker, state->steady_ms);
+        if (is_recovering) worker_step_consider_as_trial(state, step);
         return true;
     }
     const struct key_record *key = step->wakes ? state_sleeper(state, step->name) : NULL;
@@ -257,7 +250,6 @@ bool worker_step_begin(struct state *state, struct step *step)
         return false;
     }
     /* A worker that is still stopping needs the target, in case it is requested again. */
-    const struct child_record *worker = state_child(state, step->name);
     return worker != NULL && !worker->removing && !child_is_asleep(worker);
 }
 
@@ -266,8 +258,9 @@ bool worker_step_is_futile(const struct state *state, const struct step *step,
 {
     if (step->state == STEP(DONE)) return false;
     if (worker == NULL || worker->removing || is_stranded(state, worker)) return true;
+    if (step->excused) return !has_former_process(state, step);
     if (child_is_asleep(worker)) { /* it passes if it has run and exited successfully */
-        uint64_t revision = step->compares ? step->change->revision_before : step->generation;
+        uint64_t revision = step->compares ? step->change->revision_before : step->revision;
         return worker->rare->worker_failure != NULL || revision == 0 ||
                worker->rare->worked_revision != revision;
     }
@@ -276,7 +269,7 @@ bool worker_step_is_futile(const struct state *state, const struct step *step,
            (child_is_unplaced(worker) || !is_awake(worker) || worker_has_given_way(worker));
 }
 
-static void withdraw_failure(Brood__Deployment *head, const char *name)
+static void withdraw_failure(Brood__Rollout *head, const char *name)
 {
     size_t kept = 0;
     for (size_t i = 0; i < head->n_failing; i++)
@@ -291,19 +284,50 @@ static void end_comparison(struct state *state, struct step *step)
     const struct child_record *worker = state_child(state, step->name);
     if (worker != NULL && !worker->removing && !child_is_asleep(worker))
         child_change_spec(state, worker, step->change->target);
-    withdraw_failure(step->change->deployment->head, step->name);
+    withdraw_failure(step->change->rollout->head, step->name);
 }
 
 void worker_step_excuse(struct state *state, struct step *step)
 {
     struct change *change = step->change;
-    if (step->compares) end_comparison(state, step);
+    bool has_compared = step->compares;
+    if (has_compared) end_comparison(state, step);
     /* Otherwise a stream of mistyped keys could postpone the deadline for ever. */
-    if (step->counts || step->wakes) change->deployment->progress_index = state->revision;
+    if (step->counts || step->wakes) change->rollout->progress_index = state->index;
     step->counts = step->wakes = step->compares = false;
     step->excused = true;
-    if (change->trial.canaries != NULL) g_tree_remove(change->trial.canaries, step->name);
-    step_enter(state, step, STEP(SKIPPED));
+    if (change->canary_state.canaries != NULL)
+        g_tree_remove(change->canary_state.canaries, step->name);
+    /* A node can still run the previous revision, so the rollout waits, up to its deadline. */
+    const struct child_record *worker = state_child(state, step->name);
+    bool awaits_stop = has_compared && !worker_step_is_futile(state, step, worker);
+    step_enter(state, step, awaits_stop ? STEP(STARTING) : STEP(SKIPPED));
+}
+
+/* Whether some worker has failed the release, or is still expected to pass or fail it. */
+static bool has_deciding_step(const struct state *state, const struct change *change)
+{
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        if (step->state == STEP(FAILED)) return true;
+        if (step_is_open(step) && !step->compares && worker_step_counts(state, step)) return true;
+    }
+    return false;
+}
+
+void worker_step_consider_as_trial(const struct state *state, struct step *step)
+{
+    struct change *change = step->change;
+    if (step->counts || step->excused || !is_awake(state_child(state, step->name))) return;
+    if (change->rollout->head->kind != ROLLOUT_KIND(APPLY)) return;
+    if (!awaits_proof(change) || !may_wake(state, change)) return;
+    if (has_deciding_step(state, change) || find_healthy_sleeper(state, change) != NULL) return;
+
+    if (!step->wakes) change->canary_state.sleepers_tried += 1;
+    change->canary_state.uses_sleeper = true;
+    step->wakes = true;
+    step->counts = true;
+    step_index_update(state, step);
 }
 
 void worker_step_compare(struct state *state, struct step *step)
@@ -318,7 +342,7 @@ void worker_step_compare(struct state *state, struct step *step)
     bool was_healthy = worker->rare->worked_revision != 0 && worker->rare->worker_failure == NULL;
     if (was_healthy && !has_successor) return;
     uint64_t revision;
-    g_autoptr(spec_scope) previous = trial_accepted_spec(state, &workload, &revision);
+    g_autoptr(spec_scope) previous = canary_accepted_spec(state, &workload, &revision);
     if (spec_equal(previous, change->target)) return;
 
     child_change_spec(state, worker, previous);

@@ -1,13 +1,13 @@
 /* worker_trial.h — which workers decide whether a release to an on-demand service works
- * (docs/decisions/0082-failing-workers.md). Pure; private to raft_fsm/rollout/.
+ * (docs/design/workers.md#failing-workers). Pure; private to raft_fsm/rollout/.
  *
  * A step *counts* if its worker was healthy when the step began. Any other step is *excused*
- * instead of failing. If no awake worker is healthy, an additional step *wakes* a sleeper. Changes
- * and steps that are not const come from deployment_edit. */
+ * instead of failing, unless it becomes the trial. If no awake worker is healthy, an additional
+ * step *wakes* a sleeper. Changes and steps that are not const come from rollout_edit. */
 #ifndef BROOD_RAFT_FSM_ROLLOUT_WORKER_TRIAL_H
 #define BROOD_RAFT_FSM_ROLLOUT_WORKER_TRIAL_H
 
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/worker_health.h"
 
 /* Whether a worker's step counts, or will count if it begins now. */
@@ -15,17 +15,15 @@ bool worker_step_counts(const struct state *state, const struct step *step);
 
 /* Whether the step is held back until its worker sleeps. Such a step cannot serve as the trial. */
 bool worker_step_awaits_sleep(const struct state *state, const struct step *step);
-/* Cancels those waits, when the deployment ends or turns back. */
-void worker_steps_stop_waiting(struct state *state, const struct deployment *deployment);
+/* Cancels those waits, when the rollout ends or turns back. */
+void worker_steps_stop_waiting(struct state *state, const struct rollout *rollout);
 
 /* The sleeper for which the change needs a step besides those that it has, or NULL. Borrowed. */
 const struct key_record *worker_trial_choose(const struct state *state,
                                              const struct change *change);
-/* Called before the steps of a deployment are paced. Excuses those that are no longer worth
+/* Called before the steps of a rollout are paced. Excuses those that are no longer worth
  * watching, and adds a step if a sleeper has to be tried. Invalidates pointers to the steps. */
 void worker_trial_review(struct state *state, struct change *change);
-/* Whether a change whose steps have all passed or been excused has shown that its target works. */
-bool worker_trial_has_proven(const struct state *state, const struct change *change);
 
 /* Called when a worker's step begins; wakes its sleeper if it has one. Returns whether the caller
  * still has to apply the step to a worker that was awake. */
@@ -34,8 +32,13 @@ bool worker_step_begin(struct state *state, struct step *step);
  * is gone or cannot reach its node. */
 bool worker_step_is_futile(const struct state *state, const struct step *step,
                            const struct child_record *worker);
-/* Ends a step without a verdict on the release. */
+/* Ends a step without a verdict on the release. After a comparison, the step stays in progress
+ * until the process of the previous revision has stopped, and is then futile. */
 void worker_step_excuse(struct state *state, struct step *step);
+/* Called for a worker's step before any failure is recorded. If the step does not count, but no
+ * healthy key is left to evaluate the release, it is treated from now on like the trial of a
+ * sleeper. Otherwise a release could succeed although it has broken every worker. */
+void worker_step_consider_as_trial(const struct state *state, struct step *step);
 /* Called when a worker's step has failed. A key may have broken while it slept, so a sleeper is
  * started again with the previous revision, and its step fails only if that works. */
 void worker_step_compare(struct state *state, struct step *step);

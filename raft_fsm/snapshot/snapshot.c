@@ -1,11 +1,13 @@
 #include "raft_fsm/snapshot/snapshot.h"
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
-#include "raft_fsm/snapshot/deployment_snapshot.h"
+#include "lib/model/auth/secrets.h"
+#include "raft_fsm/snapshot/application_snapshot.h"
 #include "raft_fsm/snapshot/key_snapshot.h"
+#include "raft_fsm/snapshot/rollout_snapshot.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments_internal.h"
-#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/rollouts_internal.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
 #include <stdlib.h>
@@ -58,7 +60,7 @@ static void keep_proposers(struct snapshot *snapshot, const struct state *state)
         Brood__SnapshotProposer *copy = message_new(&brood__snapshot_proposer__descriptor);
         MESSAGE_SET(copy, session, proposer->session);
         MESSAGE_SET(copy, sequence, proposer->sequence);
-        MESSAGE_SET(copy, revision, proposer->revision);
+        MESSAGE_SET(copy, index, proposer->index);
         keep(snapshot, KIND(PROPOSER), copy, message_free);
     }
 }
@@ -72,10 +74,10 @@ static void keep_idempotency(struct snapshot *snapshot, const struct state *stat
         copy->name = g_strdup(record->name);
         MESSAGE_SET(copy, at_ms, record->at_ms);
         MESSAGE_SET(copy, digest, record->digest);
-        if (record->deployment != 0) MESSAGE_SET(copy, deployment, record->deployment);
+        if (record->rollout != 0) MESSAGE_SET(copy, rollout, record->rollout);
         MESSAGE_SET(copy, created, record->created);
-        MESSAGE_SET(copy, revision, record->revision);
-        MESSAGE_SET(copy, first_revision, record->first_revision);
+        MESSAGE_SET(copy, index, record->index);
+        MESSAGE_SET(copy, first_index, record->first_index);
         keep(snapshot, KIND(IDEMPOTENCY), copy, message_free);
     }
 }
@@ -140,8 +142,12 @@ static Brood__SnapshotEra *era_new(const struct state *state)
     if (state->era.number == 1) return NULL;
     Brood__SnapshotEra *era = message_new(&brood__snapshot_era__descriptor);
     MESSAGE_SET(era, number, state->era.number);
+    MESSAGE_SET(era, id, state->era.id);
+    MESSAGE_SET(era, taken_over, state->era.taken_over);
+    EACH_POINTER (const char, address, state->former_servers)
+        MESSAGE_APPEND(era, former_servers, g_strdup(address));
     MESSAGE_SET(era, index, state->era.index);
-    MESSAGE_SET(era, copied_revision, state->era.copied_revision);
+    MESSAGE_SET(era, copied_index, state->era.copied_index);
     MESSAGE_SET(era, settling, state->era.settling);
     MESSAGE_SET(era, tokens_confirmed, state->era.tokens_confirmed);
     MESSAGE_SET(era, nodes_confirmed, state->era.nodes_confirmed);
@@ -154,7 +160,7 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
 {
     Brood__SnapshotHeader *header = message_new(&brood__snapshot_header__descriptor);
     MESSAGE_SET(header, format, state->format);
-    MESSAGE_SET(header, revision, state->revision);
+    MESSAGE_SET(header, index, state->index);
     MESSAGE_SET(header, stamp_ms, state->stamp_ms);
     MESSAGE_SET(header, steady_ms, state->steady_ms);
     MESSAGE_SET(header, latest_date_ms, state->latest_date_ms);
@@ -162,19 +168,25 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
     if (state_tokens_bootstrapped(state)) MESSAGE_SET(header, tokens_bootstrapped, true);
     if (state->tokens->longest_certificate_ms != 0)
         MESSAGE_SET(header, longest_certificate_ms, state->tokens->longest_certificate_ms);
-    MESSAGE_SET(header, forgotten_revision, state->forgotten_revision);
+    MESSAGE_SET(header, forgotten_index, state->forgotten_index);
     header->cluster_id = g_strdup(state->cluster_id);
     if (state->last_key_number != 0) MESSAGE_SET(header, last_key_number, state->last_key_number);
     header->route_key = g_strdup(state->route_key);
+    header->route_secrets_key = g_strdup(state->route_secrets_key);
     header->cluster_name = g_strdup(state->cluster_name);
     MESSAGE_SET(header, lease_ms, state->lease_ms);
     MESSAGE_SET(header, kill_budget_ms, state->kill_budget_ms);
     MESSAGE_SET(header, max_outage_ms, state->max_outage_ms);
     MESSAGE_SET(header, retention_ms, state->retention_ms);
     MESSAGE_SET(header, node_retention_ms, state->node_retention_ms);
+    if (brood__server_settings__get_packed_size(state->server_settings) > 0)
+        header->server_settings = message_copy(&state->server_settings->base);
+    if (state->backup_at != 0) MESSAGE_SET(header, backup_at, state->backup_at);
+    if (state->backup_steady_ms != 0)
+        MESSAGE_SET(header, backup_steady_ms, state->backup_steady_ms);
     MESSAGE_SET(header, maintenance_ms, state->maintenance_ms);
     MESSAGE_SET(header, maintenance_until, state->maintenance_until);
-    header->terms = message_copy(&state->terms->base);
+    header->lease_parameters = message_copy(&state->lease_parameters->base);
     MESSAGE_SET(header, rebalance, state->rebalance);
     MESSAGE_SET(header, rebalance_index, state->rebalance_index);
     if (state->outage_ms != 0) MESSAGE_SET(header, outage_ms, state->outage_ms);
@@ -192,6 +204,10 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
         g_memdup2(state->removed_servers->data, state->removed_servers->len * sizeof(uint64_t));
     header->secrets_keys = g_strdupv(state->secrets_keys);
     header->n_secrets_keys = g_strv_length(state->secrets_keys);
+    EACH_TREE_VALUE (const Brood__MachineRecord, machine, state->machines)
+        MESSAGE_APPEND(header, machines, message_copy(&machine->base));
+    if (state->key_rotation != NULL)
+        header->key_rotation = message_copy(&state->key_rotation->base);
     if (state->authority != NULL) header->authority = message_copy(&state->authority->base);
     header->era = era_new(state);
     return header;
@@ -214,6 +230,8 @@ struct snapshot *snapshot_take(const struct state *state)
     }
     EACH_TREE_VALUE (const struct supervisor_slot, slot, state->supervisors)
         keep_supervisor(snapshot, slot);
+    EACH_TREE_VALUE (const Brood__SecretRecord, record, state->secrets)
+        keep(snapshot, KIND(SECRET), secret_record_ref(record), secret_record_unref);
     EACH_TOKEN (token, state)
         keep(snapshot, KIND(TOKEN), token_ref(token), (GDestroyNotify)token_unref);
     EACH_NODE (node, state, NULL)
@@ -226,8 +244,10 @@ struct snapshot *snapshot_take(const struct state *state)
     keep_key_tables(snapshot, state->keys->removed);
     snapshot->children = name_set_copy(state->children);
     keep(snapshot, KIND(CHILD), snapshot->children, (GDestroyNotify)name_set_free);
-    EACH_DEPLOYMENT (each, state, UINT64_MAX)
-        keep(snapshot, KIND(DEPLOYMENT), deployment_ref(each), (GDestroyNotify)deployment_unref);
+    EACH_ROLLOUT (each, state, UINT64_MAX)
+        keep(snapshot, KIND(ROLLOUT), rollout_ref(each), (GDestroyNotify)rollout_unref);
+    EACH_APPLICATION(each, state, NULL)
+    keep(snapshot, KIND(APPLICATION), application_ref(each), (GDestroyNotify)application_unref);
     EACH_REFRESH (refresh, state, 0) {
         struct name_refresh kept = {name_ref(refresh->record), refresh->index};
         keep(snapshot, KIND(NAME), g_memdup2(&kept, sizeof kept), kept_name_free);
@@ -246,39 +266,14 @@ struct snapshot *snapshot_take(const struct state *state)
     return snapshot;
 }
 
-static bool has_plain_secrets(const struct spec *spec)
-{
-    return spec != NULL && spec->has_plain_secrets;
-}
-
-static bool has_had_plain_secrets(const struct generation *newest)
-{
-    const struct history *history = newest->lineage.history;
-    return has_plain_secrets(newest->spec) || (history != NULL && history->has_plain_secrets);
-}
-
 bool snapshot_has_plain_secrets(const struct snapshot *snapshot)
 {
-    EACH_CHILD (child, child_map_walk(snapshot->children, NULL)) {
-        struct generation newest = child_generation(child);
-        if (has_had_plain_secrets(&newest) ||
-            (child->prefetch != NULL && has_plain_secrets(child->prefetch->outgoing)))
-            return true;
+    EACH_ELEMENT (const struct entry, entry, snapshot->entries) {
+        if (entry->kind != KIND(SECRET)) continue;
+        const Brood__SecretRecord *record = entry->record;
+        if (secret_is_plain(record->value)) return true;
     }
-    bool found = false;
-    for (guint i = 0; !found && i < snapshot->services->len; i++) {
-        struct generation newest = service_generation(snapshot->services->pdata[i]);
-        found = has_had_plain_secrets(&newest);
-    }
-    for (guint i = 0; i < snapshot->entries->len; i++) {
-        const struct entry *entry = &g_array_index(snapshot->entries, struct entry, i);
-        if (entry->kind != KIND(DEPLOYMENT)) continue;
-        const struct deployment *deployment = entry->record;
-        for (size_t k = 0; !found && k < deployment->change_count; k++)
-            found = has_plain_secrets(deployment->changes[k].target) ||
-                    has_plain_secrets(deployment->changes[k].before);
-    }
-    return found;
+    return false;
 }
 
 void snapshot_free(struct snapshot *snapshot)
@@ -416,14 +411,9 @@ static Brood__SnapshotLineage *fill_lineage(const struct lineage *lineage,
     brood__snapshot_lineage__init(message);
     if (lineage->at_ms != 0) MESSAGE_SET(message, at_ms, lineage->at_ms);
     if (lineage->steady_ms != 0) MESSAGE_SET(message, steady_ms, lineage->steady_ms);
-    if (lineage->deployment != 0) MESSAGE_SET(message, deployment, lineage->deployment);
+    if (lineage->rollout != 0) MESSAGE_SET(message, rollout, lineage->rollout);
     if (lineage->ran_well) MESSAGE_SET(message, ran_well, true);
-    if (lineage->returns_to != 0) MESSAGE_SET(message, returns_to, lineage->returns_to);
     if (lineage->revision != 0) MESSAGE_SET(message, revision, lineage->revision);
-    if (lineage->history != NULL) {
-        ProtobufCBinaryData bytes = {lineage->history->size, lineage->history->packed};
-        MESSAGE_SET(message, history, bytes);
-    }
     return brood__snapshot_lineage__get_packed_size(message) > 0 ? message : NULL;
 }
 
@@ -436,6 +426,7 @@ static void append_service(GByteArray *bytes, const struct service_record *servi
     message.count = service->count;
     message.update = service->update;
     message.start_first = service->start_first;
+    message.keep_count = service->keep_count;
     message.stopped = service->stopped;
     message.lineage = fill_lineage(&service->lineage, &lineage);
     message.create_index = service->create_index;
@@ -522,7 +513,8 @@ static void append_entry(GByteArray *bytes, const struct snapshot *snapshot,
     case KIND(TOKEN): append_token(bytes, entry->record); break;
     case KIND(NODE): append_node(bytes, entry->record); break;
     case KIND(SERVICE): append_service(bytes, entry->record); break;
-    case KIND(DEPLOYMENT): deployment_append(bytes, entry->record, snapshot->children); break;
+    case KIND(ROLLOUT): rollout_append(bytes, entry->record, snapshot->children); break;
+    case KIND(APPLICATION): application_append(bytes, entry->record); break;
     case KIND(NAME): append_name(bytes, entry->record); break;
     case KIND(CHILD_EVENT):
     case KIND(EVENT): append_event(bytes, entry); break;
@@ -570,7 +562,7 @@ const Brood__SnapshotDescription *snapshot_describe(struct snapshot *snapshot,
     MESSAGE_SET(saved, saved_at, origin->at_ms);
     MESSAGE_SET(saved, server_id, origin->server_id);
     saved->cluster_id = g_strdup(snapshot->header->cluster_id);
-    MESSAGE_SET(saved, revision, snapshot->header->revision);
+    MESSAGE_SET(saved, index, snapshot->header->index);
     MESSAGE_SET(saved, children, name_set_count(snapshot->children));
     saved->has_supervisors = saved->has_nodes = saved->has_names = true;
     for (guint i = 0; i < snapshot->entries->len; i++) {

@@ -38,7 +38,7 @@ const Brood__SnapshotDescription *snapshot_describe(struct snapshot *snapshot,
                                                     const struct snapshot_origin *origin);
 
 /* A new state, or NULL with an error that says at which byte and what was wrong, or that its format
- * (format.h) is too old or too new for this release. The latter is ERROR_TOO_NEW. */
+ * (format.h) is too old or too new for this version. The latter is ERROR_TOO_NEW. */
 struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error);
 /* Appends the length of the record, then the record. */
 void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record);

@@ -8,9 +8,9 @@
 #include <gnutls/crypto.h>
 #include <string.h>
 
-#define FORMAT 3
+#define FORMAT 1
 #define FILE_PREFIX "brood snapshot "
-#define FIRST_LINE FILE_PREFIX "3\n" /* with FORMAT */
+#define FIRST_LINE FILE_PREFIX G_STRINGIFY(FORMAT) "\n"
 #define LINE_MAX_BYTES 32
 #define LENGTH_BYTES 4 /* before each record */
 #define DIGEST_BYTES 32
@@ -89,18 +89,11 @@ static bool read_format(const uint8_t *bytes, size_t size_max, size_t *size, GEr
                                     NULL)) {
         return error_set(error, ERROR_INVALID, "it is not a brood snapshot");
     }
-    if (format < FORMAT) {
-        return error_set(
-            error, ERROR_INVALID,
-            "it has format %" G_GUINT64_FORMAT
-            ", which was written only by development builds before 0.1 and is not supported",
-            format);
-    }
     if (format > FORMAT) {
         return error_set(
             error, ERROR_INVALID,
             "it has format %" G_GUINT64_FORMAT
-            ", but this release reads only formats up to %d: use the release that saved "
+            ", but this version reads only formats up to %d: use the version that saved "
             "it, or a later one",
             format, FORMAT);
     }

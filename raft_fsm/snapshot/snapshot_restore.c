@@ -2,14 +2,18 @@
 #include "lib/base/error.h"
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
+#include "lib/model/server_settings.h"
 #include "lib/model/spec/artifact.h"
-#include "raft_fsm/snapshot/deployment_snapshot.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/snapshot/application_snapshot.h"
 #include "raft_fsm/snapshot/key_snapshot.h"
+#include "raft_fsm/snapshot/rollout_snapshot.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/format.h"
-#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/machines.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
@@ -17,11 +21,15 @@
 static void restore_era(struct state *state, const Brood__SnapshotEra *message)
 {
     state->era = (struct era){.number = message->number,
+                              .id = message->id,
+                              .taken_over = message->taken_over,
                               .index = message->index,
-                              .copied_revision = message->copied_revision,
+                              .copied_index = message->copied_index,
                               .settling = message->settling,
                               .nodes_confirmed = message->nodes_confirmed,
                               .tokens_confirmed = message->tokens_confirmed};
+    EACH_REPEATED (const char, address, message, former_servers)
+        g_ptr_array_add(state->former_servers, g_strdup(address));
     EACH_REPEATED (const Brood__Stray, stray, message, strays) {
         if (stray->name == NULL || stray->node == NULL) continue;
         Brood__Stray *copy = message_copy(&stray->base);
@@ -29,27 +37,35 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
     }
 }
 
-static const char too_new[] = "the snapshot was written by a newer release of brood, in a format "
-                              "that this release cannot read: install the newer release";
-static const char too_old[] =
-    "the snapshot was written by an older build of brood, in a format that this build cannot "
-    "read";
+static bool restore_server_settings(struct state *state, const Brood__SnapshotHeader *header)
+{
+    struct fault fault;
+    state->backup_at = header->backup_at;
+    state->backup_steady_ms = header->backup_steady_ms;
+    if (header->server_settings == NULL) return true;
+    if (!server_settings_check(header->server_settings, &fault)) return false;
+    message_free(state->server_settings);
+    state->server_settings = message_copy(&header->server_settings->base);
+    return true;
+}
+
+static const char too_new[] = "the snapshot was written by a newer version of brood, in a format "
+                              "that this version cannot read: install the newer version";
 
 static const char *restore_header(struct state *state, const Brood__SnapshotHeader *header)
 {
     if (header->format < 1) return "its header has no format version";
-    if (header->format < STATE_FORMAT_OLDEST) return too_old;
     if (header->format > STATE_FORMAT) return too_new;
     state->format = header->format;
-    state->revision = header->revision;
+    state->index = header->index;
     state->stamp_ms = header->stamp_ms;
     state->steady_ms = header->steady_ms;
     state->latest_date_ms = header->latest_date_ms;
     state->latest_steady_ms = header->latest_steady_ms;
     state->tokens->bootstrapped = header->tokens_bootstrapped;
     state->tokens->longest_certificate_ms = header->longest_certificate_ms;
-    state->tokens->index = header->revision;
-    state->forgotten_revision = header->forgotten_revision;
+    state->tokens->index = header->index;
+    state->forgotten_index = header->forgotten_index;
     string_set(&state->cluster_name, header->cluster_name);
     string_set(&state->cluster_id, header->cluster_id != NULL ? header->cluster_id : "");
     state->lease_ms = header->lease_ms;
@@ -57,28 +73,40 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->max_outage_ms = header->max_outage_ms;
     state->retention_ms = header->retention_ms;
     state->node_retention_ms = header->node_retention_ms;
+    if (!restore_server_settings(state, header))
+        return "its backup policy or API names are invalid";
     state->maintenance_ms = header->maintenance_ms;
     state->maintenance_until = header->maintenance_until;
-    if (header->terms == NULL) return too_old;
-    message_free(state->terms);
-    state->terms = message_copy(&header->terms->base);
+    if (header->lease_parameters == NULL) return "its header has no lease parameters";
+    message_free(state->lease_parameters);
+    state->lease_parameters = message_copy(&header->lease_parameters->base);
     state->rebalance = header->rebalance;
     state->rebalance_index = header->rebalance_index;
     state->outage_ms = header->outage_ms;
     if (header->era != NULL) restore_era(state, header->era);
-    for (size_t i = 0; i < header->n_servers; i++)
-        state_load_server(state, header->servers[i]);
+    EACH_REPEATED (const Brood__ServerRecord, server, header, servers) {
+        if (server->machine != NULL && !name_is_valid(server->machine))
+            return "a server has an invalid name";
+        state_load_server(state, server);
+    }
     for (size_t i = 0; i < header->n_removed_servers; i++)
         state_load_removed_server(state, header->removed_servers[i]);
     for (size_t i = 0; i < header->n_secrets_keys; i++)
-        state_note_secrets_key(state, header->secrets_keys[i]);
+        state_record_secrets_key(state, header->secrets_keys[i]);
+    EACH_REPEATED (const Brood__MachineRecord, machine, header, machines) {
+        if (!name_is_valid(machine->name)) return "a machine has no valid name";
+        state_load_machine(state, machine);
+    }
+    if (header->key_rotation != NULL)
+        state->key_rotation = message_copy(&header->key_rotation->base);
     if (header->authority != NULL) state->authority = message_copy(&header->authority->base);
     state->children_index = header->children_index;
     state->cluster_index = header->cluster_index;
     state->specs_index = header->specs_index;
-    state->routes_index = header->revision;
+    state->routes_index = header->index;
     state->last_key_number = header->last_key_number;
     string_set(&state->route_key, header->route_key);
+    string_set(&state->route_secrets_key, header->route_secrets_key);
     state->blobs->removed_index = header->blob_removed_index;
     events_set_oldest_index(state->events, header->events_dropped);
     return NULL;
@@ -104,6 +132,13 @@ static const char *restore_supervisor(struct state *state, Brood__SnapshotSuperv
     return NULL;
 }
 
+static const char *restore_secret(struct state *state, const Brood__SecretRecord *record)
+{
+    if (record->index == 0 || record->index > state->index) return "a secret has an invalid index";
+    secret_set_put(state->secrets, record);
+    return NULL;
+}
+
 static const char *restore_blob(struct state *state, const Brood__Blob *message)
 {
     if (message->sha256 == NULL || !sha256_is_valid(message->sha256))
@@ -114,7 +149,8 @@ static const char *restore_blob(struct state *state, const Brood__Blob *message)
 
 static const char *restore_node(struct state *state, const Brood__SnapshotNode *message)
 {
-    if (message->name == NULL || message->registration == NULL) return "a node has no name";
+    if (message->name == NULL) return "a node has no name";
+    if (message->registration == NULL) return "a node has no registration";
     struct node_record *node = node_new(message->name);
     node_copy_registration(node, message->registration);
     node->state = message->state;
@@ -152,38 +188,32 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
 static void restore_lineage(struct lineage *lineage, const Brood__SnapshotLineage *message)
 {
     if (message == NULL) return;
-    *lineage = (struct lineage){.history = history_new(message->history.data, message->history.len),
-                                .at_ms = message->at_ms,
+    *lineage = (struct lineage){.at_ms = message->at_ms,
                                 .steady_ms = message->steady_ms,
-                                .deployment = message->deployment,
-                                .returns_to = message->returns_to,
+                                .rollout = message->rollout,
                                 .revision = message->revision & G_MAXINT32,
                                 .ran_well = message->ran_well};
 }
 
-/* Blobs come first in a snapshot. */
-static void find_blobs(const struct state *state, struct generation newest)
-{
-    if (state_next_blob(state, NULL) != NULL) history_find_blobs(&newest);
-}
-
 static const char *restore_service(struct state *state, Brood__SnapshotService *message)
 {
+    if (!count_is_valid(message->count)) return "a service has an invalid count";
     struct spec *spec = spec_from_packed(message->spec.data, message->spec.len);
-    if (spec == NULL || spec->service == NULL || !count_is_valid(message->count)) {
+    if (spec == NULL) return "a service's spec cannot be read";
+    if (spec->service == NULL) {
         spec_unref(spec);
-        return "a service cannot be read";
+        return "a service has the spec of a single child";
     }
     struct service_record *service = service_record_new(spec);
     service->revision = message->revision;
     service->count = message->count;
     service->update = g_steal_pointer(&message->update);
     service->start_first = message->start_first;
+    service->keep_count = message->keep_count;
     service->stopped = message->stopped;
     restore_lineage(&service->lineage, message->lineage);
     service->create_index = message->create_index;
     service->modify_index = message->modify_index;
-    find_blobs(state, service_generation(service));
     state_load_service(state, service);
     return NULL;
 }
@@ -263,7 +293,6 @@ static const char *restore_child(struct state *state, Brood__SnapshotChild *mess
         child_unref(child);
         return fault;
     }
-    find_blobs(state, child_generation(child));
     state_load_child(state, child);
     return NULL;
 }
@@ -273,7 +302,7 @@ static const char *restore_proposer(struct state *state, const Brood__SnapshotPr
     if (state->proposer_count == PROPOSERS_MAX)
         return "it lists too many sessions that have proposed commands";
     state->proposers[state->proposer_count++] = (struct proposer){
-        .session = message->session, .sequence = message->sequence, .revision = message->revision};
+        .session = message->session, .sequence = message->sequence, .index = message->index};
     return NULL;
 }
 
@@ -285,11 +314,11 @@ static const char *restore_idempotency(struct state *state,
     struct idempotency *record = g_new0(struct idempotency, 1);
     record->key = g_strdup(message->key);
     record->name = g_strdup(message->name);
-    record->revision = message->revision;
+    record->index = message->index;
     record->at_ms = message->at_ms;
-    record->first_revision = message->first_revision;
+    record->first_index = message->first_index;
     record->digest = message->digest;
-    record->deployment = message->deployment;
+    record->rollout = message->rollout;
     record->created = message->created;
     state_remember_key(state, record);
     return NULL;
@@ -297,8 +326,9 @@ static const char *restore_idempotency(struct state *state,
 
 static const char *restore_name(struct state *state, Brood__SnapshotName *message)
 {
-    if (message->name == NULL || message->spec == NULL || message->spec->address == NULL)
-        return "a registered name is incomplete";
+    if (message->name == NULL) return "a registered name is missing";
+    if (message->spec == NULL || message->spec->address == NULL)
+        return "a registered name has no address";
     struct name_record *record = name_record_new(message->name, g_steal_pointer(&message->spec));
     record->create_index = message->create_index;
     record->modify_index = message->modify_index;
@@ -311,6 +341,7 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
     switch (record->kind_case) {
     case BROOD__SNAPSHOT_RECORD__KIND_HEADER: return restore_header(state, record->header);
     case BROOD__SNAPSHOT_RECORD__KIND_BLOB: return restore_blob(state, record->blob);
+    case BROOD__SNAPSHOT_RECORD__KIND_SECRET: return restore_secret(state, record->secret);
     case BROOD__SNAPSHOT_RECORD__KIND_SUPERVISOR:
         return restore_supervisor(state, record->supervisor);
     case BROOD__SNAPSHOT_RECORD__KIND_TOKEN: return state_restore_token(state, record->token);
@@ -319,8 +350,11 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
     case BROOD__SNAPSHOT_RECORD__KIND_KEY_TABLE: return key_table_restore(state, record->key_table);
     case BROOD__SNAPSHOT_RECORD__KIND_KEY: return key_restore(state, record->key);
     case BROOD__SNAPSHOT_RECORD__KIND_CHILD: return restore_child(state, record->child);
-    case BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT:
-        return deployment_restore(state, record->deployment);
+    case BROOD__SNAPSHOT_RECORD__KIND_ROLLOUT: return rollout_restore(state, record->rollout);
+    case BROOD__SNAPSHOT_RECORD__KIND_APPLICATION:
+        return application_restore(state, record->application);
+    case BROOD__SNAPSHOT_RECORD__KIND_RELEASE_ENTRY:
+        return release_entry_restore(state, record->release_entry);
     case BROOD__SNAPSHOT_RECORD__KIND_EVENT:
         event_unref(events_add(state->events, event_from_message(record->event, state->strings)));
         return NULL;
@@ -364,7 +398,6 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
     if (fault == NULL) fault = state_check_invariants(state);
     if (fault == NULL) return state;
     if (fault == too_new) error_set(error, ERROR_TOO_NEW, "%s", too_new);
-    else if (fault == too_old) error_set(error, ERROR_INVALID, "%s", too_old);
     else error_set(error, ERROR_INVALID, "the snapshot is damaged at byte %zu: %s", at, fault);
     state_free(state);
     return NULL;

@@ -26,23 +26,23 @@ bool access_child(const Brood__Token *token, Brood__Rule__Right right,
 {
     if (token == NULL) return true;
     struct subject subject = access_subject(child->name, child->spec, child);
-    return token_allows(token, right, &subject) ||
-           token_lacks(token, right, "the child", child->name, fault);
+    if (token_allows(token, right, &subject)) return true;
+    return token_lacks(token, right, "the child", child->name, fault);
 }
 
 bool access_service(const Brood__Token *token, Brood__Rule__Right right,
                     const struct service_record *service, struct fault *fault)
 {
     struct subject subject = access_subject(service->name, service->spec, NULL);
-    return token_allows(token, right, &subject) ||
-           token_lacks(token, right, "the service", service->name, fault);
+    if (token_allows(token, right, &subject)) return true;
+    return token_lacks(token, right, "the service", service->name, fault);
 }
 
 bool access_registered(const Brood__Token *token, Brood__Rule__Right right, const char *name,
                        struct fault *fault)
 {
-    return token_allows(token, right, &(struct subject){.name = name}) ||
-           token_lacks(token, right, "a prefix of", name, fault);
+    if (token_allows(token, right, &(struct subject){.name = name})) return true;
+    return token_lacks(token, right, "a prefix of", name, fault);
 }
 
 bool access_name(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
@@ -85,8 +85,8 @@ bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, cons
 {
     struct subject subject = {.name = strcmp(supervisor, "default") != 0 ? supervisor : NULL,
                               .supervisor = supervisor};
-    return token_allows(token, right, &subject) ||
-           token_lacks(token, right, "the supervisor", supervisor, fault);
+    if (token_allows(token, right, &subject)) return true;
+    return token_lacks(token, right, "the supervisor", supervisor, fault);
 }
 
 bool access_supervised(const struct state *state, const Brood__Token *token,
@@ -111,38 +111,39 @@ bool access_group(const struct state *state, const Brood__Token *token, Brood__R
     return true;
 }
 
-/* If no spec determines the scope of a deployment, its supervisor and its creator do. */
+/* If no spec determines the scope of a rollout, its supervisor and its creator do. */
 static bool access_head(const Brood__Token *token, Brood__Rule__Right right,
-                        const Brood__Deployment *head, struct fault *fault)
+                        const Brood__Rollout *head, struct fault *fault)
 {
     g_autofree char *caller = g_strconcat("token:", token->name, NULL);
-    return g_strcmp0(head->caller, caller) == 0 ||
-           token_allows(token, right, &(struct subject){.supervisor = head->supervisor}) ||
-           token_lacks(token, right, "the deployment", head->id, fault);
+    if (g_strcmp0(head->caller, caller) == 0 ||
+        token_allows(token, right, &(struct subject){.supervisor = head->supervisor}))
+        return true;
+    return token_lacks(token, right, "the rollout", head->id, fault);
 }
 
 bool access_change(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                    const struct change *change, struct fault *fault)
 {
-    const Brood__Deployment *head = change->deployment->head;
+    const Brood__Rollout *head = change->rollout->head;
     const struct spec *spec = change->target != NULL ? change->target : change->before;
     if (spec == NULL) /* it rolls back a creation */
         return access_head(token, right, head, fault);
     const struct child_record *child = state_child(state, change->name);
     bool same = child != NULL && child->create_index <= head->modify_index;
     struct subject subject = access_subject(change->name, spec, same ? child : NULL);
-    return token_allows(token, right, &subject) ||
-           token_lacks(token, right, "the deployment", head->id, fault);
+    if (token_allows(token, right, &subject)) return true;
+    return token_lacks(token, right, "the rollout", head->id, fault);
 }
 
-bool access_deployment(const struct state *state, const Brood__Token *token,
-                       Brood__Rule__Right right, uint64_t number, struct fault *fault)
+bool access_rollout(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
+                    uint64_t number, struct fault *fault)
 {
-    const struct deployment *deployment = state_deployment(state, number);
-    if (deployment == NULL || token_allows_all(token, right)) return true;
-    for (size_t i = 0; i < deployment->change_count; i++)
-        if (!access_change(state, token, right, &deployment->changes[i], fault)) return false;
-    return deployment->change_count > 0 || access_head(token, right, deployment->head, fault);
+    const struct rollout *rollout = state_rollout(state, number);
+    if (rollout == NULL || token_allows_all(token, right)) return true;
+    for (size_t i = 0; i < rollout->change_count; i++)
+        if (!access_change(state, token, right, &rollout->changes[i], fault)) return false;
+    return rollout->change_count > 0 || access_head(token, right, rollout->head, fault);
 }
 
 /* An event does not record its child's groups, so the current groups are used. */
@@ -178,10 +179,10 @@ bool access_event(const struct state *state, const Brood__Token *token, const st
     case BROOD__EVENT__TOPIC__SERVICE: return access_service_event(state, token, event);
     case BROOD__EVENT__TOPIC__SUPERVISOR: return access_supervisor(token, READ, event->name, NULL);
     case BROOD__EVENT__TOPIC__NAME: return access_registered(token, READ, event->name, NULL);
-    case BROOD__EVENT__TOPIC__DEPLOYMENT: {
-        uint64_t number = deployment_number(event->name);
-        return state_deployment(state, number) != NULL &&
-               access_deployment(state, token, READ, number, NULL);
+    case BROOD__EVENT__TOPIC__ROLLOUT: {
+        uint64_t number = rollout_number(event->name);
+        return state_rollout(state, number) != NULL &&
+               access_rollout(state, token, READ, number, NULL);
     }
     default: return false;
     }

@@ -4,7 +4,7 @@
 #ifndef BROOD_RAFT_FSM_STORE_ACCESS_H
 #define BROOD_RAFT_FSM_STORE_ACCESS_H
 
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/services.h"
 #include "raft_fsm/store/tokens.h"
 
@@ -20,9 +20,9 @@ bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, cons
 /* Checks the group itself, or else each member; and each replica of the service with that name. */
 bool access_group(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                   const char *group, struct fault *fault);
-/* Checks each service and child that the deployment changes. An unknown deployment is allowed. */
-bool access_deployment(const struct state *state, const Brood__Token *token,
-                       Brood__Rule__Right right, uint64_t number, struct fault *fault);
+/* Checks each service and child that the rollout changes. An unknown rollout is allowed. */
+bool access_rollout(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
+                    uint64_t number, struct fault *fault);
 /* Checks one of them. */
 bool access_change(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                    const struct change *change, struct fault *fault);

@@ -1,4 +1,5 @@
 #include "raft_fsm/store/availability.h"
+#include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/state_internal.h"
 
 struct peer_set {
@@ -48,6 +49,7 @@ static void add_peer(GHashTable *sets, const char *name, const struct child_reco
 static void remove_peer(GHashTable *sets, const char *name, const struct child_record *child)
 {
     struct peer_set *set = g_hash_table_lookup(sets, name);
+    assert_rule(!child_is_up(child) || set->up > 0);
     if (child_is_up(child)) set->up -= 1;
     else name_set_remove(set->not_up, child->name);
     if (set->up == 0 && name_set_count(set->not_up) == 0) g_hash_table_remove(sets, name);

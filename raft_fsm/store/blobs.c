@@ -1,7 +1,7 @@
 #include "raft_fsm/store/blobs.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/state_internal.h"
 
 const Brood__Blob *state_blob(const struct state *state, const char *sum)
@@ -54,50 +54,40 @@ static void count_sum(struct blobs *blobs, const char *sum, int change)
     else g_hash_table_insert(blobs->uses, g_strdup(sum), GINT_TO_POINTER(count));
 }
 
-/* Accepts NULL. */
-static void count_spec(struct blobs *blobs, const struct spec *spec, int change)
+void blobs_count_spec(struct blobs *blobs, const struct spec *spec, int change)
 {
     for (char **sum = spec != NULL ? spec->blobs : NULL; sum != NULL && *sum != NULL; sum++)
         count_sum(blobs, *sum, change);
 }
 
-static void count_history(struct blobs *blobs, const struct history *history, int change)
-{
-    for (guint i = 0; history != NULL && history->blobs != NULL && i < history->blobs->len; i++)
-        count_sum(blobs, g_array_index(history->blobs, struct history_blob, i).sum, change);
-}
-
 static void count_child(struct blobs *blobs, const struct child_record *child, int change)
 {
     if (child == NULL) return;
-    count_spec(blobs, child->spec, change);
-    count_spec(blobs, child_assigned_spec(child), change);
-    count_history(blobs, child->lineage.history, change);
+    blobs_count_spec(blobs, child->spec, change);
+    blobs_count_spec(blobs, child_assigned_spec(child), change);
 }
 
 void blobs_count_service(struct blobs *blobs, const struct service_record *service, int change)
 {
     if (service == NULL) return;
-    count_spec(blobs, service->spec, change);
-    count_history(blobs, service->lineage.history, change);
+    blobs_count_spec(blobs, service->spec, change);
 }
 
-void blobs_note_child(struct blobs *blobs, const struct child_record *old,
-                      const struct child_record *next)
+void blobs_record_child(struct blobs *blobs, const struct child_record *old,
+                        const struct child_record *next)
 {
     if (old != NULL && next != NULL && old->spec == next->spec &&
-        old->lineage.history == next->lineage.history &&
         child_assigned_spec(old) == child_assigned_spec(next))
         return;
     count_child(blobs, next, 1);
     count_child(blobs, old, -1);
 }
 
-void blobs_count_deployment(struct blobs *blobs, const struct deployment *deployment, int change)
+void blobs_count_rollout(struct blobs *blobs, const struct rollout *rollout, int change)
 {
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        count_spec(blobs, deployment->changes[i].target, change);
-        count_spec(blobs, deployment->changes[i].before, change);
+    for (size_t i = 0; i < rollout->change_count; i++) {
+        blobs_count_spec(blobs, rollout->changes[i].target, change);
+        blobs_count_spec(blobs, rollout->changes[i].before, change);
     }
 }
 
@@ -114,8 +104,11 @@ const char *blobs_check_invariants(const struct state *state)
         count_child(again, child, 1);
     EACH_SERVICE (service, state, NULL)
         blobs_count_service(again, service, 1);
-    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
-        if (deployment_keeps_blobs(deployment)) blobs_count_deployment(again, deployment, 1);
+    EACH_ROLLOUT (rollout, state, UINT64_MAX)
+        if (rollout_keeps_blobs(rollout)) blobs_count_rollout(again, rollout, 1);
+    EACH_APPLICATION(application, state, NULL)
+    EACH_TREE_KEY (const struct release_entry, entry, application->entries)
+        blobs_count_spec(again, entry->spec, 1);
     bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses) &&
                 g_hash_table_find(again->uses, differs, uses) == NULL;
     blobs_free(again);

@@ -3,15 +3,15 @@
 #ifndef BROOD_RAFT_FSM_STORE_BLOBS_H
 #define BROOD_RAFT_FSM_STORE_BLOBS_H
 
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 
 /* Borrowed until the state changes; NULL: there is none. */
 const Brood__Blob *state_blob(const struct state *state, const char *sum);
 /* The first blob whose sum sorts after `after` (NULL: the first of all). Also borrowed. */
 const Brood__Blob *state_next_blob(const struct state *state, const char *after);
-/* Whether a stored generation or an active deployment refers to the blob. */
+/* Whether a workload, a kept release or an active rollout refers to the blob. */
 bool state_uses_blob(const struct state *state, const char *sum);
-/* The revision at which a blob was last removed; 0: never. */
+/* The index at which a blob was last removed; 0: never. */
 uint64_t state_blob_removed_index(const struct state *state);
 
 /* ---- inside raft_fsm/ */
@@ -26,12 +26,14 @@ void blobs_free(struct blobs *blobs);
 /* Stores a copy, in place of the record with the same sum. */
 void blobs_insert(struct blobs *blobs, const Brood__Blob *blob);
 /* Updates the uses when `next` takes the place of `old`; either may be NULL. */
-void blobs_note_child(struct blobs *blobs, const struct child_record *old,
-                      const struct child_record *next);
+void blobs_record_child(struct blobs *blobs, const struct child_record *old,
+                        const struct child_record *next);
 /* Adds `change`, 1 or -1, to the uses of the blobs of a service's revisions. Accepts NULL. */
 void blobs_count_service(struct blobs *blobs, const struct service_record *service, int change);
-/* The same for what an active deployment may yet give to its children. */
-void blobs_count_deployment(struct blobs *blobs, const struct deployment *deployment, int change);
+/* The same for one spec. */
+void blobs_count_spec(struct blobs *blobs, const struct spec *spec, int change);
+/* The same for what an active rollout may yet give to its children. */
+void blobs_count_rollout(struct blobs *blobs, const struct rollout *rollout, int change);
 /* Counts all uses again. NULL, or the invariant that does not hold. */
 const char *blobs_check_invariants(const struct state *state);
 

@@ -1,8 +1,8 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/dependents.h"
-#include "raft_fsm/store/deployments_internal.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
 
@@ -37,15 +37,15 @@ static void touch_places(struct state *state, const struct child_record *old,
         place_touch(state, next->node, PLACE_NEIGHBOURS);
     } else if (old != NULL && old->spec != next->spec) {
         if (old->spec->constrained || next->spec->constrained)
-            place_touch(state, next->node, PLACE_TERMS);
+            place_touch(state, next->node, PLACE_CONSTRAINTS);
         else if (state->apart > 0) place_touch(state, next->node, PLACE_NEIGHBOURS);
     }
 }
 
 /* The replicas of per-node services leave a draining node after the other children. One that is
  * unbound no longer waits for its node. */
-static void note_departure(struct state *state, const struct child_record *old,
-                           const struct child_record *next)
+static void record_departure(struct state *state, const struct child_record *old,
+                             const struct child_record *next)
 {
     if (old != NULL && old->node != NULL && (next == NULL || next->node == NULL) &&
         state_node(state, old->node)->draining)
@@ -55,28 +55,32 @@ static void note_departure(struct state *state, const struct child_record *old,
         per_node_touch(state, next->rare->pinned_node);
 }
 
-/* Could this be what a blocked deployment waits for? */
+/* Could this be what a blocked rollout waits for? */
 static bool may_unblock(const struct child_record *old, const struct child_record *next)
 {
     if (old == NULL) return false;
     if (next == NULL || old->rare->ended_at_ms != next->rare->ended_at_ms) return true;
+    /* See child_has_old_secrets. */
+    if (child_assigned_spec(old)->secrets != NULL &&
+        (old->state != next->state || old->incarnation != next->incarnation))
+        return true;
     bool may_leave_group = !spec_equal(old->spec, next->spec) || old->rare->n_joined > 0;
     bool may_be_stranded =
         old->no_node_fits != next->no_node_fits || next->state == BROOD__CHILD_STATE__UNKNOWN;
-    return !child_is_up(old) && (!child_is_missed(next) || may_leave_group || may_be_stranded);
+    return !child_is_up(old) && (!child_is_unavailable(next) || may_leave_group || may_be_stranded);
 }
 
-static void touch_blocked(struct state *state)
+void rollouts_touch_blocked(struct state *state)
 {
-    GTree *blocked = state->deployments->blocked;
+    GTree *blocked = state->rollouts->blocked;
     GTreeNode *at = g_tree_node_first(blocked);
     while (at != NULL)
-        at = g_tree_upper_bound(blocked, deployment_edit(state, g_tree_node_key(at)));
+        at = g_tree_upper_bound(blocked, rollout_edit(state, g_tree_node_key(at)));
 }
 
-void room_touch(struct state *state)
+void capacity_touch(struct state *state)
 {
-    touch_blocked(state);
+    rollouts_touch_blocked(state);
     waiting_moves_touch(state->waiting_moves, UNPLACED_MOVES);
 }
 
@@ -93,18 +97,19 @@ static bool may_make_room(const struct child_record *old, const struct child_rec
 static bool is_write(const struct child_record *old, const struct child_record *next)
 {
     if (old == NULL) return true;
-    bool has_ended = old->rare->ended_at_ms != 0 && !child_is_missed(old);
+    bool has_ended = old->rare->ended_at_ms != 0 && !child_is_unavailable(old);
     if (next == NULL) return !old->removing && !has_ended;
     return old->generation != next->generation || old->removing != next->removing;
 }
 
-/* `ends` leaves out the processes of an older generation, and those lost with their node; only
- * `streak` has the starts that failed. */
+/* `failed_exits` leaves out the processes of an older generation, and those lost with their node;
+ * only `streak` has the starts that failed. */
 uint32_t child_new_failures(const struct child_record *old, const struct child_record *next)
 {
     if (old->want_down || old->epoch != next->epoch) return 0;
-    return next->rare->ends > old->rare->ends ? next->rare->ends - old->rare->ends
-                                              : next->rare->streak > old->rare->streak;
+    return next->rare->failed_exits > old->rare->failed_exits
+               ? next->rare->failed_exits - old->rare->failed_exits
+               : next->rare->streak > old->rare->streak;
 }
 
 /* A user who stops a child that is still being evaluated does not want the rollout to continue. */
@@ -113,53 +118,57 @@ static bool cuts_trial_short(const struct step *step, const struct child_record 
 {
     return old->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            next->desired == BROOD__DESIRED__DESIRED_STOPPED && step->state != STEP(DONE) &&
-           !deployment_is_rollback(step->change->deployment);
+           !rollout_is_rollback(step->change->rollout);
 }
 
-static void note_foreign_write(const struct state *state, struct deployment *deployment,
-                               const char *name)
+static void record_foreign_write(const struct state *state, struct rollout *rollout,
+                                 const char *name)
 {
-    if (state->deployments->acting == deployment->head->create_index) return;
-    g_free(deployment->head->reason);
-    deployment->head->reason = g_strdup_printf("'%s' was changed by another request", name);
-    string_set(&deployment->head->superseded_by, "request");
+    if (state->rollouts->acting == rollout->head->create_index) return;
+    g_free(rollout->head->reason);
+    rollout->head->reason = g_strdup_printf("'%s' was changed by another request", name);
+    string_set(&rollout->head->superseded_by, "request");
 }
 
-void deployments_note_write(struct state *state, const char *service)
+void rollouts_record_write(struct state *state, const char *service)
 {
     const struct change *change = state_change(state, service);
-    if (change != NULL) note_foreign_write(state, change_edit(state, change)->deployment, service);
+    if (change != NULL) record_foreign_write(state, change_edit(state, change)->rollout, service);
 }
 
-void deployments_note_stop(struct state *state, const char *workload)
+bool stop_aborts_rollout(const struct state *state, const char *workload)
 {
     const struct change *change = state_change(state, workload);
-    if (change != NULL && change->before == NULL && !change_is_job(change))
-        deployments_note_write(state, workload);
+    return change != NULL && change->before == NULL && !change_is_job(change);
 }
 
-static void deployments_note_child(struct state *state, const struct child_record *old,
-                                   const struct child_record *next)
+void rollouts_record_stop(struct state *state, const char *workload)
 {
-    if (g_tree_nnodes(state->deployments->active) == 0) return;
-    if (may_unblock(old, next)) touch_blocked(state);
+    if (stop_aborts_rollout(state, workload)) rollouts_record_write(state, workload);
+}
+
+static void rollouts_record_child(struct state *state, const struct child_record *old,
+                                  const struct child_record *next)
+{
+    if (g_tree_nnodes(state->rollouts->active) == 0) return;
+    if (may_unblock(old, next)) rollouts_touch_blocked(state);
     const char *name = next != NULL ? next->name : old->name;
     const struct step *found = state_step(state, name);
     if (found == NULL) return;
     struct step *step = step_edit(state, found);
-    struct deployment *deployment = step->change->deployment;
+    struct rollout *rollout = step->change->rollout;
     step_touch(step);
-    deployment->changed = true;
+    rollout->changed = true;
     /* Workers come and go on demand, also during a rollout. */
     bool is_worker = (next != NULL ? next : old)->is_worker;
-    if (is_write(old, next) && !is_worker) note_foreign_write(state, deployment, name);
+    if (is_write(old, next) && !is_worker) record_foreign_write(state, rollout, name);
     bool is_subject = (strcmp(name, step->name) != 0) == (step->surge == SURGE_STARTING);
     if (old == NULL || next == NULL || !is_subject || step->state == STEP(WAITING)) return;
     /* The new process gets the whole deadline, however long the old one took to stop. */
     if (old->want_down && next->node == NULL && old->epoch < step->since_index)
-        deployment->progress_index = state->revision;
+        rollout->progress_index = state->index;
     if (old->assigned->stop_after != NULL && next->assigned->stop_after == NULL)
-        deployment->progress_index = state->revision;
+        rollout->progress_index = state->index;
     step->failures += child_new_failures(old, next);
     /* No second attempt follows. If it was overdue before, this step may be what repairs it. */
     if (child_start_is_overdue(next) && !child_start_is_overdue(old))
@@ -176,7 +185,7 @@ void surge_touch(struct state *state, const char *name)
     g_tree_insert(state->touched_surges, g_strdup(name), NULL);
 }
 
-static void surges_note_child(struct state *state, const struct child_record *child)
+static void surges_record_child(struct state *state, const struct child_record *child)
 {
     if (child->is_worker) return;
     if (child->rare->surge) {
@@ -195,36 +204,36 @@ void changes_record_child(struct state *state, const struct child_record *old,
 {
     g_assert(old != NULL || next != NULL);
     touch_places(state, old, next);
-    note_departure(state, old, next);
-    followers_note_child(state, old, next);
-    surges_note_child(state, next != NULL ? next : old);
-    dependents_note_child(state->dependents, old, next);
-    waiting_moves_note_child(state->waiting_moves, old, next);
-    if (may_make_room(old, next)) room_touch(state);
-    deployments_note_child(state, old, next);
+    record_departure(state, old, next);
+    sidecars_record_child(state, old, next);
+    surges_record_child(state, next != NULL ? next : old);
+    dependents_record_child(state->dependents, old, next);
+    waiting_moves_record_child(state->waiting_moves, old, next);
+    if (may_make_room(old, next)) capacity_touch(state);
+    rollouts_record_child(state, old, next);
 }
 
 bool changes_are_pending(const struct state *state)
 {
-    return g_tree_nnodes(state->deployments->touched) > 0 ||
+    return g_tree_nnodes(state->rollouts->touched) > 0 ||
            g_tree_nnodes(state->services->touched_nodes) > 0 ||
-           g_tree_nnodes(state->touched_followers) > 0 || g_tree_nnodes(state->restarting) > 0 ||
+           g_tree_nnodes(state->touched_sidecars) > 0 || g_tree_nnodes(state->restarting) > 0 ||
            g_tree_nnodes(state->touched_surges) > 0 ||
            waiting_moves_are_touched(state->waiting_moves);
 }
 
 void changes_discard(struct state *state)
 {
-    GTree *touched = state->deployments->touched;
+    GTree *touched = state->rollouts->touched;
     for (GTreeNode *at = g_tree_node_first(touched); at != NULL; at = g_tree_node_next(at)) {
-        struct deployment *deployment = g_tree_node_key(at);
-        for (size_t i = 0; i < deployment->step_count; i++)
-            deployment->steps[i].touched = false;
-        if (deployment->changed) deployment_announce(state, deployment, "progress");
+        struct rollout *rollout = g_tree_node_key(at);
+        for (size_t i = 0; i < rollout->step_count; i++)
+            rollout->steps[i].touched = false;
+        if (rollout->changed) rollout_announce(state, rollout, "progress");
     }
     g_tree_remove_all(touched);
     g_tree_remove_all(state->services->touched_nodes);
-    g_tree_remove_all(state->touched_followers);
+    g_tree_remove_all(state->touched_sidecars);
     g_tree_remove_all(state->touched_places);
     g_tree_remove_all(state->touched_surges);
     g_tree_remove_all(state->restarting);

@@ -1,5 +1,5 @@
 /* data_claims.h — which children have data at a path, and what follows for another child that
- * declares that state directory (docs/decisions/0060-data-by-path.md). Pure.
+ * declares that state directory (docs/design/placement.md#bound-data). Pure.
  *
  * A binding *claims* the paths of its state directories on its node. Two paths are the same data if
  * one contains the other. A job, and a child that joined the data of another, is a *guest*. Any

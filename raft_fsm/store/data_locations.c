@@ -1,6 +1,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/key_files.h"
 #include "lib/model/spec/data_marks.h"
@@ -83,32 +84,42 @@ bool child_lacked_data_on(const struct child_record *child, const char *node)
                            node);
 }
 
+/* The ways to end a wait for the node of the data, which is NULL if it is unknown. For g_free. */
+static char *advise_on_unavailable_data(const struct child_record *child,
+                                        const struct node_record *node)
+{
+    g_autofree char *give_up = NULL;
+    if (child->rare->pinned_node != NULL)
+        give_up = advice_text(ADVICE_GIVE_UP_REPLICA, child_binding(child)->node, NULL);
+    else give_up = advice_text(ADVICE_REBIND_WITHOUT_DATA, child->name, NULL);
+    if (node == NULL) return g_steal_pointer(&give_up);
+    g_autofree char *keep = NULL;
+    if (node->draining && !node_is_gone(node))
+        keep = advice_text(ADVICE_UNCORDON, node->name, NULL);
+    else keep = advice_text(ADVICE_AWAIT_NODE, NULL, NULL);
+    return g_strdup_printf("%s, or %s", keep, give_up);
+}
+
 char *binding_wait_reason(const struct child_record *child, const struct node_record *node,
                           const char *refusal)
 {
     const Brood__DataLocation *binding = child_binding(child);
-    if (binding->rebind)
-        return g_strdup_printf("waiting to be rebound to '%s', which is unavailable (%s); run "
-                               "'brood child move %s NODE --rebind' to choose another node",
-                               child->rare->move_to, refusal, child->name);
-    if (node != NULL && !data_is_on(binding, node))
-        return g_strdup_printf("its data was on '%s', but that node has been reinstalled or its "
-                               "agent has a new data directory; check or restore the data, then "
-                               "run 'brood child move %s %s --rebind' to start it with that data",
-                               node->name, child->name, node->name);
-    g_autofree char *remedy =
-        node == NULL ? g_strdup("")
-        : node->draining && !node_is_gone(node)
-            ? g_strdup_printf(" run 'brood node uncordon %s' to start it there, or", node->name)
-            : g_strdup(" wait until that node is available, or");
-    if (child->rare->pinned_node != NULL)
-        return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s run 'brood node "
-                               "rm %s' to give up this replica",
-                               binding->node, refusal, remedy, binding->node);
-    return g_strdup_printf(
-        "its data is on '%s', which is unavailable (%s);%s run 'brood child move %s "
-        "--rebind' to start it on another node without that data",
-        binding->node, refusal, remedy, child->name);
+    if (binding->rebind) {
+        g_autofree char *reason =
+            g_strdup_printf("waiting to be rebound to '%s', which is unavailable (%s)",
+                            child->rare->move_to, refusal);
+        return advice_append(reason, ADVICE_REBIND_AGAIN, child->name, NULL);
+    }
+    if (node != NULL && !data_is_on(binding, node)) {
+        g_autofree char *reason =
+            g_strdup_printf("its data was on '%s', but that node has been reinstalled or its agent "
+                            "has a new data directory",
+                            node->name);
+        return advice_append(reason, ADVICE_REBIND_IN_PLACE, child->name, node->name);
+    }
+    g_autofree char *advice = advise_on_unavailable_data(child, node);
+    return g_strdup_printf("its data is on '%s', which is unavailable (%s); %s", binding->node,
+                           refusal, advice);
 }
 
 /* ------------------------------------------------------------------ changes */
@@ -152,14 +163,14 @@ static bool has_local_data(const struct child_record *child)
     return true;
 }
 
-static void note_left_behind(struct state *state, const struct child_record *next, const char *what,
-                             const char *node)
+static void record_left_behind(struct state *state, const struct child_record *next,
+                               const char *what, const char *node)
 {
     if (node == NULL || strcmp(node, next->node) == 0) return;
     g_autofree char *reason =
         g_strdup_printf("%s on '%s': brood does not move data%s", what, node,
                         next->spec->bound ? "" : "; the child is not bound to its data");
-    state_note_child(state, next, "data_left_behind", reason);
+    state_record_child(state, next, "data_left_behind", reason);
 }
 
 /* False for a spec that merely does not mention data, which may be a mistake that is rolled
@@ -175,14 +186,14 @@ void data_follow_assignment(struct state *state, struct child_record *next)
     const struct node_record *node = state_node(state, next->node);
     const Brood__DataLocation *data = next->rare->data;
     const char *data_on = data != NULL ? data->node : NULL;
-    if (next->spec->bound) note_left_behind(state, next, "its data stays", data_on);
+    if (next->spec->bound) record_left_behind(state, next, "its data stays", data_on);
     else if (has_local_data(next))
-        note_left_behind(state, next, "its state directory and BROOD_DATA_DIR stay", data_on);
-    else note_left_behind(state, next, "its files in BROOD_DATA_DIR stay", next->rare->files_on);
+        record_left_behind(state, next, "its state directory and BROOD_DATA_DIR stay", data_on);
+    else record_left_behind(state, next, "its files in BROOD_DATA_DIR stay", next->rare->files_on);
     if (g_strcmp0(next->rare->files_on, next->node) != 0) string_set(&next->rare->files_on, NULL);
     bool is_rebind = data != NULL && data->rebind, moves = is_rebind || !data_is_on(data, node);
     if (moves && (next->spec->bound || next->spec->has_state || next->spec->has_shared))
-        relocate(next, node, state->revision);
+        relocate(next, node, state->index);
     else if (moves && data != NULL && is_unbound_on_purpose(next->spec))
         g_clear_pointer(&next->rare->data, message_free);
     claims_record(state, next, is_rebind);
@@ -194,7 +205,7 @@ bool data_set_rebind(const struct state *state, struct child_record *next, const
     rebinds = rebinds && (next->spec->bound || next->spec->has_shared);
     const struct node_record *target = node != NULL ? state_node(state, node) : NULL;
     if (rebinds && next->rare->data == NULL && target != NULL)
-        locate(next, target, state->revision, true);
+        locate(next, target, state->index, true);
     if (next->rare->data == NULL) return false;
     next->rare->data->rebind = rebinds;
     return rebinds;
@@ -212,7 +223,7 @@ void data_follow_spec(const struct state *state, struct child_record *next)
     const struct node_record *node = last != NULL ? state_node(state, last) : NULL;
     bool runs_on = next->node != NULL && !next->want_down && next->prefetch == NULL;
     if (node != NULL && (data == NULL || (runs_on && !data_is_on(data, node))))
-        locate(next, node, state->revision, !has_started);
+        locate(next, node, state->index, !has_started);
 }
 
 /* A child that is stopping may be bound to another node already. */
@@ -407,7 +418,7 @@ static void retain_stray(struct state *state, const struct node_record *node,
     }
     Brood__SnapshotDataLocation *entry = message_new(&brood__snapshot_data_location__descriptor);
     entry->name = g_strdup(live->name);
-    entry->location = location_new(node, MIN(live->epoch, state->revision), true);
+    entry->location = location_new(node, MIN(live->epoch, state->index), true);
     add_retained(state->retained, entry);
 }
 
@@ -424,7 +435,7 @@ struct child_record *data_follow_stray(struct state *state, const char *node,
         !is_superseded(child->rare->data, record, live->epoch))
         return NULL;
     struct child_record *next = child_copy(child);
-    locate(next, record, MIN(live->epoch, state->revision), false);
+    locate(next, record, MIN(live->epoch, state->index), false);
     claims_record(state, next, false);
     string_set(&next->rare->move_to, NULL);
     return next;

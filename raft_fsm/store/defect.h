@@ -12,4 +12,12 @@
 #define report_defect(...)                                                                         \
     g_log(DEFECT_LOG_DOMAIN, G_LOG_LEVEL_CRITICAL, "internal error: " __VA_ARGS__)
 
+/* Asserts what the rules of the state machine guarantee, whatever the commands are. A violation is
+ * reported as a defect. Use g_assert only where the code cannot continue. */
+#define assert_rule(condition)                                                                     \
+    do {                                                                                           \
+        if (G_UNLIKELY(!(condition)))                                                              \
+            report_defect("%s: '%s' does not hold", __func__, #condition);                         \
+    } while (0)
+
 #endif

@@ -163,7 +163,7 @@ static const struct child_record *find_declared(const struct state *state,
     for (size_t i = 0; i < G_N_ELEMENTS(keys); i++) {
         EACH_CHILD (other, walk_edges(state->dependents, &keys[i])) {
             if (other == child || are_ordered_siblings(child, other)) continue;
-            /* A target may declare that it needs its follower, such as a proxy beside it. */
+            /* A target may declare that it needs its sidecar, such as a proxy beside it. */
             if (keys[i].relation == RELATION_FOLLOWS && child_needs(child, other)) continue;
             if (visit(other, data)) return other;
         }
@@ -274,8 +274,8 @@ static void touch(struct dependents *index, const char *name)
     g_tree_insert(index->touched, g_strdup(name), NULL);
 }
 
-void dependents_note_child(struct dependents *index, const struct child_record *old,
-                           const struct child_record *next)
+void dependents_record_child(struct dependents *index, const struct child_record *old,
+                             const struct child_record *next)
 {
     if (old == NULL) return;
     if (next != NULL && next->want_down && !old->want_down) touch(index, next->name);

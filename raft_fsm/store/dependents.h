@@ -28,7 +28,7 @@ enum dependent_phase { DEPENDENTS_RUNNING, DEPENDENTS_STOPPING };
 typedef bool dependent_visitor(const struct child_record *dependent, void *data);
 
 /* Visits the children in that phase that must exit before `child`: its later ordered siblings,
- * nearest first, the children that need it, and its followers. A child may be visited twice.
+ * nearest first, the children that need it, and its sidecars. A child may be visited twice.
  * Returns the one that ended the search, borrowed, or NULL. Cost: O(log n + visited children). */
 const struct child_record *dependents_find(const struct state *state,
                                            const struct child_record *child,
@@ -53,8 +53,8 @@ void dependents_free(struct dependents *index);
 /* Adds or removes a stored record, which the index borrows. */
 void dependents_count(struct dependents *index, const struct child_record *child, bool one_more);
 /* Marks the stops that this change begins, or may allow to proceed. See changes_record_child. */
-void dependents_note_child(struct dependents *index, const struct child_record *old,
-                           const struct child_record *next);
+void dependents_record_child(struct dependents *index, const struct child_record *old,
+                             const struct child_record *next);
 bool dependents_are_touched(const struct dependents *index);
 /* Removes the first mark, and returns its child's name, for g_free. There must be one. */
 char *dependents_take_touched(struct dependents *index);

@@ -1,23 +1,35 @@
 #include "raft_fsm/store/era.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
-#include "lib/model/auth/secrets.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/advice.h"
+#include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
 #define DAY_MS (UINT64_C(24) * 60 * 60 * 1000)
-#define ELAPSED_MAX_MS (100 * DAY_MS) /* more means that a clock is wrong */
+#define ELAPSED_MAX_MS (100 * DAY_MS)   /* more means that a clock is wrong */
+#define DATE_MAX_MS (UINT64_C(1) << 42) /* keeps the id of an era exact in JSON */
 
 struct era state_era(const struct state *state)
 {
     return state->era;
 }
 
+char **state_former_servers(const struct state *state)
+{
+    g_auto(GStrv) current = state_server_addresses(state);
+    g_autoptr(GStrvBuilder) former = g_strv_builder_new();
+    EACH_POINTER (const char, address, state->former_servers) {
+        if (!g_strv_contains((const char *const *)current, address))
+            g_strv_builder_add(former, address);
+    }
+    return g_strv_builder_end(former);
+}
+
 /* An upper estimate of the commands applied since the copy was made. If it is too low, for example
- * because a clock was behind, registering agents raise the revision above the newest that they have
+ * because a clock was behind, registering agents raise the index above the newest that they have
  * seen. */
 static uint64_t commands_since(uint64_t elapsed_ms)
 {
@@ -37,14 +49,16 @@ Brood__Command *era_command_new(const struct state *state, uint64_t at_ms,
     /* Timers continue from the copy, but a past maintenance window must not suspend failover. */
     MESSAGE_SET(command, steady_ms, MIN(state->steady_ms + elapsed_ms, state->maintenance_until));
     /* A state without a command has no time. */
-    begin->index = state->revision + commands_since(state->stamp_ms != 0 ? elapsed_ms : 0);
+    begin->index = state->index + commands_since(state->stamp_ms != 0 ? elapsed_ms : 0);
+    uint64_t dated_id = MIN(at_ms, DATE_MAX_MS) * ERA_IDS_PER_MS;
+    MESSAGE_SET(begin, id, MAX(dated_id, state->era.id + 1));
     begin->server = server != NULL ? server_record_copy(server) : NULL;
     return command;
 }
 
 bool state_index_is_lost(const struct state *state, uint64_t index)
 {
-    return index > state->era.copied_revision && index < state->era.index;
+    return index > state->era.copied_index && index < state->era.index;
 }
 
 bool state_node_is_awaited(const struct state *state, const struct node_record *node)
@@ -92,27 +106,30 @@ bool state_may_place(const struct state *state, const struct child_record *child
         return false;
     }
     if (child_risks_downgrade(child)) {
-        g_snprintf(
-            reason, reason_size, REASON_DOWNGRADE "%s",
-            child->rare->recovery->differs ? "" : ", or use 'brood start' if the spec is current");
+        g_autofree char *advice = advice_text(ADVICE_START_IF_CURRENT, NULL, NULL);
+        if (child->rare->recovery->differs) g_snprintf(reason, reason_size, REASON_DOWNGRADE);
+        else g_snprintf(reason, reason_size, REASON_DOWNGRADE ", or %s", advice);
         return false;
     }
     if (may_have_run(child)) {
-        g_snprintf(reason, reason_size,
-                   "it may have run before the recovery; use 'brood start' or 'brood stop'");
+        g_autofree char *advice = advice_text(ADVICE_START_OR_STOP, NULL, NULL);
+        g_snprintf(reason, reason_size, "it may have run before the recovery; %s", advice);
         return false;
     }
     if (child_is_found(child) || state_knows_all_nodes(state)) return true;
     const struct node_record *holder = first_awaited_node(state);
-    if (holder != NULL)
+    if (holder != NULL) {
+        g_autofree char *advice = advice_text(ADVICE_CONFIRM_DEAD, holder->name, NULL);
         g_snprintf(reason, reason_size,
-                   "it may still be running on '%s', which has not reported "
-                   "since the cluster was recovered; " ADVICE_CONFIRM_DEAD,
-                   holder->name, holder->name);
-    else
-        g_snprintf(reason, reason_size,
-                   "it may still be running on a node that the recovered cluster does not know; if "
-                   "'brood node ls' lists every node, run 'brood node confirm-list'");
+                   "it may still be running on '%s', which has not reported since the cluster was "
+                   "recovered; %s",
+                   holder->name, advice);
+        return false;
+    }
+    g_autofree char *advice = advice_text(ADVICE_CONFIRM_NODE_LIST, NULL, NULL);
+    g_snprintf(reason, reason_size,
+               "it may still be running on a node that the recovered cluster does not know; %s",
+               advice);
     return false;
 }
 
@@ -122,15 +139,7 @@ bool state_may_place(const struct state *state, const struct child_record *child
 
 uint64_t spec_digest(const struct spec *spec)
 {
-    if (!spec->has_secrets) return hash_bytes(HASH_INIT, spec->packed, spec->size) & DIGEST_MASK;
-    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
-    for (size_t i = 0; i < message->n_secrets; i++) {
-        secret_set_value(message->secrets[i]->value, NULL, 0);
-        string_set(&message->secrets[i]->value->sealed_with, NULL);
-    }
-    size_t size;
-    g_autofree uint8_t *packed = message_pack(&message->base, &size);
-    return hash_bytes(HASH_INIT, packed, size) & DIGEST_MASK;
+    return hash_bytes(HASH_INIT, spec->packed, spec->size) & DIGEST_MASK;
 }
 
 bool child_is_found(const struct child_record *child)
@@ -228,12 +237,12 @@ void state_put_stray(struct state *state, const char *node, const Brood__LiveChi
     stray->node = g_strdup(node);
     MESSAGE_SET(stray, epoch, live->epoch);
     stray->fate = fate;
-    stray->index = state->revision;
+    stray->index = state->index;
     MESSAGE_SET(stray, since_ms, state->steady_ms);
     if (fate != FATE(KILL)) stray->live = message_copy(&live->base);
     g_tree_replace(state->strays, stray, stray);
     if (fate != FATE(STOP)) return; /* the node is registering, and fetches all assignments next */
-    state_node_slot(state, node)->wanted_index = state->revision;
+    state_node_slot(state, node)->wanted_index = state->index;
     state_emit(state, &(struct event){.topic = BROOD__EVENT__TOPIC__NODE,
                                       .type = "stray_stopped",
                                       .name = node,
@@ -245,7 +254,7 @@ void state_put_stray(struct state *state, const char *node, const Brood__LiveChi
 
 /* A child event makes the reconciler retry this child only; a node event retries all that wait,
  * which is needed if memory becomes free. */
-static void note_end(struct state *state, const Brood__Stray *stray)
+static void record_end(struct state *state, const Brood__Stray *stray)
 {
     const struct child_record *child = state_child(state, stray->name);
     if (stray->live != NULL && stray->live->memory_bytes > 0)
@@ -255,11 +264,11 @@ static void note_end(struct state *state, const Brood__Stray *stray)
     g_autofree char *reason = g_strdup_printf(
         "its process from before the recovery, epoch %" G_GUINT64_FORMAT ", has exited on '%s'",
         stray->epoch, stray->node);
-    state_note_child(state, child, "stray_ended", reason);
+    state_record_child(state, child, "stray_ended", reason);
 }
 
 /* The event is the node's, because the state may have no child of that name. */
-static void note_unkillable(struct state *state, const Brood__Stray *stray)
+static void record_unkillable(struct state *state, const Brood__Stray *stray)
 {
     g_autofree char *reason =
         g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
@@ -274,10 +283,10 @@ bool state_apply_stray_status(struct state *state, const char *node,
     const Brood__Stray *stray = key.name != NULL ? g_tree_lookup(state->strays, &key) : NULL;
     if (stray == NULL) return false;
     if (status->ended) {
-        note_end(state, stray);
+        record_end(state, stray);
         g_tree_remove(state->strays, &key);
     } else if (status->unkillable) {
-        note_unkillable(state, stray);
+        record_unkillable(state, stray);
     }
     return status->ended || status->unkillable;
 }

@@ -1,7 +1,7 @@
 /* era.h — recovery from an older copy of the state begins a new era.
  *
  * Decisions made after the copy are unknown, and their processes may still run. So all node
- * sessions end, and the revision jumps above every index, epoch and fencing token that may have
+ * sessions end, and the index jumps above every index, epoch and fencing token that may have
  * been issued. Agents register again and list their processes. The children adopt them
  * (raft_fsm/child/adoption.h). A process that no child adopts is a stray, and its name does not
  * start while it lives. Nothing is placed until the era is settled: by then every old lease has
@@ -13,14 +13,25 @@
 #include "raft_fsm/store/state.h"
 
 struct era {
-    uint64_t number;          /* 1: the cluster was never recovered */
-    uint64_t index;           /* its first revision; 0 in the first era */
-    uint64_t copied_revision; /* the last revision that the copy holds */
+    uint64_t number; /* 1: the cluster was never recovered */
+    /* Unlike the number, it distinguishes and orders two eras that began from the same copy. It is
+     * 0 in the first era; otherwise it is derived from the time of the recovery. */
+    uint64_t id;
+    uint64_t index;        /* its first index; 0 in the first era */
+    uint64_t copied_index; /* the last index that the copy holds */
     bool settling;
+    bool taken_over;       /* a node of the copy has returned, so this is not a rehearsal */
     bool tokens_confirmed; /* an admin has reviewed the tokens of the copy */
     bool nodes_confirmed;  /* an admin has confirmed that the state lacks no node */
 };
 struct era state_era(const struct state *state);
+
+/* The ids of eras that begin a millisecond apart differ by this much. */
+#define ERA_IDS_PER_MS 1024
+#define ERA_FORMER_SERVERS_MAX 16
+/* Returns the API addresses that servers had in earlier eras and that no server has now, for
+ * g_strfreev. */
+char **state_former_servers(const struct state *state);
 
 /* The command that begins an era, which must be the first one applied to a recovered copy. `at_ms`
  * is the wall-clock time. `server` is the only server from now on; NULL: the servers stay as they
@@ -28,7 +39,7 @@ struct era state_era(const struct state *state);
 Brood__Command *era_command_new(const struct state *state, uint64_t at_ms,
                                 const Brood__ServerRecord *server);
 
-/* Whether the revision was issued after the copy was made, so that its content is lost. */
+/* Whether the index was issued after the copy was made, so that its content is lost. */
 bool state_index_is_lost(const struct state *state, uint64_t index);
 /* Has the node not registered since the era began? */
 bool state_node_is_awaited(const struct state *state, const struct node_record *node);
@@ -41,8 +52,7 @@ bool state_knows_all_nodes(const struct state *state);
 bool state_may_place(const struct state *state, const struct child_record *child, char *reason,
                      size_t reason_size);
 
-/* Identifies a spec, in a number that is exact in JSON. A secret counts with the time at which it
- * was set, so the digest reveals nothing about its value, and survives resealing. */
+/* Identifies a spec, in a number that is exact in JSON. */
 uint64_t spec_digest(const struct spec *spec);
 /* Whether the child has had a process in this era, while not all nodes were known. */
 bool child_is_found(const struct child_record *child);

@@ -53,8 +53,8 @@ static const char *state_name(const struct event *event, int state)
     if (state < 0) return NULL;
     if (event->topic == BROOD__EVENT__TOPIC__NODE)
         return (size_t)state < G_N_ELEMENTS(node_states) ? node_states[state] : NULL;
-    if (event->topic == BROOD__EVENT__TOPIC__DEPLOYMENT)
-        return json_enum_name(&brood__deployment__state__descriptor, state);
+    if (event->topic == BROOD__EVENT__TOPIC__ROLLOUT)
+        return json_enum_name(&brood__rollout__state__descriptor, state);
     return json_enum_name(&brood__child_state__descriptor, state);
 }
 

@@ -1,4 +1,4 @@
-/* events.h — a ring of recent events, identical on every server. Each event carries the revision of
+/* events.h — a ring of recent events, identical on every server. Each event carries the index of
  * the command that caused it (`index`); the events of one command are adjacent. Pure; the state's
  * lock guards it. */
 #ifndef BROOD_RAFT_FSM_STORE_EVENTS_H
@@ -30,7 +30,7 @@ struct event {
     uint32_t incarnation;
     int32_t pid;
     bool assignment;  /* the node's assignments have changed: agents that wait for them are woken */
-    bool frees_place; /* a reservation (memory.h) or the halt of a deployment may have ended */
+    bool frees_place; /* a reservation (memory.h) or the halt of a rollout may have ended */
     bool of_worker;   /* the child belongs to an on-demand service */
     char name_bytes[];
 };

@@ -23,6 +23,21 @@ char *route_secret_new(const char *route_key, const char *supervisor, const char
                                      strlen(route_key), subject, -1);
 }
 
+const char *state_route_secrets_key(const struct state *state)
+{
+    return state->route_secrets_key;
+}
+
+bool state_set_route_secrets_key(struct state *state, const char *id)
+{
+    if (state->route_key == NULL) return false;
+    if (g_strcmp0(state->route_secrets_key, id) == 0) return false;
+    g_free(state->route_secrets_key);
+    state->route_secrets_key = g_strdup(id);
+    state->routes_index = state->index;
+    return true;
+}
+
 char *child_workload_name(const struct child_record *child)
 {
     if (child->spec->service != NULL) return g_strdup(child->spec->service);
@@ -44,7 +59,7 @@ static void count_record(struct state *state, const char *workload, int step)
     int after = before + step;
     if (after == 0) g_tree_remove(state->exposed, workload);
     else g_tree_insert(state->exposed, g_strdup(workload), GINT_TO_POINTER(after));
-    if (before == 0 || after == 0) state->routes_index = state->revision;
+    if (before == 0 || after == 0) state->routes_index = state->index;
 }
 
 static void count_child(struct state *state, const struct child_record *child, int step)
@@ -63,8 +78,8 @@ static bool child_keeps_route(const struct child_record *old, const struct child
            old->rare->n_joined == next->rare->n_joined;
 }
 
-void exposed_note_child(struct state *state, const struct child_record *old,
-                        const struct child_record *next)
+void exposed_record_child(struct state *state, const struct child_record *old,
+                          const struct child_record *next)
 {
     const struct child_record *either = next != NULL ? next : old;
     g_assert(either != NULL);
@@ -72,11 +87,11 @@ void exposed_note_child(struct state *state, const struct child_record *old,
     count_child(state, next, 1);
     count_child(state, old, -1);
     if (!child_keeps_route(old, next) && record_count(state, either->name) > 0)
-        state->routes_index = state->revision;
+        state->routes_index = state->index;
 }
 
-void exposed_note_service(struct state *state, const struct service_record *old,
-                          const struct service_record *next)
+void exposed_record_service(struct state *state, const struct service_record *old,
+                            const struct service_record *next)
 {
     const struct service_record *either = next != NULL ? next : old;
     g_assert(either != NULL);
@@ -84,8 +99,7 @@ void exposed_note_service(struct state *state, const struct service_record *old,
     if (old != NULL && old->spec->exposed) count_record(state, old->name, -1);
     bool keeps_route = old != NULL && next != NULL && old->spec == next->spec &&
                        old->stopped == next->stopped && old->count == next->count;
-    if (!keeps_route && record_count(state, either->name) > 0)
-        state->routes_index = state->revision;
+    if (!keeps_route && record_count(state, either->name) > 0) state->routes_index = state->index;
 }
 
 static bool is_listed(const struct node_record *node)
@@ -101,10 +115,10 @@ static bool node_keeps_route(const struct node_record *old, const struct node_re
            g_strcmp0(old->registration->http_key, next->registration->http_key) == 0;
 }
 
-void exposed_note_node(struct state *state, const struct node_record *old,
-                       const struct node_record *next)
+void exposed_record_node(struct state *state, const struct node_record *old,
+                         const struct node_record *next)
 {
-    if (!node_keeps_route(old, next)) state->routes_index = state->revision;
+    if (!node_keeps_route(old, next)) state->routes_index = state->index;
 }
 
 /* ---------------------------------------------------------------- the list */

@@ -106,7 +106,7 @@ size_t state_name_count(const struct state *state)
 
 struct record_walk walk_refreshes(const struct state *state, uint64_t after)
 {
-    /* No name sorts after this one, so the bound follows all names of the revision `after`. */
+    /* No name sorts after this one, so the bound follows all names of the index `after`. */
     struct name_record last = {.name = (char *)"\xff"};
     const struct name_refresh bound = {.record = &last, .index = after};
     return walk_tree(state->external->by_refresh, &bound, walk_next_key);

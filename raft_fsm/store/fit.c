@@ -1,8 +1,8 @@
 #include "raft_fsm/store/fit.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/deployments.h"
-#include "raft_fsm/store/followers.h"
+#include "raft_fsm/store/affinity.h"
+#include "raft_fsm/store/rollouts.h"
 
 struct node_load state_node_load(const struct state *state, const struct node_record *node)
 {
@@ -46,9 +46,9 @@ struct fit fit_open(const struct state *state, const struct child_record *stored
     if (child->spec->apart) fit.apart = state_apart_nodes(state, child->name, fit.rules);
     fit.claims = claims_survey(state, child, stored->rare->data);
     const struct step *step = state_step(state, child->name);
-    if (step != NULL && step->change->deployment->head->halt == HALT(NODES_LOST) &&
+    if (step != NULL && step->change->rollout->head->halt == HALT(NODES_LOST) &&
         step_is_testing(step, child->spec) && child->rare->pinned_node == NULL)
-        fit.halted_by = step->change->deployment->head->id;
+        fit.halted_by = step->change->rollout->head->id;
     return fit;
 }
 
@@ -86,12 +86,12 @@ struct refusal fit_refusal(const struct fit *fit, struct node_load *load)
     if (subject != NULL) return refuse(REFUSAL_SHARED, subject);
     if (fit->claims.homes != NULL && !g_hash_table_contains(fit->claims.homes, node))
         return refuse(REFUSAL_NO_DATA, fit->claims.path);
-    reason = follower_refusal(fit->state, child, node);
+    reason = sidecar_refusal(fit->state, child, node);
     if (reason != NULL)
-        return refuse(reason, follower_is_tied(fit->state, child) ? child->spec->follows : NULL);
+        return refuse(reason, sidecar_is_tied(fit->state, child) ? child->spec->follows : NULL);
     if (fit->halted_by != NULL &&
         g_strcmp0(child->node != NULL ? child->node : child->previous_node, node->name) != 0)
-        return refuse("closed to the revision of the paused deployment", fit->halted_by);
+        return refuse("closed to the release of the paused rollout", fit->halted_by);
     if (child_has_tried(child, node->name)) return refuse("the child failed to start there", NULL);
     if (load->children + fit->children > LIMIT_NODE_CHILDREN &&
         g_strcmp0(fit->stored->node, node->name) != 0)

@@ -33,11 +33,11 @@ struct fit {
     Brood__ChildSpec *rules;           /* its spec; NULL if that has no placement rules */
     GHashTable *apart;                 /* see state_apart_nodes; NULL without apart_from */
     struct claims_survey claims;
-    const char *halted_by; /* the deployment that keeps it off other nodes, or NULL */
+    const char *halted_by; /* the rollout that keeps it off other nodes, or NULL */
     size_t examined;       /* the number of nodes that fit_find has tried */
     struct node_cursor
         refused; /* the last node that fit_find has passed over; it resumes after it */
-    /* A caller may raise these to require room for the child's followers too. */
+    /* A caller may raise these to require room for the child's sidecars too. */
     size_t children;
     uint64_t memory_bytes;
 };

@@ -1,5 +1,6 @@
 /* groups.c — the members of each group: a secondary index of the children. */
 #include "lib/base/compare.h"
+#include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
@@ -38,7 +39,9 @@ static void remove_member(struct groups *groups, const char *group,
                           const struct child_record *child)
 {
     GTree *members = g_tree_lookup(groups->by_name, group);
-    if (members == NULL || !g_tree_remove(members, child->name)) return;
+    if (members == NULL) return;
+    if (!g_tree_remove(members, child->name)) return;
+    assert_rule(groups->members > 0);
     groups->members -= 1;
     if (g_tree_nnodes(members) == 0) g_tree_remove(groups->by_name, group);
 }

@@ -1,11 +1,12 @@
 /* invariants.c — the invariants of the state as a whole. */
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments_internal.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
@@ -88,7 +89,7 @@ const char *child_check_invariants(const struct child_record *child)
 struct audit {
     const struct state *state;
     const char *broken;
-    size_t assigned, supervised, members, overlapping, apart, followers, schedules;
+    size_t assigned, supervised, members, overlapping, apart, sidecars, schedules;
     GHashTable *memory;
 };
 
@@ -106,8 +107,8 @@ static void audit_placement(struct audit *audit, const struct child_record *chil
     memory_sums_count(audit->memory, child, true);
     if (child->spec->follows == NULL) return;
     void *indexed = NULL;
-    audit->followers += 1;
-    if (!g_tree_lookup_extended(audit->state->followers, child, &indexed, NULL) || indexed != child)
+    audit->sidecars += 1;
+    if (!g_tree_lookup_extended(audit->state->sidecars, child, &indexed, NULL) || indexed != child)
         audit->broken = "the index of children with same_node_as does not match the state";
 }
 
@@ -149,8 +150,8 @@ static bool audit_child(const struct child_record *child, struct audit *audit)
     } else if (child->rare->window != NULL &&
                child->rare->window->n_at_ms > LIMIT_WINDOW_RESTARTS) {
         audit->broken = "a child's restart history is too long";
-    } else if (child->modify_index > state->revision || child->epoch > state->revision ||
-               child->wanted_index > state->revision || child->create_index > child->modify_index) {
+    } else if (child->modify_index > state->index || child->epoch > state->index ||
+               child->wanted_index > state->index || child->create_index > child->modify_index) {
         audit->broken =
             "a child has a modification index that is before its creation or in the future";
     } else if (child->node != NULL) {
@@ -174,7 +175,7 @@ static bool audit_child(const struct child_record *child, struct audit *audit)
 static bool audit_node(const struct node_record *node, struct audit *audit)
 {
     audit->assigned -= state_node_child_count(audit->state, node->name);
-    if (node->session > audit->state->revision)
+    if (node->session > audit->state->index)
         audit->broken = "a node's session number is higher than the version of the cluster's state";
     if (node->state == BROOD__NODE_STATE__NODE_LEFT &&
         state_node_child_count(audit->state, node->name) > 0) {
@@ -217,7 +218,7 @@ static const char *names_check_invariants(const struct state *state)
         if (state_child(state, record->name) != NULL)
             return "a registered name is also the name of a child";
         if (record->create_index > record->modify_index || record->modify_index > refresh->index ||
-            refresh->index > state->revision)
+            refresh->index > state->index)
             return "a registered name has a modification index that is before its creation or "
                    "in the future";
     }
@@ -228,14 +229,18 @@ static const char *names_check_invariants(const struct state *state)
 static const char *lease_check_invariants(const struct state *state)
 {
     struct fault fault;
-    if (state->lease_ms < LIMIT_LEASE_MIN_MS || state->lease_ms > LIMIT_LEASE_MAX_MS ||
-        state->kill_budget_ms < 0 || state->kill_budget_ms > LIMIT_LEASE_MAX_MS ||
-        state->max_outage_ms < 0 || state->max_outage_ms > LIMIT_OUTAGE_MAX_MS ||
-        state->maintenance_ms < 0 || state->maintenance_ms > LIMIT_MAINTENANCE_MS)
-        return "a lease setting is out of range";
-    if (!lease_terms_check(state->terms, "", &fault)) return "the lease settings are invalid";
-    /* Terms of the lost history keep their version until the era settles. */
-    if (state->terms->version > state->revision && !state->era.settling)
+    if (state->lease_ms < LIMIT_LEASE_MIN_MS || state->lease_ms > LIMIT_LEASE_MAX_MS)
+        return "lease_ms is out of range";
+    if (state->kill_budget_ms < 0 || state->kill_budget_ms > LIMIT_LEASE_MAX_MS)
+        return "kill_budget_ms is out of range";
+    if (state->max_outage_ms < 0 || state->max_outage_ms > LIMIT_OUTAGE_MAX_MS)
+        return "max_outage_ms is out of range";
+    if (state->maintenance_ms < 0 || state->maintenance_ms > LIMIT_MAINTENANCE_MS)
+        return "maintenance_ms is out of range";
+    if (!lease_parameters_check(state->lease_parameters, "", &fault))
+        return "the lease settings are invalid";
+    /* Parameters of the lost history keep their version until the era settles. */
+    if (state->lease_parameters->version > state->index && !state->era.settling)
         return "the lease settings have a higher version number than the cluster's state";
     return NULL;
 }
@@ -278,7 +283,7 @@ const char *state_check_invariants(const struct state *state)
     if (audit.overlapping != state->overlapping)
         return "the count of children that may run twice is wrong";
     if (audit.apart != state->apart) return "the count of children with apart_from is wrong";
-    if (audit.followers != (size_t)g_tree_nnodes(state->followers))
+    if (audit.sidecars != (size_t)g_tree_nnodes(state->sidecars))
         return "the index of children with same_node_as has the wrong size";
     if (audit.schedules != (size_t)g_tree_nnodes(state->schedules))
         return "the index of children with a schedule has the wrong size";
@@ -287,8 +292,8 @@ const char *state_check_invariants(const struct state *state)
     if (audit.members != groups_member_total(state->groups))
         return "the number of group members does not match the state";
     if (!availability_is_current(state)) return "the index of children that are up is wrong";
-    if (state->era.index > state->revision)
+    if (state->era.index > state->index)
         return "the current era starts at an index that is higher than the cluster's index";
     if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";
-    return deployments_check_invariants(state);
+    return rollouts_check_invariants(state) ?: applications_check_invariants(state);
 }

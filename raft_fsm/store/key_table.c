@@ -76,7 +76,7 @@ static int compare_alarms(const char *a, const char *b)
     return strcmp(a, b);
 }
 
-static bool is_troubled(const struct key_record *key)
+static bool is_failing(const struct key_record *key)
 {
     const Brood__ChildRare *rare = key->rare;
     return rare != NULL && (rare->worker_failure != NULL || rare->incident != NULL ||
@@ -87,7 +87,7 @@ static bool belongs_to(const struct key_record *key, enum key_index index)
 {
     switch (index) {
     case KEYS_HEALTHY: return key->incarnation > 0 && key_failure(key) == NULL;
-    case KEYS_TROUBLED: return is_troubled(key);
+    case KEYS_FAILING: return is_failing(key);
     case KEYS_WITH_RECEIPTS: return key->stored != NULL && key->stored->receipt_count > 0;
     case KEYS_WITHOUT_ALARM: return key->wake_at_ms == 0;
     default: return key->wake_at_ms != 0;

@@ -15,8 +15,8 @@ const struct key_record *key_of_name(const char *name);
 
 /* Each index holds the keys that meet a condition, in the order of used_ms unless noted. */
 enum key_index {
-    KEYS_HEALTHY,  /* see walk_healthy_sleepers */
-    KEYS_TROUBLED, /* see walk_troubled_sleepers */
+    KEYS_HEALTHY, /* see walk_healthy_sleepers */
+    KEYS_FAILING, /* see walk_failing_sleepers */
     KEYS_WITH_RECEIPTS,
     KEYS_WITHOUT_ALARM,
     KEYS_WITH_ALARM, /* in the order of wake_at_ms */

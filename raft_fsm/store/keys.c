@@ -1,9 +1,9 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/rollouts.h"
 #include <string.h>
 
 #define ALARM_RETRY_MIN_MS 1000
@@ -151,7 +151,7 @@ void sleeper_store(struct state *state, const struct child_record *worker)
     bool is_asleep = child_is_asleep(worker);
     key->revision = (uint32_t)child_revision(worker);
     key->create_index = worker->create_index;
-    key->modify_index = is_asleep ? worker->modify_index : state->revision;
+    key->modify_index = is_asleep ? worker->modify_index : state->index;
     key->used_ms = is_asleep ? worker->since_ms : state->steady_ms;
     key->epoch = worker->epoch;
     key->started_at_ms = worker->started_at_ms;
@@ -215,8 +215,9 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     next->state = next->reported_state = BROOD__CHILD_STATE__STOPPED;
     const char *failure = key_failure(key);
-    g_autofree char *reason = g_strconcat(
-        REASON_ASLEEP, failure != NULL ? "; its last run failed: " : NULL, failure, NULL);
+    const char *condition = service->stopped ? "its service is stopped" : REASON_ASLEEP;
+    g_autofree char *reason =
+        g_strconcat(condition, failure != NULL ? "; its last run failed: " : NULL, failure, NULL);
     shared_string_set(&next->reason, reason);
     next->create_index = key->create_index;
     next->modify_index = key->modify_index;
@@ -272,7 +273,7 @@ void sleeper_delete(struct state *state, const struct key_record *key, const cha
                           .epoch = key->epoch,
                           .frees_place = key->data != NULL};
     state_emit(state, &event);
-    state->children_index = state->revision;
+    state->children_index = state->index;
     key_table_remove(table, key);
 }
 
@@ -281,7 +282,7 @@ void sleepers_discard_states(struct state *state, const char *service)
     struct key_table *table = state_key_table(state, service);
     if (table == NULL) return;
     /* This command may have stored keys already, but it cannot store another state. */
-    table->head->discarded_index = state->revision + 1;
+    table->head->discarded_index = state->index + 1;
     table->state_bytes = 0;
     string_set(&table->head->sweep_after, "");
 }
@@ -289,7 +290,7 @@ void sleepers_discard_states(struct state *state, const char *service)
 void sleepers_confirm(struct state *state, const char *service)
 {
     struct key_table *table = state_key_table(state, service);
-    if (table != NULL) table->head->confirmed_index = state->revision;
+    if (table != NULL) table->head->confirmed_index = state->index;
 }
 
 /* ------------------------------------------------------------------ reading */
@@ -348,9 +349,9 @@ struct record_walk walk_healthy_sleepers(const struct state *state, const char *
     return walk_backwards(state_key_table(state, service), KEYS_HEALTHY);
 }
 
-struct record_walk walk_troubled_sleepers(const struct state *state, const char *service)
+struct record_walk walk_failing_sleepers(const struct state *state, const char *service)
 {
-    return walk_backwards(state_key_table(state, service), KEYS_TROUBLED);
+    return walk_backwards(state_key_table(state, service), KEYS_FAILING);
 }
 
 GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,
@@ -430,8 +431,8 @@ const char *keys_check_invariants(const struct state *state)
             return "a worker does not belong to an on-demand service";
     }
     EACH_TREE_KEY (const Brood__KeyTable, head, state->keys->removed) {
-        const struct deployment *removal = state_deployment(state, head->removed_by);
-        if (removal == NULL || deployment_find_change(removal, head->workload) == NULL)
+        const struct rollout *removal = state_rollout(state, head->removed_by);
+        if (removal == NULL || rollout_find_change(removal, head->workload) == NULL)
             return "states are kept for a removal that cannot be undone";
     }
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {

@@ -1,5 +1,5 @@
 /* keys.h — the keys of an on-demand service whose workers are asleep
- * (docs/decisions/0051-on-demand.md). Pure; the state's lock guards it.
+ * (docs/design/workers.md#keys). Pure; the state's lock guards it.
  *
  * A key is either awake and has a child record, or asleep and has a key record. Within a command, a
  * sleeper can also be a stopped child record (child_is_asleep), so that the code for children
@@ -59,7 +59,7 @@ struct record_walk walk_sleepers(const struct state *state, const char *service,
 struct record_walk walk_healthy_sleepers(const struct state *state, const char *service);
 /* Those whose last run failed, had a crash or an incident, or had to be killed; the most recent
  * first. */
-struct record_walk walk_troubled_sleepers(const struct state *state, const char *service);
+struct record_walk walk_failing_sleepers(const struct state *state, const char *service);
 /* References to at most `limit` children of the service, with its sleepers as by key_as_child, in
  * the order of names from the first after `after` (NULL: all). The caller unrefs the array. */
 GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,

@@ -48,24 +48,23 @@ uint64_t sleeper_wake_at_ms(const struct state *state, const struct stored_state
 void sleepers_discard_states(struct state *state, const char *service);
 void sleepers_confirm(struct state *state, const char *service);
 
-/* ---- The states of removed workloads (removed_states.c). `deployment` is the number of the one
+/* ---- The states of removed workloads (removed_states.c). `rollout` is the number of the one
  * whose rollback undoes the removal. If it is 0, nothing is kept or restored. */
 
 /* The table that is kept for that removal, or NULL. */
-struct key_table *removed_states(const struct state *state, const char *workload,
-                                 uint64_t deployment);
+struct key_table *removed_states(const struct state *state, const char *workload, uint64_t rollout);
 /* Call before a child is removed. A worker's key stays with its service, as a sleeper. */
 void removed_states_keep_child(struct state *state, const struct child_record *child,
-                               uint64_t deployment);
+                               uint64_t rollout);
 /* Call after a service and its children have been removed. */
-void removed_states_keep_keys(struct state *state, const char *service, uint64_t deployment);
+void removed_states_keep_keys(struct state *state, const char *service, uint64_t rollout);
 /* Takes out the state of a child that is no worker. For stored_state_unref; NULL if none is kept.
  */
 struct stored_state *removed_states_take(struct state *state, const char *workload,
-                                         const char *child, uint64_t deployment);
+                                         const char *child, uint64_t rollout);
 /* Call before an on-demand service is stored. Returns its keys to it, unless it exists already. */
-void removed_states_restore_keys(struct state *state, const char *service, uint64_t deployment);
+void removed_states_restore_keys(struct state *state, const char *service, uint64_t rollout);
 /* Deletes what is kept, because the removal can no longer be undone. */
-void removed_states_drop(struct state *state, const char *workload, uint64_t deployment);
+void removed_states_drop(struct state *state, const char *workload, uint64_t rollout);
 
 #endif

@@ -18,7 +18,8 @@ const char *child_reserved_node(const struct child_record *child)
     if (child->node != NULL) return g_strcmp0(move_to, child->node) != 0 ? move_to : NULL;
     const char *only =
         child->rare->pinned_node != NULL ? child->rare->pinned_node : child_bound_node(child);
-    return only != NULL ? only : move_to != NULL ? move_to : child->previous_node;
+    if (only != NULL) return only;
+    return move_to != NULL ? move_to : child->previous_node;
 }
 
 uint64_t child_reserved_bytes(const struct child_record *child)

@@ -84,8 +84,8 @@ void penalties_index(struct state *state, const char *child, const char *node)
     g_hash_table_add(nodes, g_strdup(node));
 }
 
-void penalties_note(struct state *state, const struct child_record *child,
-                    const struct child_record *next, const Brood__ChildStatus *status)
+void penalties_record(struct state *state, const struct child_record *child,
+                      const struct child_record *next, const Brood__ChildStatus *status)
 {
     if (status == NULL || child->want_down || child->rare->surge ||
         status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED ||
@@ -128,7 +128,7 @@ bool node_is_flapping(const struct node_record *node, uint64_t at_ms)
     return node->losses >= FLAPPING_LOSSES && at_ms < node->lost_at_ms + period_ms(node->losses);
 }
 
-void penalties_note_losses(struct node_record *next, uint32_t losses, uint64_t at_ms)
+void penalties_record_losses(struct node_record *next, uint32_t losses, uint64_t at_ms)
 {
     if (at_ms > next->lost_at_ms + period_ms(next->losses) + FLAPPING_MEMORY_MS) next->losses = 0;
     next->losses += losses;

@@ -18,8 +18,8 @@ void penalties_append(GPtrArray *penalties, const Brood__SnapshotPenalty *penalt
 
 /* Call when a child leaves its node. `next` is its new record; `status` is the agent's report, or
  * NULL. Adds a penalty if the child failed there. */
-void penalties_note(struct state *state, const struct child_record *child,
-                    const struct child_record *next, const Brood__ChildStatus *status);
+void penalties_record(struct state *state, const struct child_record *child,
+                      const struct child_record *next, const Brood__ChildStatus *status);
 
 /* Records where penalties_forget must look. Call it for each penalty of a restored snapshot. */
 void penalties_index(struct state *state, const char *child, const char *node);
@@ -34,7 +34,7 @@ void penalties_forget(struct state *state, const char *child);
 /* Adds `losses` to a record that is not stored yet, and starts its period at `at_ms`. Call it with
  * 0 when a lost node returns. It sets UNRELIABLE at once, because waiting children are placed as
  * soon as the node has registered. The leader ends the condition. */
-void penalties_note_losses(struct node_record *next, uint32_t losses, uint64_t at_ms);
+void penalties_record_losses(struct node_record *next, uint32_t losses, uint64_t at_ms);
 /* Whether the node's period as UNRELIABLE includes `at_ms`. */
 bool node_is_flapping(const struct node_record *node, uint64_t at_ms);
 

@@ -4,8 +4,8 @@
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/daemon_client.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/data_claims.h"
-#include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
@@ -86,6 +86,17 @@ char **placement_unknown_labels(struct node_survey *survey, const Brood__ChildSp
     GPtrArray *warnings = check_labels(survey, spec->placement);
     g_ptr_array_add(warnings, NULL);
     return (char **)g_ptr_array_free(warnings, FALSE);
+}
+
+bool placement_matches_no_node(struct node_survey *survey, const Brood__ChildSpec *spec)
+{
+    if (spec->placement == NULL || state_node_count(survey->state) == 0) return false;
+    g_autoptr(GPtrArray) unknown = g_ptr_array_new_with_free_func(g_free);
+    check_constraints(survey, spec->placement->require, spec->placement->n_require, unknown);
+    if (unknown->len > 0) return false;
+    for (struct node_cursor at = {0}; state_next_node(survey->state, &at);)
+        if (node_unmet_constraint(at.node, spec) == NULL) return false;
+    return true;
 }
 
 /* The name of a replica is that of its service, a '-' and a suffix. */

@@ -20,9 +20,12 @@ void node_survey_clear(struct node_survey *survey);
 /* Sentences about labels and node names in `require` and `prefer` that no node has, each once. For
  * g_strfreev. */
 char **placement_unknown_labels(struct node_survey *survey, const Brood__ChildSpec *spec);
-/* The same, and about a limit above every node's memory or not enforced, a target that does not
- * exist, a shared or dropped state directory, and a container that no node can end. Sets the
- * repeated field of a message, which must be empty. */
+/* Whether the labels and node names in `require` all exist, but no node satisfies all of its
+ * constraints. O(nodes). */
+bool placement_matches_no_node(struct node_survey *survey, const Brood__ChildSpec *spec);
+/* The sentences of placement_unknown_labels, and others about a limit above every node's memory or
+ * not enforced, a target that does not exist, a shared or dropped state directory, and a container
+ * that no node can end. Sets the repeated field of a message, which must be empty. */
 void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, char ***warnings,
                         size_t *count);
 

@@ -2,12 +2,11 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/arena.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/history.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/waiting_moves.h"
@@ -113,7 +112,6 @@ static struct child_record *copy_with_key(const struct child_record *child, cons
                          offsetof(struct child_record, rendered_child));
     copy->is_worker = key != NULL;
     spec_ref(copy->spec);
-    history_ref(copy->lineage.history);
     shared_string_ref(copy->reason);
     shared_string_ref(copy->node);
     shared_string_ref(copy->previous_node);
@@ -177,7 +175,6 @@ void child_unref(struct child_record *child)
     if (child == NULL || !g_atomic_int_dec_and_test(&child->references)) return;
     child_clear_ports(child);
     spec_unref(child->spec);
-    history_unref(child->lineage.history);
     shared_string_unref(child->reason);
     shared_string_unref(child->node);
     shared_string_unref(child->previous_node);
@@ -282,7 +279,7 @@ void child_copy_status(struct child_record *child, const Brood__ChildStatus *sta
     string_set(&child->assigned->last_failure, status->last_failure);
     child->assigned->reloaded_index = status->reloaded_index;
     child->assigned->reloading = status->reloading;
-    string_set(&child->assigned->reload_error, status->reload_trouble);
+    string_set(&child->assigned->reload_error, status->reload_error);
     child->assigned->checked_index = status->checked_index;
     child->unkillable = status->unkillable;
     child->assigned->awaits_dependents = status->awaits_dependents;
@@ -366,7 +363,8 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
 bool child_is_held(const struct state *state, const struct child_record *child)
 {
     if (child->held) return true;
-    if (child->node == NULL || !lease_terms_is_unfenced(state_lease_terms(state), child->node))
+    if (child->node == NULL ||
+        !lease_parameters_is_unfenced(state_lease_parameters(state), child->node))
         return false;
     /* The process may have been started with `auto` before the spec changed or was bound. */
     return child->spec->partition == BROOD__PARTITION_POLICY__AUTO ||
@@ -391,7 +389,7 @@ bool child_is_up(const struct child_record *child)
            !child_is_reloading(child);
 }
 
-bool child_is_missed(const struct child_record *child)
+bool child_is_unavailable(const struct child_record *child)
 {
     return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child_serves(child) &&
            child->state != BROOD__CHILD_STATE__COMPLETED &&
@@ -423,13 +421,7 @@ void child_set_revision(struct child_record *child, uint64_t revision)
 
 uint64_t child_revision(const struct child_record *child)
 {
-    return child->lineage.revision != 0 && child->lineage.history == NULL ? child->lineage.revision
-                                                                          : child->generation;
-}
-
-uint64_t child_pending_revision(const struct child_record *child)
-{
-    return child->lineage.history != NULL ? child->lineage.revision : 0;
+    return child->lineage.revision != 0 ? child->lineage.revision : child->generation;
 }
 
 uint64_t child_assigned_revision(const struct child_record *child)

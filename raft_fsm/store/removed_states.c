@@ -1,21 +1,20 @@
 /* removed_states.c — keeps stored states while their removal can be undone. See keys_internal.h.
  *
- * They belong to a deployment, not to a name, so a new workload of the same name never gets them.
+ * They belong to a rollout, not to a name, so a new workload of the same name never gets them.
  */
 #include "raft_fsm/store/keys_internal.h"
 #include <string.h>
 
-struct key_table *removed_states(const struct state *state, const char *workload,
-                                 uint64_t deployment)
+struct key_table *removed_states(const struct state *state, const char *workload, uint64_t rollout)
 {
-    Brood__KeyTable head = {.workload = (char *)workload, .removed_by = deployment};
+    Brood__KeyTable head = {.workload = (char *)workload, .removed_by = rollout};
     return g_tree_lookup(state->keys->removed, &head);
 }
 
 void removed_states_keep_child(struct state *state, const struct child_record *child,
-                               uint64_t deployment)
+                               uint64_t rollout)
 {
-    if (deployment == 0 || child->removing || child->rare->surge) return;
+    if (rollout == 0 || child->removing || child->rare->surge) return;
     if (child->is_worker) {
         sleeper_store(state, child);
         return;
@@ -23,8 +22,8 @@ void removed_states_keep_child(struct state *state, const struct child_record *c
     if (child->stored == NULL) return;
     Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
     head.workload = child->spec->service != NULL ? child->spec->service : child->name;
-    head.removed_by = deployment;
-    struct key_table *table = removed_states(state, head.workload, deployment);
+    head.removed_by = rollout;
+    struct key_table *table = removed_states(state, head.workload, rollout);
     if (table == NULL) {
         table = key_table_new(&head);
         g_tree_insert(state->keys->removed, table->head, table);
@@ -34,22 +33,22 @@ void removed_states_keep_child(struct state *state, const struct child_record *c
     key_table_put(table, record);
 }
 
-void removed_states_keep_keys(struct state *state, const char *service, uint64_t deployment)
+void removed_states_keep_keys(struct state *state, const char *service, uint64_t rollout)
 {
     struct key_table *table = state_key_table(state, service);
     if (table == NULL) return;
     g_tree_steal(state->keys->tables, service);
-    table->head->removed_by = deployment;
+    table->head->removed_by = rollout;
     table->expire_ms = 0;
     table->max_running = 0;
-    if (deployment == 0) g_ptr_array_add(state->keys->dropped, table);
+    if (rollout == 0) g_ptr_array_add(state->keys->dropped, table);
     else g_tree_replace(state->keys->removed, table->head, table);
 }
 
 struct stored_state *removed_states_take(struct state *state, const char *workload,
-                                         const char *child, uint64_t deployment)
+                                         const char *child, uint64_t rollout)
 {
-    struct key_table *table = removed_states(state, workload, deployment);
+    struct key_table *table = removed_states(state, workload, rollout);
     const struct key_record *record = key_table_get(table, child);
     if (record == NULL || table->head->on_demand) return NULL;
     struct stored_state *stored = stored_state_ref(record->stored);
@@ -58,9 +57,9 @@ struct stored_state *removed_states_take(struct state *state, const char *worklo
     return stored;
 }
 
-void removed_states_restore_keys(struct state *state, const char *service, uint64_t deployment)
+void removed_states_restore_keys(struct state *state, const char *service, uint64_t rollout)
 {
-    struct key_table *table = removed_states(state, service, deployment);
+    struct key_table *table = removed_states(state, service, rollout);
     if (table == NULL || !table->head->on_demand || state_service(state, service) != NULL) return;
     g_tree_steal(state->keys->removed, table->head);
     table->head->removed_by = 0;
@@ -68,9 +67,9 @@ void removed_states_restore_keys(struct state *state, const char *service, uint6
     g_tree_insert(state->keys->tables, table->head->workload, table);
 }
 
-void removed_states_drop(struct state *state, const char *workload, uint64_t deployment)
+void removed_states_drop(struct state *state, const char *workload, uint64_t rollout)
 {
-    struct key_table *table = removed_states(state, workload, deployment);
+    struct key_table *table = removed_states(state, workload, rollout);
     if (table == NULL) return;
     g_tree_steal(state->keys->removed, table->head);
     g_ptr_array_add(state->keys->dropped, table);

@@ -18,8 +18,11 @@ bool run_is_too_late(const Brood__Run *run, uint64_t at_ms)
 
 Brood__Run *child_open_run(const struct child_record *child, unsigned position)
 {
-    for (size_t i = 0; i < child->rare->n_runs; i++)
-        if (run_is_open(child->rare->runs[i]) && position-- == 0) return child->rare->runs[i];
+    for (size_t i = 0; i < child->rare->n_runs; i++) {
+        if (!run_is_open(child->rare->runs[i])) continue;
+        if (position == 0) return child->rare->runs[i];
+        position -= 1;
+    }
     return NULL;
 }
 

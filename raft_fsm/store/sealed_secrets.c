@@ -1,10 +1,9 @@
 #include "raft_fsm/store/sealed_secrets.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
-#include "lib/model/arena.h"
+#include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
-#include "raft_fsm/store/deployments.h"
-#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
@@ -23,7 +22,7 @@ const Brood__Authority *state_authority(const struct state *state)
     return state->authority;
 }
 
-void state_note_secrets_key(struct state *state, const char *key)
+void state_record_secrets_key(struct state *state, const char *key)
 {
     if (key == NULL || g_strv_contains((const char *const *)state->secrets_keys, key)) return;
     size_t count = g_strv_length(state->secrets_keys);
@@ -34,52 +33,14 @@ void state_note_secrets_key(struct state *state, const char *key)
 
 /* ------------------------------------------------------------------ secrets */
 
-struct walk {
-    secret_visitor visit;
-    void *data;
-};
-
-static void visit_spec(const struct walk *walk, const char *name, const struct spec *spec)
-{
-    if (spec == NULL || !spec->has_secrets) return;
-    ARENA_SCOPE(arena);
-    const Brood__ChildSpec *message = spec_unpack_in(spec, &arena.allocator);
-    for (size_t i = 0; i < message->n_secrets; i++)
-        walk->visit(name, message->secrets[i], walk->data);
-}
-
-static void visit_generations(const struct walk *walk, const char *name, struct generation newest)
-{
-    if (newest.lineage.history == NULL) {
-        visit_spec(walk, name, newest.spec);
-        return;
-    }
-    g_autoptr(GArray) list = history_list(&newest);
-    for (guint i = 0; i < list->len; i++)
-        visit_spec(walk, name, g_array_index(list, struct generation, i).spec);
-}
-
 void state_each_secret(const struct state *state, secret_visitor visit, void *data)
 {
-    const struct walk *walk = &(struct walk){visit, data};
     if (state->authority != NULL) visit("the cluster's CA", state->authority->key, data);
-    EACH_SERVICE (service, state, NULL)
-        visit_generations(walk, service->name, service_generation(service));
-    const struct spec *previous = NULL;
-    EACH_CHILD (child, walk_children(state, NULL)) {
-        bool repeats = child->spec->service != NULL && child->spec == previous &&
-                       child->lineage.history == NULL && child->prefetch == NULL;
-        previous = child->spec;
-        if (repeats) continue; /* replicas share their spec */
-        const char *name = child->spec->service != NULL ? child->spec->service : child->name;
-        visit_generations(walk, name, child_generation(child));
-        if (child->prefetch != NULL) visit_spec(walk, name, child->prefetch->outgoing);
-    }
-    EACH_DEPLOYMENT (deployment, state, UINT64_MAX) {
-        EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
-            visit_spec(walk, change->name, change->target);
-            visit_spec(walk, change->name, change->before);
-        }
+    EACH_TREE_VALUE (const Brood__SecretRecord, record, state->secrets) {
+        Brood__SecretEntry entry = BROOD__SECRET_ENTRY__INIT;
+        entry.key = record->name;
+        entry.value = record->value;
+        visit(secret_scope_name(secret_record_scope(record)), &entry, data);
     }
 }
 
@@ -176,8 +137,8 @@ bool state_check_sealed(const struct state *state, Brood__ChildSpec *const *spec
             g_string_append_printf(keyless, "%sserver %" G_GUINT64_FORMAT,
                                    keyless->len > 0 ? ", " : "", server->id);
     }
-    return fault_set(fault, FAULT_CONFLICT, "",
-                     "cannot encrypt the secret, because the leader has no secrets key; "
-                     "restart %s with a --secrets-key-file that contains the cluster's key %s",
-                     keyless->len > 0 ? keyless->str : "the leader", key);
+    fault_set(fault, FAULT_CONFLICT, "",
+              "cannot encrypt the secret, because the leader has no secrets key");
+    return fault_advise(fault, ADVICE_USE_CLUSTER_KEY,
+                        keyless->len > 0 ? keyless->str : "the leader", key);
 }

@@ -9,7 +9,7 @@ static bool exists(const struct state *state, int kind, const char *name)
     case SELECTS(SERVICE): return state_service(state, name) != NULL;
     case SELECTS(CHILD):
         return state_child(state, name) != NULL || state_sleeper(state, name) != NULL;
-    case SELECTS(ROLLOUT): return state_deployment(state, deployment_number(name)) != NULL;
+    case SELECTS(ROLLOUT): return state_rollout(state, rollout_number(name)) != NULL;
     case SELECTS(SUPERVISOR): return state_supervisor(state, name) != NULL;
     default: return state_node(state, name) != NULL;
     }
@@ -31,8 +31,8 @@ struct selection *selection_new(const struct state *state, const char *text)
                               g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL)};
     if (found.kind == SELECTS(SERVICE) || found.kind == SELECTS(CHILD))
         g_hash_table_add(found.workloads, g_strdup(name));
-    const struct deployment *rollout =
-        kind == SELECTS(ROLLOUT) ? state_deployment(state, deployment_number(name)) : NULL;
+    const struct rollout *rollout =
+        kind == SELECTS(ROLLOUT) ? state_rollout(state, rollout_number(name)) : NULL;
     for (size_t i = 0; rollout != NULL && i < rollout->change_count; i++)
         g_hash_table_add(found.workloads, g_strdup(rollout->changes[i].name));
     return g_memdup2(&found, sizeof found);
@@ -63,8 +63,7 @@ bool selection_is_readable(const struct selection *selection, const struct state
     switch (selection->kind) {
     case SELECTS(NODE): return true;
     case SELECTS(SUPERVISOR): return access_supervisor(token, right, name, fault);
-    case SELECTS(ROLLOUT):
-        return access_deployment(state, token, right, deployment_number(name), fault);
+    case SELECTS(ROLLOUT): return access_rollout(state, token, right, rollout_number(name), fault);
     default: return access_name(state, token, right, name, fault);
     }
 }
@@ -124,17 +123,16 @@ bool selection_has_supervisor(const struct selection *selection, const struct st
     return selection_is(selection, SELECTS(SUPERVISOR), name);
 }
 
-bool selection_has_deployment(const struct selection *selection,
-                              const struct deployment *deployment)
+bool selection_has_rollout(const struct selection *selection, const struct rollout *rollout)
 {
     if (selection == NULL || selection->kind == SELECTS(ROLLOUT))
-        return selection_is(selection, SELECTS(ROLLOUT), deployment->head->id);
+        return selection_is(selection, SELECTS(ROLLOUT), rollout->head->id);
     if (selection->kind == SELECTS(SUPERVISOR))
-        return deployment_concerns(deployment, NULL, selection->name);
+        return rollout_concerns(rollout, NULL, selection->name);
     /* A rollout must not be steered through the name of a workload that it leaves alone. */
-    const struct change *change = deployment_find_change(deployment, selection->name);
+    const struct change *change = rollout_find_change(rollout, selection->name);
     return change != NULL && has_workload(selection, change->name) &&
-           !(change->unchanged && deployment_is_active(deployment));
+           !(change->unchanged && rollout_is_active(rollout));
 }
 
 /* An event does not record its child's service. Once the child is gone, only its name shows it. */
@@ -159,26 +157,26 @@ bool selection_has_event(const struct selection *selection, const struct state *
                          const struct event *event)
 {
     if (selection == NULL) return true;
-    const struct deployment *rollout;
+    const struct rollout *rollout;
     switch (event->topic) {
     case BROOD__EVENT__TOPIC__NODE: return selection_is(selection, SELECTS(NODE), event->name);
     case BROOD__EVENT__TOPIC__SUPERVISOR:
         return selection_is(selection, SELECTS(SUPERVISOR), event->name);
-    case BROOD__EVENT__TOPIC__DEPLOYMENT:
+    case BROOD__EVENT__TOPIC__ROLLOUT:
         /* There is one for each step, and the events of the children say more. */
         if (selection->kind != SELECTS(ROLLOUT) && strcmp(event->type, "progress") == 0)
             return false;
-        rollout = state_deployment(state, deployment_number(event->name));
-        return rollout != NULL && selection_has_deployment(selection, rollout);
+        rollout = state_rollout(state, rollout_number(event->name));
+        return rollout != NULL && selection_has_rollout(selection, rollout);
     case BROOD__EVENT__TOPIC__CHILD:
     case BROOD__EVENT__TOPIC__SERVICE:
     case BROOD__EVENT__TOPIC__NAME: break;
     default: return false;
     }
     if (selection->kind == SELECTS(ROLLOUT)) {
-        rollout = state_deployment(state, deployment_number(selection->name));
+        rollout = state_rollout(state, rollout_number(selection->name));
         if (rollout == NULL || event->index < rollout->head->create_index ||
-            (!deployment_is_active(rollout) && event->index > rollout->head->modify_index))
+            (!rollout_is_active(rollout) && event->index > rollout->head->modify_index))
             return false;
     }
     return has_workload(selection, event->name) ||

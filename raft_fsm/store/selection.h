@@ -38,8 +38,7 @@ bool selection_has_service(const struct selection *selection, const struct servi
 /* Whether it is that supervisor, or includes one of its children. */
 bool selection_has_supervisor(const struct selection *selection, const struct state *state,
                               const char *name);
-bool selection_has_deployment(const struct selection *selection,
-                              const struct deployment *deployment);
+bool selection_has_rollout(const struct selection *selection, const struct rollout *rollout);
 /* A rollout includes the events of its workloads for as long as it is active. */
 bool selection_has_event(const struct selection *selection, const struct state *state,
                          const struct event *event);

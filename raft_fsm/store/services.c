@@ -4,10 +4,10 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/exposed.h"
-#include "raft_fsm/store/history.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/release_views.h"
+#include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/worker_health.h"
@@ -30,10 +30,10 @@ struct service_record *service_copy(const struct service_record *service)
     struct service_record *copy = service_record_new(spec_ref(service->spec));
     copy->revision = service->revision;
     copy->lineage = service->lineage;
-    history_ref(copy->lineage.history);
     copy->count = service->count;
     if (service->update != NULL) copy->update = message_copy(&service->update->base);
     copy->start_first = service->start_first;
+    copy->keep_count = service->keep_count;
     copy->stopped = service->stopped;
     copy->create_index = service->create_index;
     copy->modify_index = service->modify_index;
@@ -44,7 +44,6 @@ void service_unref(struct service_record *service)
 {
     if (service == NULL || !g_atomic_int_dec_and_test(&service->references)) return;
     spec_unref(service->spec);
-    history_unref(service->lineage.history);
     message_free(service->update);
     g_free(service);
 }
@@ -86,7 +85,7 @@ static void announce(struct state *state, const struct service_record *service, 
 
 void state_load_service(struct state *state, struct service_record *service)
 {
-    exposed_note_service(state, state_service(state, service->name), service);
+    exposed_record_service(state, state_service(state, service->name), service);
     blobs_count_service(state->blobs, service, 1);
     blobs_count_service(state->blobs, state_service(state, service->name), -1);
     g_tree_remove(state->services->per_node, service->name);
@@ -98,7 +97,7 @@ void state_load_service(struct state *state, struct service_record *service)
 
 void state_store_service(struct state *state, struct service_record *next, const char *type)
 {
-    next->modify_index = state->revision;
+    next->modify_index = state->index;
     const struct service_record *old = state_service(state, next->name);
     struct key_table *keys = state_key_table(state, next->name);
     if (keys != NULL && old != NULL && old->stopped) keys->head->resumed_ms = state->steady_ms;
@@ -110,10 +109,10 @@ void state_store_service(struct state *state, struct service_record *next, const
 void state_remove_service(struct state *state, const char *name)
 {
     const struct service_record *service = state_service(state, name);
-    state->specs_index = state->revision;
+    state->specs_index = state->index;
     announce(state, service, "removed");
-    deployments_note_write(state, name);
-    exposed_note_service(state, service, NULL);
+    rollouts_record_write(state, name);
+    exposed_record_service(state, service, NULL);
     blobs_count_service(state->blobs, service, -1);
     g_tree_remove(state->services->per_node, name);
     g_tree_remove(state->services->all, name);
@@ -311,13 +310,13 @@ struct service_counts state_service_counts(const struct state *state,
 
 #define SERVICE_STATE(name) BROOD__SERVICE__STATE__##name
 
-/* `change` is that of its active deployment, or NULL. */
+/* `change` is that of its active rollout, or NULL. */
 static Brood__Service__State summarise(const Brood__Service *shown, const struct change *change,
                                        bool is_stopped, bool is_job, bool may_run)
 {
     bool is_down =
         shown->ready == 0 && (shown->count > 0 || shown->per_node) && !is_stopped && !is_job;
-    if (change != NULL && (!is_down || change->deployment->head->state == DEPLOYMENT(RUNNING)))
+    if (change != NULL && (!is_down || change->rollout->head->state == ROLLOUT(RUNNING)))
         return SERVICE_STATE(UPDATING);
     if (is_down) return may_run ? SERVICE_STATE(UNKNOWN) : SERVICE_STATE(DOWN);
     if (shown->mixed) return SERVICE_STATE(MIXED);
@@ -328,7 +327,7 @@ static Brood__Service__State summarise(const Brood__Service *shown, const struct
 
 static struct service_counts single_counts(const struct child_record *child)
 {
-    bool is_behind = child->prefetch != NULL || child_pending_revision(child) != 0;
+    bool is_behind = child->prefetch != NULL;
     return (struct service_counts){.count = 1,
                                    .replicas = 1,
                                    .ready = child->state == BROOD__CHILD_STATE__RUNNING,
@@ -344,14 +343,14 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     const struct change *change = state_change(state, workload->name);
     Brood__Service *shown = message_new(&brood__service__descriptor);
     shown->name = g_strdup(workload->name);
-    g_auto(generation_scope) latest = generation_latest(&workload->newest);
-    shown->spec = spec_unpack(latest.spec);
+    shown->spec = spec_unpack(workload->newest.spec);
     spec_fill_defaults(shown->spec);
     if (workload->update != NULL) shown->update = message_copy(&workload->update->base);
     shown->desired = g_strdup(workload->stopped ? "stopped" : "running");
-    if (change != NULL) shown->deployment = g_strdup(change->deployment->head->id);
-    MESSAGE_SET(shown, revision, latest.number);
+    if (change != NULL) shown->rollout = g_strdup(change->rollout->head->id);
+    MESSAGE_SET(shown, revision, workload->newest.number);
     MESSAGE_SET(shown, count, counts.count);
+    shown->release = label_of_spec(state, workload->name, workload->newest.spec);
     MESSAGE_SET(shown, per_node, workload->count == COUNT_PER_NODE);
     MESSAGE_SET(shown, on_demand, workload->count == COUNT_ON_DEMAND);
     MESSAGE_SET(shown, sleeping, counts.sleeping);
@@ -364,7 +363,7 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     MESSAGE_SET(shown, outdated, counts.outdated);
     MESSAGE_SET(shown, surplus, counts.surplus);
     MESSAGE_SET(shown, mixed, change == NULL && counts.outdated + counts.surplus > 0);
-    MESSAGE_SET(shown, ran_well, latest.lineage.ran_well);
+    MESSAGE_SET(shown, ran_well, workload->newest.lineage.ran_well);
     MESSAGE_SET(shown, create_index, workload->create_index);
     MESSAGE_SET(shown, modify_index, workload->modify_index);
     MESSAGE_SET(shown, state,

@@ -1,9 +1,9 @@
-/* services.h — services: a template, a number of replicas, an update policy and numbered revisions.
+/* services.h — services: a template, a number of replicas and an update policy.
  * docs/guides/services.md has the rules. Pure; the state's lock guards it.
  *
  * A replica is a child whose spec has `service` set. It shares that spec with the service, so the
  * name inside the spec is the service's: use child_unpack_spec. The service's record says what
- * should run, and deployments (raft_fsm/rollout/) bring the replicas there. */
+ * should run, and rollouts (raft_fsm/rollout/) bring the replicas there. */
 #ifndef BROOD_RAFT_FSM_STORE_SERVICES_H
 #define BROOD_RAFT_FSM_STORE_SERVICES_H
 
@@ -13,14 +13,15 @@
 /* Immutable once stored, like the other records. */
 struct service_record {
     gatomicrefcount references;
-    const char *name;            /* inside `spec` */
-    struct spec *spec;           /* the template of the newest revision */
-    uint64_t revision;           /* from 1 */
-    struct lineage lineage;      /* its earlier revisions: see history.h */
+    const char *name;  /* inside `spec` */
+    struct spec *spec; /* the template of the newest revision */
+    uint64_t revision; /* from 1 */
+    struct lineage lineage;
     int32_t count;               /* or COUNT_PER_NODE, COUNT_ON_DEMAND */
     Brood__UpdatePolicy *update; /* NULL: its manifest has none */
     bool start_first;
-    bool stopped; /* by an operator, so that new replicas are stopped too */
+    bool keep_count; /* its manifest leaves the count to scaling */
+    bool stopped;    /* by an operator, so that new replicas are stopped too */
     uint64_t create_index, modify_index;
     int converged; /* a cache, accessed atomically: see service_set_converged */
 };

@@ -1,17 +1,19 @@
 #include "raft_fsm/store/state.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dependents.h"
-#include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/format.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/rollouts_internal.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
@@ -87,11 +89,13 @@ struct state *state_new(void)
     state->max_outage_ms = LIMIT_OUTAGE_DEFAULT_MS;
     state->retention_ms = LIMIT_RETENTION_DEFAULT_MS;
     state->node_retention_ms = LIMIT_NODE_RETENTION_DEFAULT_MS;
-    state->terms = message_new(&brood__lease_terms__descriptor);
-    state_fill_lease_terms(state, state->terms);
+    state->server_settings = message_new(&brood__server_settings__descriptor);
+    state->lease_parameters = message_new(&brood__lease_parameters__descriptor);
+    state_fill_lease_parameters(state, state->lease_parameters);
     state->format = STATE_FORMAT_OLDEST;
     state->servers = g_ptr_array_new_with_free_func(message_free);
     state->removed_servers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+    state->secrets = secret_set_new();
     state->secrets_keys = g_new0(char *, 1);
     state->idempotency = g_hash_table_new(g_str_hash, g_str_equal);
     g_queue_init(&state->idempotency_order);
@@ -106,22 +110,25 @@ struct state *state_new(void)
     state->services = services_new();
     state->waiting_moves = waiting_moves_new();
     state->dependents = dependents_new();
-    state->deployments = deployments_new();
+    state->rollouts = rollouts_new();
+    state->applications = applications_new();
     state->owned = g_tree_new(compare_owned);
     state->penalised =
         g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_hash_table_unref);
     state->exposed = g_tree_new_full(compare_keys, NULL, g_free, NULL);
-    state->followers = followers_new();
+    state->sidecars = sidecars_new();
     state->schedules = schedules_new();
     state->unconverged = child_map_new();
     state->impaired = child_map_new();
     state->touched_surges = g_tree_new_full(compare_keys, NULL, g_free, NULL);
-    state->touched_followers = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    state->touched_sidecars = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->memory = memory_sums_new();
     state->tokens = tokens_new();
     state->external = external_names_new();
     state->era.number = 1;
     state->strays = strays_new();
+    state->machines = g_tree_new_full(compare_keys, NULL, NULL, message_free);
+    state->former_servers = g_ptr_array_new_with_free_func(g_free);
     Brood__SupervisorSpec spec = BROOD__SUPERVISOR_SPEC__INIT;
     spec.name = (char *)"default";
     struct supervisor_record *always = supervisor_record_new(&spec);
@@ -146,16 +153,17 @@ void state_free(struct state *state)
     g_tree_unref(state->claims);
     dependents_free(state->dependents);
     waiting_moves_free(state->waiting_moves);
-    deployments_free(state->deployments);
+    applications_free(state->applications);
+    rollouts_free(state->rollouts);
     services_free(state->services);
     g_tree_unref(state->owned);
     g_hash_table_unref(state->penalised);
     g_tree_unref(state->exposed);
-    g_tree_unref(state->followers);
+    g_tree_unref(state->sidecars);
     g_tree_unref(state->schedules);
     name_set_free(state->unconverged);
     name_set_free(state->impaired);
-    g_tree_unref(state->touched_followers);
+    g_tree_unref(state->touched_sidecars);
     g_tree_unref(state->touched_surges);
     g_hash_table_unref(state->memory);
     tokens_free(state->tokens);
@@ -167,12 +175,16 @@ void state_free(struct state *state)
     string_cache_free(state->strings);
     g_free(state->cluster_id);
     g_free(state->route_key);
+    g_free(state->route_secrets_key);
     g_free(state->cluster_name);
-    message_free(state->terms);
+    message_free(state->server_settings);
+    message_free(state->lease_parameters);
     g_ptr_array_unref(state->servers);
     g_array_unref(state->removed_servers);
+    g_tree_unref(state->secrets);
     g_strfreev(state->secrets_keys);
     message_free(state->authority);
+    message_free(state->key_rotation);
     g_hash_table_unref(state->idempotency);
     for (GList *link = state->idempotency_order.head, *next = NULL; link != NULL; link = next) {
         next = link->next;
@@ -181,14 +193,16 @@ void state_free(struct state *state)
     g_tree_unref(state->restarting);
     g_tree_unref(state->touched_places);
     g_tree_unref(state->strays);
+    g_tree_unref(state->machines);
+    g_ptr_array_unref(state->former_servers);
     g_free(state);
 }
 
 /* ---------------------------------------------------------------- reading */
 
-uint64_t state_revision(const struct state *state)
+uint64_t state_index(const struct state *state)
 {
-    return state->revision;
+    return state->index;
 }
 
 uint64_t state_steady_ms(const struct state *state)
@@ -280,9 +294,15 @@ static const void *next_supervised(struct record_walk *walk)
 
 struct record_walk walk_supervised(const struct state *state, const char *supervisor)
 {
+    return walk_supervised_after(state, supervisor, NULL);
+}
+
+struct record_walk walk_supervised_after(const struct state *state, const char *supervisor,
+                                         const char *after)
+{
     const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
     struct record_walk walk = {.next = next_supervised};
-    if (slot != NULL) walk.names = name_set_after(slot->children, NULL);
+    if (slot != NULL) walk.names = name_set_after(slot->children, after);
     return walk;
 }
 
@@ -433,6 +453,9 @@ struct cluster_settings state_settings(const struct state *state)
 {
     return (struct cluster_settings){.cluster_id = state->cluster_id,
                                      .name = state->cluster_name,
+                                     .servers = state->server_settings,
+                                     .backup_at = state->backup_at,
+                                     .backup_steady_ms = state->backup_steady_ms,
                                      .lease_ms = state->lease_ms,
                                      .kill_budget_ms = state->kill_budget_ms,
                                      .max_outage_ms = state->max_outage_ms,
@@ -444,24 +467,25 @@ struct cluster_settings state_settings(const struct state *state)
                                      .format = state->format};
 }
 
-const Brood__LeaseTerms *state_lease_terms(const struct state *state)
+const Brood__LeaseParameters *state_lease_parameters(const struct state *state)
 {
-    return state->terms;
+    return state->lease_parameters;
 }
 
 const struct node_record *state_unfenced_node(const struct state *state)
 {
-    const char *name = state->terms->unfenced_node;
+    const char *name = state->lease_parameters->unfenced_node;
     return name != NULL ? state_node(state, name) : NULL;
 }
 
-void state_fill_lease_terms(const struct state *state, Brood__LeaseTerms *terms)
+void state_fill_lease_parameters(const struct state *state, Brood__LeaseParameters *parameters)
 {
-    MESSAGE_SET(terms, lease_ms, state->lease_ms);
-    MESSAGE_SET(terms, kill_budget_ms, state->kill_budget_ms);
-    MESSAGE_SET(terms, renew_ms, lease_renew_interval_ms(state->lease_ms, state_node_count(state)));
-    MESSAGE_SET(terms, max_outage_ms, state->max_outage_ms);
-    lease_terms_raise_longest(terms);
+    MESSAGE_SET(parameters, lease_ms, state->lease_ms);
+    MESSAGE_SET(parameters, kill_budget_ms, state->kill_budget_ms);
+    MESSAGE_SET(parameters, renew_ms,
+                lease_renew_interval_ms(state->lease_ms, state_node_count(state)));
+    MESSAGE_SET(parameters, max_outage_ms, state->max_outage_ms);
+    lease_parameters_raise_longest(parameters);
 }
 
 bool state_witness_is_gone(const struct state *state, const Brood__Witness *witness)
@@ -551,9 +575,9 @@ const char *node_refuses_child(const struct node_record *node, const struct chil
         return "this replica may run only on another node";
     const char *refusal = binding_refuses(child, node);
     if (refusal != NULL) return refusal;
-    enum tie tie = replica_leaves_with_node(child) || child->spec->follows != NULL ? TIE_PINNED
-                   : child_bound_node(child) != NULL                               ? TIE_BOUND
-                                                                                   : TIE_NONE;
+    enum tie tie = TIE_NONE;
+    if (replica_leaves_with_node(child) || child->spec->follows != NULL) tie = TIE_PINNED;
+    else if (child_bound_node(child) != NULL) tie = TIE_BOUND;
     return find_refusal(node, tie, spec, constraint);
 }
 
@@ -572,7 +596,7 @@ void state_remember_key(struct state *state, struct idempotency *record)
             g_hash_table_size(state->idempotency) <= LIMIT_IDEMPOTENCY_KEYS) {
             return;
         }
-        state->forgotten_revision = MAX(state->forgotten_revision, oldest->revision);
+        state->forgotten_index = MAX(state->forgotten_index, oldest->index);
         g_queue_pop_head_link(&state->idempotency_order);
         g_hash_table_remove(state->idempotency, oldest->key);
         idempotency_free(oldest);
@@ -584,9 +608,9 @@ void state_remember_key(struct state *state, struct idempotency *record)
 bool state_no_child(const struct state *state, const char *name, const char *field,
                     struct fault *fault)
 {
-    const char *hint = state_service(state, name) != NULL   ? ": it is the name of a service"
-                       : state_node(state, name) != NULL    ? ": it is the name of a node"
-                       : state_sleeper(state, name) != NULL ? ": it is a worker that is asleep"
-                                                            : "";
+    const char *hint = "";
+    if (state_service(state, name) != NULL) hint = ": it is the name of a service";
+    else if (state_node(state, name) != NULL) hint = ": it is the name of a node";
+    else if (state_sleeper(state, name) != NULL) hint = ": it is a worker that is asleep";
     return fault_set(fault, FAULT_NOT_FOUND, field, "child '%s' not found%s", name, hint);
 }

@@ -1,4 +1,4 @@
-/* state.h — the replicated state: supervisors, children, nodes, assignments, revision.
+/* state.h — the replicated state: supervisors, children, nodes, assignments, index.
  *
  * Records are immutable once stored, and reference-counted: a change stores a new record. So a
  * reader takes its references under the owner's lock and uses them without it. (The counts use the
@@ -37,6 +37,7 @@ struct spec {
     uint32_t wait_for_sleep_ms; /* of on_demand */
     char **blobs;               /* that its artifacts name; NULL-terminated, or NULL */
     char **stop_before;         /* NULL-terminated, or NULL */
+    char **secrets;             /* the names of those that it uses; NULL-terminated, or NULL */
     char **groups;
     uint32_t group_count;
     uint8_t level;        /* see SPEC_LEVEL */
@@ -46,12 +47,11 @@ struct spec {
     bool exposed : 1; /* it has `expose` */
     bool may_run_twice : 1;
     bool has_time_limit : 1;
-    bool scheduled : 1;                          /* it has a schedule: see schedules.h */
-    bool bound : 1;                              /* to its data: see data_locations.h */
-    bool has_state : 1;                          /* it has a state directory that is not shared */
-    bool has_shared : 1;                         /* it has one that is */
-    bool has_readiness : 1;                      /* it is not ready as soon as it starts */
-    bool has_secrets : 1, has_plain_secrets : 1; /* plain: not sealed */
+    bool scheduled : 1;     /* it has a schedule: see schedules.h */
+    bool bound : 1;         /* to its data: see data_locations.h */
+    bool has_state : 1;     /* it has a state directory that is not shared */
+    bool has_shared : 1;    /* it has one that is */
+    bool has_readiness : 1; /* it is not ready as soon as it starts */
     uint8_t packed[];
 };
 DEFINE_RECORD_REF(spec_ref, struct spec)
@@ -70,13 +70,11 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
 
 /* Where the spec of a child or service comes from. */
 struct lineage {
-    struct history *history; /* its earlier generations (history.h), or NULL */
-    uint64_t at_ms;          /* when this generation was made */
-    uint64_t steady_ms;      /* the same in steady time; only for a child's newest generation */
-    uint64_t deployment;     /* by which; 0: by none */
-    uint32_t returns_to;     /* the earlier generation, if a rollback made it; else 0 */
-    uint32_t revision : 31;  /* see child_revision and child_pending_revision */
-    bool ran_well : 1;       /* see workload.h; never set for a replica */
+    uint64_t at_ms;         /* when this generation was made */
+    uint64_t steady_ms;     /* the same in steady time; only for a child's newest generation */
+    uint64_t rollout;       /* by which; 0: by none */
+    uint32_t revision : 31; /* see child_revision */
+    bool ran_well : 1;      /* see serving.h; never set for a replica */
 };
 
 /* An older generation keeps running while its node fetches the newest artifacts, or while a job
@@ -109,14 +107,14 @@ struct child_record {
     uint64_t generation;
     struct lineage lineage;
     uint64_t create_index, modify_index;
-    uint64_t since_ms;  /* steady time of its last exit or change of child_difference */
+    uint64_t since_ms;  /* steady time of its last exit or change of child_drift */
     const char *reason; /* "" or a sentence */
     Brood__Desired desired;
     Brood__ChildState state;
     bool removing;     /* deleted; the record stays until its processes are gone */
     bool ordered;      /* the state machine restarts it, not its agent */
     bool has_run;      /* with this spec, so a start failure may be transient */
-    bool deployed;     /* it is no replica, and a deployment has given it an update policy */
+    bool deployed;     /* it is no replica, and a rollout has given it an update policy */
     bool no_node_fits; /* it is pending because the scheduler has refused every node */
     bool is_worker;    /* of an on-demand service: see child_key */
 
@@ -166,9 +164,6 @@ uint64_t child_fencing_token(const struct child_record *child);
 /* The revision of its workload that the child has, and the one that its node is to run. These are
  * the version numbers that users see; `generation` counts the specs of this record. */
 uint64_t child_revision(const struct child_record *child);
-/* For a workload without a count: its latest revision, if the child does not have it yet; else 0.
- */
-uint64_t child_pending_revision(const struct child_record *child);
 uint64_t child_assigned_revision(const struct child_record *child);
 uint32_t child_restarts(const struct child_record *child);
 /* Whether no node fits it, or it waits for its data. */
@@ -189,7 +184,7 @@ bool child_serves(const struct child_record *child);
 /* The same, and with its newest spec. */
 bool child_is_up(const struct child_record *child);
 /* Whether the child should be serving but is not. Always false for a job. */
-bool child_is_missed(const struct child_record *child);
+bool child_is_unavailable(const struct child_record *child);
 /* Whether a start has failed for lack of something that another node may have. */
 bool failure_is_of_node(Brood__ChildStatus__Failure failure);
 /* Has this node been unable to start it, since it last ran or its spec changed? */
@@ -274,10 +269,10 @@ struct state;
 struct state *state_new(void);
 void state_free(struct state *state);
 
-uint64_t state_revision(const struct state *state);
+uint64_t state_index(const struct state *state);
 /* The steady time of the last command. Every duration is measured in steady time, which starts at
  * the date of the first command, and then follows elapsed time instead of any machine's time of day
- * (docs/decisions/0068-two-clocks.md). Never compare it with a date. */
+ * (docs/design/structure.md#two-clocks). Never compare it with a date. */
 uint64_t state_steady_ms(const struct state *state);
 /* The date of a steady time, in milliseconds since 1970, by the clock of the last command. */
 uint64_t state_date_of(const struct state *state, uint64_t steady_ms);
@@ -294,8 +289,6 @@ const struct supervisor_record *state_supervisor(const struct state *state, cons
 /* Whether the child's process may outlive its node's lease, and must not overlap with another. Its
  * assignment then ends only with proof that the process is gone. */
 bool child_is_held(const struct state *state, const struct child_record *child);
-/* How an operator gives that proof: a format that takes the node's name. */
-#define ADVICE_CONFIRM_DEAD "if the machine is off, run 'brood node confirm-dead %s'"
 
 /* A registered name. It is never also the name of a child. */
 const struct name_record *state_name(const struct state *state, const char *name);
@@ -306,12 +299,12 @@ const struct name_record *state_name_after(const struct state *state, const char
 #define EACH_FAILING_NOTIFIER(record, state)                                                       \
     EACH_RECORD(name_record, record, walk_failing_notifiers(state))
 struct record_walk walk_failing_notifiers(const struct state *state);
-/* A registered name with the revision of its last refresh, on which an expiry is decided. */
+/* A registered name with the index of its last refresh, on which an expiry is decided. */
 struct name_refresh {
     struct name_record *record;
     uint64_t index;
 };
-/* A loop (walk.h) over the refreshes that came after the revision `after`, in that order. */
+/* A loop (walk.h) over the refreshes that came after the index `after`, in that order. */
 #define EACH_REFRESH(refresh, state, after)                                                        \
     EACH_RECORD(name_refresh, refresh, walk_refreshes(state, after))
 struct record_walk walk_refreshes(const struct state *state, uint64_t after);
@@ -362,6 +355,8 @@ bool state_next_penalty(const struct state *state, const char *node, uint64_t at
 struct record_walk walk_assigned(const struct state *state, const char *node, uint64_t after);
 /* The children of a supervisor, by name. */
 struct record_walk walk_supervised(const struct state *state, const char *supervisor);
+struct record_walk walk_supervised_after(const struct state *state, const char *supervisor,
+                                         const char *after);
 
 /* The same two as arrays of references, which stay valid while the state changes. The caller unrefs
  * the array. */
@@ -397,7 +392,7 @@ struct supervisor_counts {
     GHashTable *by_node; /* name → count (GPOINTER_TO_SIZE); NULL: no such supervisor. Borrowed */
 };
 struct supervisor_counts state_supervisor_counts(const struct state *state, const char *supervisor);
-/* The revision of the last change of any child, or of the cluster. */
+/* The index of the last change of any child, or of the cluster. */
 uint64_t state_children_index(const struct state *state);
 uint64_t state_cluster_index(const struct state *state);
 /* A node's state as it is shown: "ready", "silent", "lost", "draining", "drained", "leaving" or
@@ -411,7 +406,7 @@ const char *state_node_refuses(const struct node_record *node, const Brood__Chil
 
 /* The same for a particular child. A replica of a per-node service is refused by all nodes but its
  * own, which takes it even while it is draining or not eligible. So does the node of a
- * follower's target; which node that is, follower_refusal decides. A child that is bound to its
+ * sidecar's target; which node that is, sidecar_refusal decides. A child that is bound to its
  * data is likewise refused by all other nodes, but also by its own during a drain. */
 const char *node_refuses_child(const struct node_record *node, const struct child_record *child,
                                const Brood__ChildSpec *spec, const char **constraint);
@@ -433,25 +428,29 @@ bool apart_names(const char *entry, const struct child_record *child);
 struct cluster_settings {
     const char *cluster_id; /* "" until the first leader has chosen it */
     const char *name;       /* given by the operator; NULL: none */
-    /* The operator's settings. Nodes hold leases under state_lease_terms, which are derived from
-     * them. */
+    /* The operator's settings. Nodes hold leases under state_lease_parameters, which are derived
+     * from them. */
     int64_t lease_ms, kill_budget_ms, max_outage_ms;
     int64_t retention_ms, node_retention_ms; /* see raft_fsm/commands/retention.c */
     int64_t maintenance_ms;     /* length of the maintenance window; 0: there is none */
     uint64_t maintenance_until; /* its end, in steady time; it may have passed */
     Brood__RebalancePolicy rebalance;
-    uint32_t format; /* in use: see format.h */
+    uint32_t format;                      /* in use: see format.h */
+    const Brood__ServerSettings *servers; /* never NULL; see lib/model/server_settings.h */
+    uint64_t backup_at;        /* of the newest automatic backup, in ms since 1970; 0: none */
+    uint64_t backup_steady_ms; /* when it was completed, or when backups were turned on */
 };
-/* The revision at which the current rebalance was requested; 0 if none is running. */
+/* The index at which the current rebalance was requested; 0 if none is running. */
 uint64_t state_rebalance_index(const struct state *state);
 struct cluster_settings state_settings(const struct state *state);
 /* Borrowed; never NULL. Their version is 0 until a leader has stored the first ones. */
-const Brood__LeaseTerms *state_lease_terms(const struct state *state);
-/* The node that the terms name as `unfenced_node`, or NULL. Borrowed. */
+const Brood__LeaseParameters *state_lease_parameters(const struct state *state);
+/* The node that the parameters name as `unfenced_node`, or NULL. Borrowed. */
 const struct node_record *state_unfenced_node(const struct state *state);
-/* Copies the durations of the settings into `terms`, and raises terms->longest to them. */
-void state_fill_lease_terms(const struct state *state, Brood__LeaseTerms *terms);
-/* Whether a witness of the terms is known to hold no lease, without which it cannot vouch. */
+/* Copies the durations of the settings into `parameters`, and raises parameters->longest to them.
+ */
+void state_fill_lease_parameters(const struct state *state, Brood__LeaseParameters *parameters);
+/* Whether a witness of the parameters is known to hold no lease, without which it cannot vouch. */
 bool state_witness_is_gone(const struct state *state, const Brood__Witness *witness);
 size_t state_server_count(const struct state *state);
 const Brood__ServerRecord *state_server(const struct state *state, size_t i); /* sorted by id */

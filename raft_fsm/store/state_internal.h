@@ -2,10 +2,10 @@
 #ifndef BROOD_RAFT_FSM_STORE_STATE_INTERNAL_H
 #define BROOD_RAFT_FSM_STORE_STATE_INTERNAL_H
 
+#include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/child_map.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/penalties.h"
 #include "raft_fsm/store/records.h"
@@ -61,10 +61,10 @@ bool memory_sums_equal(GHashTable *a, GHashTable *b);
 /* Whether the change frees memory that was reserved. Either record may be NULL. */
 bool memory_reservation_shrinks(const struct child_record *old, const struct child_record *next);
 
-/* raft_fsm/store/followers.c: marks the followers that the change of a child concerns, for
- * followers_advance. Either record may be NULL. */
-void followers_note_child(struct state *state, const struct child_record *old,
-                          const struct child_record *next);
+/* raft_fsm/store/affinity.c: marks the sidecars that the change of a child concerns, for
+ * sidecars_advance. Either record may be NULL. */
+void sidecars_record_child(struct state *state, const struct child_record *old,
+                           const struct child_record *next);
 
 /* raft_fsm/store/schedules.c: the records of children that have a schedule, borrowed, in the order
  * of schedule_wake_at_ms. */
@@ -100,23 +100,23 @@ bool state_apply_stray_status(struct state *state, const char *node,
 void state_end_strays(struct state *state, const char *node);
 
 struct proposer {
-    uint64_t session, sequence, revision;
+    uint64_t session, sequence, index;
 };
 
 /* The outcome of a request with an Idempotency-Key. */
 struct idempotency {
     GList link; /* in state->idempotency_order */
     char *key;
-    uint64_t revision, at_ms; /* when it was last used */
-    uint64_t first_revision;  /* when the request was applied */
+    uint64_t index, at_ms; /* when it was last used */
+    uint64_t first_index;  /* when the request was applied */
     uint64_t digest;
-    uint64_t deployment;
+    uint64_t rollout;
     char *name;
     bool created;
 };
 
 struct state {
-    uint64_t revision;
+    uint64_t index;
     uint64_t stamp_ms;  /* the date of the last command; it can jump in both directions */
     uint64_t steady_ms; /* see state_steady_ms */
     uint64_t latest_date_ms, latest_steady_ms; /* of the command with the latest date so far */
@@ -131,12 +131,13 @@ struct state {
     struct availability *availability;
     struct services *services;
     struct keys *keys;
-    struct deployments *deployments;
+    struct rollouts *rollouts;
+    struct applications *applications;
     GTree *owned;                    /* the records that walk_owned visits, by owner and name */
     GHashTable *penalised;           /* child → set of the nodes on which it has had a penalty */
-    GTree *followers;                /* see followers_new */
+    GTree *sidecars;                 /* see sidecars_new */
     GTree *touched_surges;           /* names; empty between two commands */
-    GTree *touched_followers;        /* names; empty between two commands */
+    GTree *touched_sidecars;         /* names; empty between two commands */
     GHashTable *memory;              /* see memory_sums_new; its iteration order is never used */
     struct external_names *external; /* names of what brood does not run */
     struct blobs *blobs;
@@ -145,28 +146,34 @@ struct state {
     GTree *schedules;                    /* see schedules_new */
     struct name_set *unconverged;        /* a child_map: see walk_unconverged */
     struct name_set *impaired;           /* a child_map: see walk_impaired */
-    uint64_t pruned_ms;                  /* see difference_prune; not replicated */
+    uint64_t pruned_ms;                  /* see drift_prune; not replicated */
     struct waiting_moves *waiting_moves;
     struct dependents *dependents;
     struct events *events;
     GTree *child_events; /* name of a child → GPtrArray of its events that have left the ring */
     struct string_cache *strings; /* of children and events */
     struct tokens *tokens;
-    char **secrets_keys;         /* see state_secrets_keys */
-    Brood__Authority *authority; /* see state_authority */
-    uint32_t begun_steps;        /* by the command under way */
-    const Brood__Caller *caller; /* of the command under way; may be NULL */
+    GTree *secrets;                   /* see secret_set_new */
+    GTree *machines;                  /* Brood__MachineRecord, by name */
+    Brood__KeyRotation *key_rotation; /* see state_key_rotation */
+    char **secrets_keys;              /* see state_secrets_keys */
+    Brood__Authority *authority;      /* see state_authority */
+    uint32_t begun_steps;             /* by the command under way */
+    const Brood__Caller *caller;      /* of the command under way; may be NULL */
     char *cluster_id;
-    char *route_key;       /* see exposed.h; NULL until the first leader has chosen it */
-    uint64_t routes_index; /* see state_routes_index */
-    GTree *exposed;        /* see exposed.c */
+    char *route_key;         /* see exposed.h; NULL until the first leader has chosen it */
+    char *route_secrets_key; /* see state_route_secrets_key */
+    uint64_t routes_index;   /* see state_routes_index */
+    GTree *exposed;          /* see exposed.c */
     char *cluster_name;
     uint32_t last_key_number; /* see dynamic_users.h */
     uint32_t format;
     int64_t lease_ms, kill_budget_ms, max_outage_ms, maintenance_ms; /* see cluster_settings */
     uint64_t maintenance_until;
     int64_t retention_ms, node_retention_ms;
-    Brood__LeaseTerms *terms;
+    Brood__ServerSettings *server_settings;
+    uint64_t backup_at, backup_steady_ms;
+    Brood__LeaseParameters *lease_parameters;
     Brood__RebalancePolicy rebalance;
     uint64_t rebalance_index; /* see state_rebalance_index */
     uint64_t outage_ms;       /* when no node was left, in steady time; 0: never */
@@ -174,16 +181,17 @@ struct state {
     GArray *removed_servers;  /* uint64_t, sorted */
     struct proposer proposers[PROPOSERS_MAX];
     size_t proposer_count;
-    GHashTable *idempotency;     /* key → idempotency; its iteration order is never used */
-    GQueue idempotency_order;    /* the same, oldest first */
-    uint64_t forgotten_revision; /* the latest use of any key that has been evicted */
-    GTree *restarting;           /* supervisors whose restart of siblings may be able to advance */
-    GTree *touched_places; /* node → enum place_change: where to look for misplaced children */
-    size_t apart;          /* children that keep apart from others */
-    uint32_t made;         /* children that the current command has created */
-    uint64_t kills;        /* see state_kill_count */
+    GHashTable *idempotency;  /* key → idempotency; its iteration order is never used */
+    GQueue idempotency_order; /* the same, oldest first */
+    uint64_t forgotten_index; /* the latest use of any key that has been evicted */
+    GTree *restarting;        /* supervisors whose restart of siblings may be able to advance */
+    GTree *touched_places;    /* node → enum place_change: where to look for misplaced children */
+    size_t apart;             /* children that keep apart from others */
+    uint32_t made;            /* children that the current command has created */
+    uint64_t kills;           /* see state_kill_count */
     struct era era;
-    GTree *strays; /* Brood__Stray, in the order of names */
+    GPtrArray *former_servers; /* the API addresses of earlier eras, the newest first */
+    GTree *strays;             /* Brood__Stray, in the order of names */
 };
 
 struct child_slot *state_child_slot(const struct state *state, const char *name);
@@ -212,9 +220,9 @@ void state_unload_child(struct state *state, const char *name);
 void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,
                              const char *reason);
 /* Adds an event about `shown` without storing anything. */
-void state_note_child(struct state *state, const struct child_record *shown, const char *type,
-                      const char *reason);
-/* Sets the draft's revision, time and caller from the current command, and adds a copy. */
+void state_record_child(struct state *state, const struct child_record *shown, const char *type,
+                        const char *reason);
+/* Sets the draft's index, time and caller from the current command, and adds a copy. */
 void state_emit(struct state *state, struct event *draft);
 /* Pass -1 for no state, and NULL for no reason. */
 void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
@@ -232,9 +240,9 @@ void state_load_removed_server(struct state *state, uint64_t id);
 /* Keeps an event that has left the ring for its child, and takes ownership of the reference. */
 void state_load_child_event(struct state *state, struct event *event);
 /* Adds the id to state_secrets_keys, unless it is there or NULL. */
-void state_note_secrets_key(struct state *state, const char *key);
+void state_record_secrets_key(struct state *state, const char *key);
 /* Adds or refreshes a key, and evicts the oldest ones. Takes ownership of the record, whose
- * `revision` and `at_ms` are those of this use. */
+ * `index` and `at_ms` are those of this use. */
 void state_remember_key(struct state *state, struct idempotency *record);
 
 #endif

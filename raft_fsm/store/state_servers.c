@@ -1,5 +1,6 @@
 /* state_servers.c — the servers of the control plane, and the ids of those that were removed. */
 #include "lib/base/message.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/state_internal.h"
 
 size_t state_server_count(const struct state *state)
@@ -25,13 +26,16 @@ Brood__ServerRecord *server_record_copy(const Brood__ServerRecord *server)
 {
     Brood__ServerRecord *copy = message_new(&brood__server_record__descriptor);
     MESSAGE_SET(copy, id, server->id);
+    copy->machine = g_strdup(server->machine);
     copy->raft = g_strdup(server->raft);
     copy->http = g_strdup(server->http);
     copy->token = g_strdup(server->token);
+    copy->admin_sha256 = g_strdup(server->admin_sha256);
     copy->has_awaited = copy->awaited = server->awaited;
     copy->has_leaving = copy->leaving = server->leaving;
     if (server->replaces != 0) MESSAGE_SET(copy, replaces, server->replaces);
     if (server->changed_ms != 0) MESSAGE_SET(copy, changed_ms, server->changed_ms);
+    copy->key_file_error = g_strdup(server->key_file_error);
     copy->version = g_strdup(server->version);
     if (server->format != 0) MESSAGE_SET(copy, format, server->format);
     STRINGS_SET(copy, secrets_keys, server->secrets_keys, server->n_secrets_keys);
@@ -108,7 +112,7 @@ void state_put_server(struct state *state, const Brood__ServerRecord *server, co
     Brood__ServerRecord stamped = *server;
     stamped.changed_ms = state->steady_ms;
     state_load_server(state, &stamped);
-    state->cluster_index = state->revision;
+    state->cluster_index = state->index;
     if (type != NULL)
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, NULL);
 }
@@ -127,8 +131,9 @@ void state_remove_server(struct state *state, uint64_t id)
 {
     g_assert(state_find_server(state, id) != NULL);
     g_autofree char *name = g_strdup_printf("server-%" G_GUINT64_FORMAT, id);
+    state_record_former_server(state, state_server(state, server_place(state, id)));
     g_ptr_array_remove_index(state->servers, (guint)server_place(state, id));
     state_load_removed_server(state, id);
-    state->cluster_index = state->revision;
+    state->cluster_index = state->index;
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "removed", name, -1, -1, NULL);
 }

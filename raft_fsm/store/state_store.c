@@ -1,15 +1,20 @@
 /* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
+#include "lib/base/exit_text.h"
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/dependents.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/releases.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/workload.h"
@@ -42,7 +47,7 @@ static bool is_worth_keeping(const struct state *state, const struct event *even
 
 void state_emit(struct state *state, struct event *draft)
 {
-    draft->index = state->revision;
+    draft->index = state->index;
     draft->at_ms = state->stamp_ms;
     if (state->caller != NULL) {
         draft->by = state->caller->name;
@@ -72,6 +77,7 @@ static void count_on_node(struct supervisor_slot *supervisor, const char *node, 
 {
     if (node == NULL) return;
     size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(supervisor->by_node, node));
+    assert_rule(one_more || count > 0);
     count = one_more ? count + 1 : count - 1;
     if (count == 0) g_hash_table_remove(supervisor->by_node, node);
     else
@@ -79,11 +85,12 @@ static void count_on_node(struct supervisor_slot *supervisor, const char *node, 
                             GSIZE_TO_POINTER(count));
 }
 
-/* Updates the counters and the indexes of owners, followers and waiting moves for one child, and
+/* Updates the counters and the indexes of owners, sidecars and waiting moves for one child, and
  * marks a restart of siblings as able to advance. */
 static void count_child(struct state *state, struct supervisor_slot *supervisor,
                         const struct child_record *child, bool one_more)
 {
+    assert_rule(one_more || supervisor->by_state[child->state] > 0);
     uint32_t step = one_more ? 1 : (uint32_t)-1;
     supervisor->by_state[child->state] += step;
     if (child->rare->turn != TURN(NONE)) supervisor->waiting += step;
@@ -92,8 +99,8 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     if (is_owned && one_more) g_tree_insert(state->owned, (void *)child, NULL);
     else if (is_owned) g_tree_remove(state->owned, child);
     if (child->spec->follows != NULL && one_more)
-        g_tree_insert(state->followers, (void *)child, NULL);
-    else if (child->spec->follows != NULL) g_tree_remove(state->followers, child);
+        g_tree_insert(state->sidecars, (void *)child, NULL);
+    else if (child->spec->follows != NULL) g_tree_remove(state->sidecars, child);
     availability_count(state->availability, child, one_more);
     memory_sums_count(state->memory, child, one_more);
     claims_count(state->claims, child->name, child->spec, claims_of(child), one_more);
@@ -197,9 +204,9 @@ void state_load_child(struct state *state, struct child_record *child)
 {
     struct child_slot *slot = state_child_slot(state, child->name);
     child_compact(child, state->strings);
-    difference_index(state, child);
-    blobs_note_child(state->blobs, slot != NULL ? slot->record : NULL, child);
-    exposed_note_child(state, slot != NULL ? slot->record : NULL, child);
+    drift_index(state, child);
+    blobs_record_child(state->blobs, slot != NULL ? slot->record : NULL, child);
+    exposed_record_child(state, slot != NULL ? slot->record : NULL, child);
     if (slot == NULL) {
         add_slot(state, child);
         child_map_put(state->children, child);
@@ -220,9 +227,8 @@ static char *restart_reason(const struct child_record *old, const struct child_r
         old != NULL && next->has_exit && (!old->has_exit || old->exit_at_ms != next->exit_at_ms);
     if (!lives || !ended) return NULL;
     if (next->exit_oom) return g_strdup("started again after it ran out of memory");
-    if (next->exit_signal != NULL)
-        return g_strdup_printf("started again after it was killed by signal %s", next->exit_signal);
-    return g_strdup_printf("started again after it exited with code %d", next->exit_code);
+    return g_strdup_printf("started again after it %s",
+                           exit_text(next->exit_code, 0, next->exit_signal).after_subject);
 }
 
 static void add_child_event(struct state *state, const char *type, const struct child_record *old,
@@ -245,17 +251,37 @@ static void add_child_event(struct state *state, const char *type, const struct 
         .epoch = shown->epoch,
         .incarnation = shown->incarnation,
         .pid = next != NULL ? next->pid : 0,
-        .assignment = next != NULL && next->node != NULL && next->wanted_index == state->revision,
+        .assignment = next != NULL && next->node != NULL && next->wanted_index == state->index,
         .of_worker = shown->is_worker,
         .frees_place = memory_reservation_shrinks(old, next) || claims_have_changed(old, next),
     };
     state_emit(state, &event);
 }
 
-void state_note_child(struct state *state, const struct child_record *shown, const char *type,
-                      const char *reason)
+void state_record_child(struct state *state, const struct child_record *shown, const char *type,
+                        const char *reason)
 {
     add_child_event(state, type, shown, shown, reason);
+}
+
+/* The invariants that relate a record to the state and to its predecessor, which may be NULL.
+ * child_check_invariants has those of the record alone. */
+static void assert_child_succession(const struct state *state, const struct child_record *old,
+                                    const struct child_record *next)
+{
+    assert_rule(next->create_index <= state->index);
+    assert_rule(next->epoch <= state->index);
+    assert_rule(next->wanted_index <= state->index);
+    if (old == NULL || old->create_index != next->create_index) return;
+    assert_rule(next->generation >= old->generation);
+    assert_rule(next->is_worker == old->is_worker);
+    if (old->node == NULL || next->node == NULL) return;
+    /* Fencing tokens never decrease, and an epoch belongs to one node. */
+    assert_rule(next->epoch >= old->epoch);
+    assert_rule(next->epoch > old->epoch || strcmp(next->node, old->node) == 0);
+    /* An agent asks only for the changes after the last index that it has seen. */
+    assert_rule(next->wanted_index >= old->wanted_index);
+    assert_rule(next->want_down == old->want_down || next->wanted_index == state->index);
 }
 
 void state_store_child(struct state *state, struct child_record *next, const char *type)
@@ -263,41 +289,44 @@ void state_store_child(struct state *state, struct child_record *next, const cha
     const char *fault = child_check_invariants(next);
     const struct child_record *old = state_child(state, next->name);
     g_assert(next != old); /* stored records are immutable */
-    if (G_UNLIKELY(fault != NULL)) {
-        g_error("child '%s' at revision %" G_GUINT64_FORMAT ": %s", next->name, state->revision,
-                fault);
-    }
-    next->modify_index = state->revision;
-    state->children_index = state->revision;
+    if (G_UNLIKELY(fault != NULL))
+        g_error("child '%s' at index %" G_GUINT64_FORMAT ": %s", next->name, state->index, fault);
+    assert_child_succession(state, old, next);
+    next->modify_index = state->index;
+    state->children_index = state->index;
     if (old == NULL || old->generation != next->generation || old->removing != next->removing)
-        state->specs_index = state->revision;
+        state->specs_index = state->index;
     if (type == NULL && memory_reservation_shrinks(old, next)) type = "state"; /* for the leader */
     if (type != NULL) {
         g_autofree char *restarted = restart_reason(old, next);
         add_child_event(state, type, old, next, next->reason[0] != '\0' ? next->reason : restarted);
     }
-    difference_track(state, old, next);
+    drift_track(state, old, next);
     changes_record_child(state, old, next);
+    g_autoptr(child_scope) replaced = old != NULL ? child_ref(old) : NULL;
     state_load_child(state, next);
+    releases_record_child(state, replaced, next);
 }
 
 void state_remove_child(struct state *state, const char *name)
 {
     const struct child_record *old = state_child(state, name);
     g_assert(old != NULL);
-    state->specs_index = state->revision;
+    state->specs_index = state->index;
     add_child_event(state, "removed", old, NULL, NULL);
     if (!old->is_worker) data_retain(state, old); /* a key that is created again starts afresh */
+    g_autofree char *workload = child_workload_name(old);
     state_unload_child(state, name);
+    secrets_drop_workload(state, workload);
 }
 
 void state_unload_child(struct state *state, const char *name)
 {
     struct child_record *old = child_ref(state_child(state, name));
-    blobs_note_child(state->blobs, old, NULL);
-    exposed_note_child(state, old, NULL);
+    blobs_record_child(state->blobs, old, NULL);
+    exposed_record_child(state, old, NULL);
     struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->supervisor);
-    state->children_index = state->revision;
+    state->children_index = state->index;
     changes_record_child(state, old, NULL);
     unindex_child(state, state_child_slot(state, old->name));
     g_hash_table_remove(state->names, old->name);
@@ -307,6 +336,7 @@ void state_unload_child(struct state *state, const char *name)
     name_set_remove(state->children, old->name);
     step_index_update_child(state, old->name);
     penalties_forget(state, name);
+    releases_record_child(state, old, NULL);
     child_unref(old);
     if (slot->record->removing) state_remove_supervisor_if_empty(state, slot->record->name);
 }
@@ -368,18 +398,20 @@ void state_store_node(struct state *state, struct node_record *next, const char 
 {
     g_assert(next != state_node(state, next->name));
     const struct node_record *old = state_node(state, next->name);
+    assert_rule(next->session <= state->index);
+    assert_rule(old == NULL || next->session >= old->session);
     if (old != NULL && !same_labels(old->registration, next->registration))
-        place_touch(state, next->name, PLACE_TERMS);
+        place_touch(state, next->name, PLACE_CONSTRAINTS);
     per_node_touch(state, next->name);
-    room_touch(state);
+    capacity_touch(state);
     if (!node_is_gone(next)) next->departed_ms = 0;
     else if (next->departed_ms == 0) next->departed_ms = state->steady_ms;
-    next->modify_index = state->revision;
+    next->modify_index = state->index;
     if (type != NULL) {
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, type, next->name, event_node_state(next),
                         old != NULL ? event_node_state(old) : -1, next->reason);
     }
-    exposed_note_node(state, old, next);
+    exposed_record_node(state, old, next);
     bool was_gone = old != NULL && node_is_gone(old);
     state_load_node(state, next, 0);
     if (node_is_gone(next) == was_gone) return;
@@ -394,7 +426,7 @@ void state_remove_node(struct state *state, const char *name)
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "removed", name, -1, event_node_state(old),
                     NULL);
     per_node_touch(state, name);
-    exposed_note_node(state, old, NULL);
+    exposed_record_node(state, old, NULL);
     g_hash_table_remove(state->node_names, name);
     g_tree_remove(state->nodes_by_session, old);
     g_tree_remove(state->nodes, name);
@@ -420,11 +452,12 @@ void state_load_supervisor(struct state *state, struct supervisor_record *superv
 
 void state_store_supervisor(struct state *state, struct supervisor_record *next, const char *type)
 {
-    next->modify_index = state->revision;
-    state->specs_index = state->revision;
+    next->modify_index = state->index;
+    state->specs_index = state->index;
     state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, NULL);
     state_load_supervisor(state, next);
     state_supervisor_slot(state, next->name)->used_ms = state->steady_ms;
+    releases_record_supervisor(state, next);
 }
 
 void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,
@@ -448,7 +481,9 @@ void state_remove_supervisor_if_empty(struct state *state, const char *name)
 void state_remove_supervisor(struct state *state, const char *name)
 {
     g_assert(state_supervisor_counts(state, name).specs == 0);
-    state->specs_index = state->revision;
+    state->specs_index = state->index;
     state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, "removed", name, -1, -1, NULL);
+    application_drop(state, name);
+    secrets_erase(state, secret_scope_of(name, ""));
     g_tree_remove(state->supervisors, name);
 }

@@ -1,4 +1,5 @@
 #include "raft_fsm/store/step_index.h"
+#include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/records.h"
 #include <string.h>
 
@@ -13,7 +14,7 @@ struct step_summary {
 struct step_index {
     size_t leaves;
     size_t used_slots;
-    GPtrArray *trials;
+    GPtrArray *canary_changes;
     struct step_summary tree[];
 };
 
@@ -50,7 +51,7 @@ static uint32_t queue_of(const struct step *step, const struct child_record *chi
     bool is_up = step->failures == 0 && child_is_up(child);
     if (step->change->target == NULL) return is_up ? STEPS_UP_PRUNE : STEPS_DOWN_PRUNE;
     if (step->action == STEP_ACTION(DELETE)) return is_up ? STEPS_UP_SURPLUS : STEPS_DOWN_OTHER;
-    if (step->wakes || trial_is_canary(step->change, step->name))
+    if (step->wakes || canary_includes(step->change, step->name))
         return is_up ? STEPS_UP_OTHER : STEPS_DOWN_OTHER;
     if (!is_up) return STEPS_DOWN_PUT;
     return stops_replica(step, child) ? STEPS_UP_STOP : STEPS_UP_PUT;
@@ -93,7 +94,7 @@ static uint32_t classes_of(const struct state *state, const struct step *step,
     if (step->disrupts && step_service(step) != NULL && child != NULL &&
         child->desired == BROOD__DESIRED__DESIRED_RUNNING)
         classes |= STEPS_DISRUPTING;
-    if (step->action == STEP_ACTION(NONE) && !trial_is_canary(step->change, step->name))
+    if (step->action == STEP_ACTION(NONE) && !canary_includes(step->change, step->name))
         classes |= STEPS_INHERITED;
     return classes;
 }
@@ -104,7 +105,7 @@ static uint32_t slot_limit_of(const struct step *step, const struct child_record
 {
     if (step->state != STEP(WAITING)) return 1;
     if (!step_uses_slot(step) || step->surge != SURGE_NONE) return UINT32_MAX;
-    if (deployment_is_rollback(step->change->deployment) && !child_is_up(child)) return UINT32_MAX;
+    if (rollout_is_rollback(step->change->rollout) && !child_is_up(child)) return UINT32_MAX;
     return step->change->update->max_parallel;
 }
 
@@ -115,15 +116,16 @@ static struct step_summary summarise(const struct state *state, const struct ste
 }
 
 /* This cannot become true for a change unless steps are added or removed. */
-static bool may_have_trial(const struct change *change)
+static bool may_have_canaries(const struct change *change)
 {
-    const struct exposure *trial = &change->trial;
-    if (change->count == COUNT_ON_DEMAND || trial->is_limited || trial->uses_sleeper) return true;
+    const struct canary_state *canary_state = &change->canary_state;
+    if (change->count == COUNT_ON_DEMAND || canary_state->is_limited || canary_state->uses_sleeper)
+        return true;
     if (change->update->canary > 0 && change->target != NULL && change->target->service != NULL)
         return true;
-    if (!trial->has_begun) return false;
+    if (!canary_state->has_begun) return false;
     for (size_t i = 0; i < change->step_count; i++)
-        if (step_target(&change->deployment->steps[change->first_step + i]) != NULL) return false;
+        if (step_target(&change->rollout->steps[change->first_step + i]) != NULL) return false;
     return true;
 }
 
@@ -132,6 +134,7 @@ static bool may_have_trial(const struct change *change)
 static void set_leaf(struct step_index *index, size_t position, struct step_summary summary)
 {
     struct step_summary *leaf = &index->tree[index->leaves + position];
+    assert_rule((leaf->classes & STEPS_IN_SLOT) == 0 || index->used_slots > 0);
     if ((leaf->classes & STEPS_IN_SLOT) != 0) index->used_slots -= 1;
     if ((summary.classes & STEPS_IN_SLOT) != 0) index->used_slots += 1;
     *leaf = summary;
@@ -146,54 +149,53 @@ static void combine(struct step_index *index, size_t node)
 }
 
 /* Without `origins`, all steps are new. */
-static struct step_index *index_new(const struct state *state, const struct deployment *deployment,
+static struct step_index *index_new(const struct state *state, const struct rollout *rollout,
                                     const size_t *origins)
 {
     size_t leaves = 1;
-    while (leaves < deployment->step_count)
+    while (leaves < rollout->step_count)
         leaves *= 2;
     struct step_index *index = g_malloc0(sizeof *index + 2 * leaves * sizeof index->tree[0]);
     index->leaves = leaves;
-    const struct step_index *old = deployment->index;
-    for (size_t i = 0; i < deployment->step_count; i++)
+    const struct step_index *old = rollout->index;
+    for (size_t i = 0; i < rollout->step_count; i++)
         if (origins == NULL || origins[i] == STEP_IS_NEW)
-            set_leaf(index, i, summarise(state, &deployment->steps[i]));
+            set_leaf(index, i, summarise(state, &rollout->steps[i]));
         else set_leaf(index, i, old->tree[old->leaves + origins[i]]);
     for (size_t node = leaves - 1; node > 0; node--)
         combine(index, node);
-    index->trials = g_ptr_array_new();
-    EACH_IN (struct change, change, deployment->changes, deployment->change_count)
-        if (may_have_trial(change)) g_ptr_array_add(index->trials, change);
+    index->canary_changes = g_ptr_array_new();
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count)
+        if (may_have_canaries(change)) g_ptr_array_add(index->canary_changes, change);
     return index;
 }
 
 void step_index_free(struct step_index *index)
 {
     if (index == NULL) return;
-    g_ptr_array_unref(index->trials);
+    g_ptr_array_unref(index->canary_changes);
     g_free(index);
 }
 
-void step_index_rearrange(const struct state *state, struct deployment *deployment,
-                          const size_t *origins)
+void step_index_rearrange(const struct state *state, struct rollout *rollout, const size_t *origins)
 {
-    struct step_index *index = index_new(state, deployment, origins);
-    step_index_free(deployment->index);
-    deployment->index = index;
+    struct step_index *index = index_new(state, rollout, origins);
+    step_index_free(rollout->index);
+    rollout->index = index;
 }
 
-void step_index_build(const struct state *state, struct deployment *deployment)
+void step_index_build(const struct state *state, struct rollout *rollout)
 {
-    step_index_rearrange(state, deployment, NULL);
+    step_index_rearrange(state, rollout, NULL);
 }
 
-/* A snapshot that shares the deployment does not read the index, so no copy is needed. */
+/* A snapshot that shares the rollout does not read the index, so no copy is needed. */
 void step_index_update(const struct state *state, const struct step *step)
 {
-    const struct deployment *deployment = step->change->deployment;
-    struct step_index *index = deployment->index;
+    const struct rollout *rollout = step->change->rollout;
+    struct step_index *index = rollout->index;
     if (index == NULL) return;
-    size_t position = (size_t)(step - deployment->steps);
+    size_t position = (size_t)(step - rollout->steps);
     set_leaf(index, position, summarise(state, step));
     for (size_t node = (index->leaves + position) / 2; node > 0; node /= 2)
         combine(index, node);
@@ -208,16 +210,16 @@ void step_index_update_child(const struct state *state, const char *name)
 static bool indexes_equal(const struct step_index *a, const struct step_index *b)
 {
     if (a->leaves != b->leaves || a->used_slots != b->used_slots) return false;
-    if (a->trials->len != b->trials->len) return false;
-    for (guint i = 0; i < a->trials->len; i++)
-        if (a->trials->pdata[i] != b->trials->pdata[i]) return false;
+    if (a->canary_changes->len != b->canary_changes->len) return false;
+    for (guint i = 0; i < a->canary_changes->len; i++)
+        if (a->canary_changes->pdata[i] != b->canary_changes->pdata[i]) return false;
     return memcmp(a->tree, b->tree, 2 * a->leaves * sizeof a->tree[0]) == 0;
 }
 
-bool step_index_is_current(const struct state *state, const struct deployment *deployment)
+bool step_index_is_current(const struct state *state, const struct rollout *rollout)
 {
-    struct step_index *expected = index_new(state, deployment, NULL);
-    bool is_current = indexes_equal(deployment->index, expected);
+    struct step_index *expected = index_new(state, rollout, NULL);
+    bool is_current = indexes_equal(rollout->index, expected);
     step_index_free(expected);
     return is_current;
 }
@@ -232,9 +234,9 @@ static size_t subtree_after(size_t node)
     return node > 0 ? node + 1 : 0;
 }
 
-struct step *steps_next(const struct deployment *deployment, struct step_search *search)
+struct step *steps_next(const struct rollout *rollout, struct step_search *search)
 {
-    const struct step_index *index = deployment->index;
+    const struct step_index *index = rollout->index;
     if (search->first >= search->end || (index->tree[1].classes & search->classes) == 0)
         return NULL;
     size_t node = index->leaves + search->first;
@@ -247,12 +249,12 @@ struct step *steps_next(const struct deployment *deployment, struct step_search 
     }
     if (node == 0 || node - index->leaves >= search->end) return NULL;
     search->first = node - index->leaves + 1;
-    return &deployment->steps[node - index->leaves];
+    return &rollout->steps[node - index->leaves];
 }
 
-struct step_search steps_of_deployment(const struct deployment *deployment, uint32_t classes)
+struct step_search steps_of_rollout(const struct rollout *rollout, uint32_t classes)
 {
-    return (struct step_search){.classes = classes, .end = deployment->step_count};
+    return (struct step_search){.classes = classes, .end = rollout->step_count};
 }
 
 struct step_search steps_of_change(const struct change *change, uint32_t classes)
@@ -265,24 +267,24 @@ struct step_search steps_of_change(const struct change *change, uint32_t classes
 bool change_has_step(const struct change *change, uint32_t classes)
 {
     struct step_search search = steps_of_change(change, classes);
-    return steps_next(change->deployment, &search) != NULL;
+    return steps_next(change->rollout, &search) != NULL;
 }
 
-const struct change *change_next_with_step(const struct deployment *deployment,
+const struct change *change_next_with_step(const struct rollout *rollout,
                                            const struct change *after, uint32_t classes)
 {
-    struct step_search search = steps_of_deployment(deployment, classes);
+    struct step_search search = steps_of_rollout(rollout, classes);
     if (after != NULL) search.first = after->first_step + after->step_count;
-    const struct step *step = steps_next(deployment, &search);
+    const struct step *step = steps_next(rollout, &search);
     return step != NULL ? step->change : NULL;
 }
 
-size_t deployment_used_slots(const struct deployment *deployment)
+size_t rollout_used_slots(const struct rollout *rollout)
 {
-    return deployment->index->used_slots;
+    return rollout->index->used_slots;
 }
 
-GPtrArray *deployment_trials(const struct deployment *deployment)
+GPtrArray *rollout_canary_changes(const struct rollout *rollout)
 {
-    return deployment->index->trials;
+    return rollout->index->canary_changes;
 }

@@ -1,4 +1,4 @@
-/* step_index.h — finds the steps of an active deployment that need attention, without visiting the
+/* step_index.h — finds the steps of an active rollout that need attention, without visiting the
  * others. Pure.
  *
  * Each step belongs to a set of classes, which follows from the step, its child and that child's
@@ -6,7 +6,7 @@
 #ifndef BROOD_RAFT_FSM_STORE_STEP_INDEX_H
 #define BROOD_RAFT_FSM_STORE_STEP_INDEX_H
 
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 
 /* A step is *open* until it is done, failed or skipped. A *put* is any step but a deletion. */
 enum step_class {
@@ -50,57 +50,57 @@ bool child_is_stranded(const struct state *state, const struct child_record *chi
 /* Whether the step counts for max_parallel while it is in progress. */
 bool step_uses_slot(const struct step *step);
 
-/* ---- Queries. The deployment must be active. Steps are borrowed from it. */
+/* ---- Queries. The rollout must be active. Steps are borrowed from it. */
 
 struct step_search {
     uint32_t classes;  /* a step must be in at least one of them */
-    size_t first, end; /* the range of positions in the deployment */
+    size_t first, end; /* the range of positions in the rollout */
     size_t used_slots; /* only for queues: omits the steps that then have no free slot */
 };
 /* Returns the first matching step and advances `search->first` past it; NULL if there is none. */
-struct step *steps_next(const struct deployment *deployment, struct step_search *search);
-struct step_search steps_of_deployment(const struct deployment *deployment, uint32_t classes);
+struct step *steps_next(const struct rollout *rollout, struct step_search *search);
+struct step_search steps_of_rollout(const struct rollout *rollout, uint32_t classes);
 struct step_search steps_of_change(const struct change *change, uint32_t classes);
 bool change_has_step(const struct change *change, uint32_t classes);
 
 /* Loops in the order of the steps. The body may change steps, but not add or remove them. */
-#define EACH_STEP(each, deployment, classes)                                                       \
-    EACH_FOUND_STEP (each, deployment, steps_of_deployment(deployment, classes))
+#define EACH_STEP(each, rollout, classes)                                                          \
+    EACH_FOUND_STEP (each, rollout, steps_of_rollout(rollout, classes))
 #define EACH_STEP_OF_CHANGE(each, change, classes)                                                 \
-    EACH_FOUND_STEP (each, (change)->deployment, steps_of_change(change, classes))
-#define EACH_FOUND_STEP(each, deployment, search)                                                  \
+    EACH_FOUND_STEP (each, (change)->rollout, steps_of_change(change, classes))
+#define EACH_FOUND_STEP(each, rollout, search)                                                     \
     for (struct step_search each##_at = (search); each##_at.classes != 0; each##_at.classes = 0)   \
-        for (struct step * each; (each = steps_next(deployment, &each##_at)) != NULL;)
+        for (struct step * each; (each = steps_next(rollout, &each##_at)) != NULL;)
 
 /* The first change after `after` (NULL: any) with a step in one of the classes, or NULL. */
-const struct change *change_next_with_step(const struct deployment *deployment,
+const struct change *change_next_with_step(const struct rollout *rollout,
                                            const struct change *after, uint32_t classes);
-#define EACH_CHANGE_WITH_STEP(each, deployment, classes)                                           \
+#define EACH_CHANGE_WITH_STEP(each, rollout, classes)                                              \
     for (const struct change *each = NULL;                                                         \
-         (each = change_next_with_step(deployment, each, classes)) != NULL;)
+         (each = change_next_with_step(rollout, each, classes)) != NULL;)
 
 /* The number of steps in STEPS_IN_SLOT. */
-size_t deployment_used_slots(const struct deployment *deployment);
-/* The changes to which a trial may apply, in order: those of on-demand services, those with
+size_t rollout_used_slots(const struct rollout *rollout);
+/* The changes to which canaries may apply, in order: those of on-demand services, those with
  * canaries, and those that have lost all their puts. Borrowed until steps are added or removed. */
-GPtrArray *deployment_trials(const struct deployment *deployment);
+GPtrArray *rollout_canary_changes(const struct rollout *rollout);
 
 /* ---- Maintenance, private to raft_fsm/. */
 
-/* Builds the index of a deployment, and replaces any that it has. Cost: O(steps + changes). */
-void step_index_build(const struct state *state, struct deployment *deployment);
+/* Builds the index of a rollout, and replaces any that it has. Cost: O(steps + changes). */
+void step_index_build(const struct state *state, struct rollout *rollout);
 /* The same after steps were inserted or removed, without looking at the children of the others.
  * `origins` has the previous position of each step, or STEP_IS_NEW. */
 #define STEP_IS_NEW SIZE_MAX
-void step_index_rearrange(const struct state *state, struct deployment *deployment,
+void step_index_rearrange(const struct state *state, struct rollout *rollout,
                           const size_t *origins);
 /* Accepts NULL. */
 void step_index_free(struct step_index *index);
-/* To be called after a step has changed. Does nothing if its deployment has no index. */
+/* To be called after a step has changed. Does nothing if its rollout has no index. */
 void step_index_update(const struct state *state, const struct step *step);
 /* To be called after the child `name` was stored or removed, or its node was lost or returned. */
 void step_index_update_child(const struct state *state, const char *name);
-/* Whether the index of an active deployment agrees with one that is built now. */
-bool step_index_is_current(const struct state *state, const struct deployment *deployment);
+/* Whether the index of an active rollout agrees with one that is built now. */
+bool step_index_is_current(const struct state *state, const struct rollout *rollout);
 
 #endif

@@ -3,10 +3,9 @@
 #include "lib/base/compare.h"
 #include "lib/model/arena.h"
 #include "lib/model/auth/secrets.h"
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
-#include "raft_fsm/store/history.h"
 #include "raft_fsm/store/records.h"
 #include <string.h>
 
@@ -38,6 +37,14 @@ static void spec_copy_stop_before(struct spec *spec, const Brood__ChildSpec *mes
         spec->stop_before[i] = g_strdup(message->stop_before[i]);
 }
 
+static void spec_copy_secrets(struct spec *spec, const Brood__ChildSpec *message)
+{
+    if (message->n_secrets == 0) return;
+    spec->secrets = g_new0(char *, message->n_secrets + 1);
+    for (size_t i = 0; i < message->n_secrets; i++)
+        spec->secrets[i] = g_strdup(secret_name(message->secrets[i]));
+}
+
 static void spec_copy_blobs(struct spec *spec, const Brood__ChildSpec *message)
 {
     for (size_t i = 0, count = 0; i < message->n_artifacts; i++) {
@@ -63,9 +70,6 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->has_state = spec_has_local_state(message);
     spec->has_shared = spec_has_shared_state(message);
     spec->level = (uint8_t)spec_level(message);
-    spec->has_secrets = message->n_secrets > 0;
-    for (size_t i = 0; i < message->n_secrets; i++)
-        spec->has_plain_secrets |= secret_is_plain(message->secrets[i]->value);
     const Brood__Ready *ready = message->ready;
     spec->has_readiness = spec_checks_readiness(message) || (ready != NULL && ready->stable_ms > 0);
     spec->has_time_limit = message->has_time_limit_ms;
@@ -81,6 +85,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
         (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
          spec->follows != NULL || placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
     spec_copy_blobs(spec, message);
+    spec_copy_secrets(spec, message);
     spec_copy_stop_before(spec, message);
     spec->group_count = (uint32_t)message->n_groups;
     if (message->n_groups == 0) return;
@@ -120,6 +125,7 @@ struct spec *spec_from_packed(const uint8_t *packed, size_t size)
 
 bool spec_equal(const struct spec *a, const struct spec *b)
 {
+    if (a == NULL || b == NULL) return a == b;
     return a == b || (a->size == b->size && memcmp(a->packed, b->packed, a->size) == 0);
 }
 
@@ -127,6 +133,7 @@ void spec_unref(struct spec *spec)
 {
     if (spec == NULL || !g_atomic_int_dec_and_test(&spec->references)) return;
     g_strfreev(spec->blobs);
+    g_strfreev(spec->secrets);
     g_strfreev(spec->stop_before);
     g_free(spec->follows);
     for (size_t i = 0; i < spec->group_count; i++)

@@ -2,6 +2,7 @@
 
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/auth/child_token.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
@@ -14,7 +15,7 @@ void token_unref(struct token_record *record)
     g_free(record);
 }
 
-uint64_t token_revision(const Brood__Token *token)
+uint64_t token_create_index(const Brood__Token *token)
 {
     return g_str_has_prefix(token->id, "t-") ? g_ascii_strtoull(token->id + 2, NULL, 10) : 0;
 }
@@ -136,10 +137,9 @@ bool state_tokens_bootstrapped(const struct state *state)
 
 bool state_check_bootstrap(const struct state *state, struct fault *fault)
 {
-    return !state->tokens->bootstrapped ||
-           fault_set(fault, FAULT_CONFLICT, "",
-                     "the first admin token has already been created; if all admin tokens are "
-                     "lost, run 'brood server recover-token' on a server's machine");
+    if (!state->tokens->bootstrapped) return true;
+    fault_set(fault, FAULT_CONFLICT, "", "the first admin token has already been created");
+    return fault_advise(fault, ADVICE_RECOVER_TOKEN, NULL, NULL);
 }
 
 uint64_t state_tokens_index(const struct state *state)
@@ -158,16 +158,15 @@ bool state_check_certificate(const struct state *state, const char *node, const 
     bool same_key = key != NULL && g_strcmp0(known->key_sha256, key) == 0;
     if (same_key ? !known->has_revoked_index : issued_ms > known->revoked_at) return true;
     const char *fate = known->key_sha256 != NULL ? "replaced by another machine" : "removed";
-    return fault_set(fault, FAULT_UNAUTHORIZED, "",
-                     "node '%s' was %s after this certificate was issued: run 'brood join' again, "
-                     "or install a new certificate from your own CA",
-                     node, known->has_revoked_index ? "revoked" : fate);
+    fault_set(fault, FAULT_UNAUTHORIZED, "", "node '%s' was %s after this certificate was issued",
+              node, known->has_revoked_index ? "revoked" : fate);
+    return fault_advise(fault, ADVICE_JOIN_AGAIN, NULL, NULL);
 }
 
 void state_remove_token(struct state *state, const char *id)
 {
     const struct token_record *record = state_token(state, id);
-    state->tokens->index = state->revision;
+    state->tokens->index = state->index;
     if (record == NULL) return;
     g_hash_table_remove(state->tokens->by_hash, record->hash);
     g_tree_remove(state->tokens->by_id, id);

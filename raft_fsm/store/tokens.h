@@ -8,7 +8,7 @@
 
 /* A record of the kind NODE has no secret. It holds a node's credentials: the key that is bound to
  * its name, and the date up to which other certificates are refused. Its id is this prefix plus the
- * node's name. Other ids are "t-" plus a revision. */
+ * node's name. Other ids are "t-" plus an index. */
 #define TOKEN_NODE_PREFIX "node-"
 
 struct token_record {
@@ -21,8 +21,8 @@ DEFINE_RECORD_REF(token_ref, struct token_record)
 void token_unref(struct token_record *record); /* accepts NULL */
 typedef struct token_record token_scope;
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(token_scope, token_unref)
-/* The revision that created a user or join token; 0 for that of a node. */
-uint64_t token_revision(const Brood__Token *token);
+/* The index that created a user or join token; 0 for that of a node. */
+uint64_t token_create_index(const Brood__Token *token);
 
 /* Borrowed until the state changes; NULL: there is none. */
 const struct token_record *state_token(const struct state *state, const char *id);

@@ -117,7 +117,7 @@ static bool is_same_to_peers(const struct child_record *a, const struct child_re
 {
     return a->state == b->state && child_serves(a) == child_serves(b) &&
            child_is_reloading(a) == child_is_reloading(b) &&
-           child_is_missed(a) == child_is_missed(b) && spec_equal(a->spec, b->spec) &&
+           child_is_unavailable(a) == child_is_unavailable(b) && spec_equal(a->spec, b->spec) &&
            a->assigned->move_surges == b->assigned->move_surges &&
            a->rare->n_joined == b->rare->n_joined;
 }
@@ -134,8 +134,8 @@ static bool is_left_running(const struct child_record *child)
     return child_is_left_to_finish(child) || child_is_left_to_sleep(child);
 }
 
-void waiting_moves_note_child(struct waiting_moves *moves, const struct child_record *old,
-                              const struct child_record *next)
+void waiting_moves_record_child(struct waiting_moves *moves, const struct child_record *old,
+                                const struct child_record *next)
 {
     if (g_tree_nnodes(moves->all) == 0 && g_hash_table_size(moves->by_peers) == 0) return;
     if (old != NULL && old->node != NULL && (next == NULL || !is_same_in_order(old, next)))

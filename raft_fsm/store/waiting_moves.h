@@ -31,8 +31,8 @@ void waiting_moves_add(struct waiting_moves *moves, const struct child_record *c
 void waiting_moves_remove(struct waiting_moves *moves, const struct child_record *child);
 
 /* Marks the moves that this change of a child can unblock. One of the two may be NULL. */
-void waiting_moves_note_child(struct waiting_moves *moves, const struct child_record *old,
-                              const struct child_record *next);
+void waiting_moves_record_child(struct waiting_moves *moves, const struct child_record *old,
+                                const struct child_record *next);
 /* In place of a group: the children that fit on no other node. */
 #define UNPLACED_MOVES ""
 /* Marks the moves of a service's replicas, or of a group's members. */

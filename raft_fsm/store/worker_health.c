@@ -1,5 +1,5 @@
 #include "raft_fsm/store/worker_health.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 
 /* How long a worker that kept crashing must run to count as recovered. */
 #define RECOVERY_MS 10000
@@ -71,7 +71,7 @@ bool service_has_working_key(const struct state *state, const char *service, uin
         if (!worker->removing && matches_revision(worked, revision)) return true;
     }
     return has_working_sleeper(walk_healthy_sleepers(state, service), revision) ||
-           has_working_sleeper(walk_troubled_sleepers(state, service), revision);
+           has_working_sleeper(walk_failing_sleepers(state, service), revision);
 }
 
 static const struct key_record *first_key(struct record_walk sleepers)
@@ -82,7 +82,7 @@ static const struct key_record *first_key(struct record_walk sleepers)
 const struct key_record *service_total_failure(const struct state *state, const char *service,
                                                uint64_t now_ms)
 {
-    const struct key_record *last = first_key(walk_troubled_sleepers(state, service));
+    const struct key_record *last = first_key(walk_failing_sleepers(state, service));
     if (last == NULL || key_failure(last) == NULL) return NULL;
     if (first_key(walk_healthy_sleepers(state, service)) != NULL) return NULL;
     EACH_CHILD (worker, walk_replicas(state, service, NULL))
@@ -94,7 +94,7 @@ const struct key_record *service_recent_failure(const struct state *state, const
                                                 uint64_t now_ms)
 {
     unsigned examined = 0, failures = 0;
-    EACH_KEY (key, walk_troubled_sleepers(state, service)) {
+    EACH_KEY (key, walk_failing_sleepers(state, service)) {
         if (examined == SLEEPERS_EXAMINED_MAX || key->used_ms + RECENT_MS <= now_ms) break;
         examined += 1;
         if (key_failure(key) == NULL) continue;
@@ -108,7 +108,7 @@ const struct key_record *service_recent_crashes(const struct state *state, const
                                                 uint64_t now_ms)
 {
     unsigned examined = 0, crashes = 0;
-    EACH_KEY (key, walk_troubled_sleepers(state, service)) {
+    EACH_KEY (key, walk_failing_sleepers(state, service)) {
         if (examined == SLEEPERS_EXAMINED_MAX || key->used_ms + RECENT_MS <= now_ms) break;
         examined += 1;
         if (key->rare->failed_ms != 0) crashes += 1;

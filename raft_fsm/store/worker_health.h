@@ -1,5 +1,5 @@
 /* worker_health.h — whether the workers of an on-demand service work
- * (docs/decisions/0082-failing-workers.md). Pure; the state's lock guards it.
+ * (docs/design/workers.md#failing-workers). Pure; the state's lock guards it.
  *
  * All times are steady times in milliseconds. Pointers are borrowed until the state changes. */
 #ifndef BROOD_RAFT_FSM_STORE_WORKER_HEALTH_H

@@ -1,7 +1,7 @@
 """Measures brood, and what it is compared with, in one run on this machine; prints `name value
 unit` lines.
   tests/bench/run [--build DIRECTORY] [--beside DIRECTORY] [--runs N] [--seconds N] [GROUP…]
-GROUP is one of the groups below; without one, all that do not take long: about twenty minutes.
+GROUP is one of the groups below; without one, all that do not take long: about thirty minutes.
 Lines that begin with # are tables and notes, and say what was left out. The last table compares
 with the file `targets`; the exit code is 1 if one is missed. The load generator shares the cores
 with what it measures: compare figures of the same run."""
@@ -17,6 +17,7 @@ import subprocess
 import sys
 import threading
 import time
+import traceback
 
 from tests.bench import blob_figures  # noqa: F401
 from tests.bench import call_figures  # noqa: F401
@@ -127,6 +128,18 @@ def runner_figures(bench):
         cluster.stop()
 
 
+def replace_spec(connection, spec):
+    """The first PUT to a child of an unfinished release must confirm that it aborts the release."""
+    for query in ("adopt", "adopt&abort_release"):
+        path = f"/v1/children/{spec['name']}?{query}"
+        connection.request("PUT", path, json.dumps(spec), {"Content-Type": "application/json"})
+        response = connection.getresponse()
+        body = response.read()
+        if response.status != 409:
+            break
+    assert response.status == 200, body
+
+
 @group
 def leader_figures(bench):
     """The leader's processor time for one change, with 100, 1000 and 10000 children."""
@@ -148,23 +161,15 @@ def leader_figures(bench):
             )
             for i in range(changes):
                 name = f"k{(i * 7919) % there:05}"
-                connection.request(
-                    "PUT",
-                    f"/v1/children/{name}?adopt",
-                    json.dumps(
-                        {
-                            "name": name,
-                            "command": ["/usr/bin/app", "--port", "8080"],
-                            "env": {"MODE": "prod", "COUNT": f"{total}-{i}"},
-                            **NOWHERE,
-                        }
-                    ),
-                    {"Content-Type": "application/json"},
+                replace_spec(
+                    connection,
+                    {
+                        "name": name,
+                        "command": ["/usr/bin/app", "--port", "8080"],
+                        "env": {"MODE": "prod", "COUNT": f"{total}-{i}"},
+                        **NOWHERE,
+                    },
                 )
-                response = connection.getresponse()
-                response.read()
-                if response.status != 200:
-                    raise harness.Failure(f"PUT: {response.status}")
             connection.close()
             time.sleep(0.2)
             spent = cpu_ns(pid) - before - idle_ns * (time.monotonic() - began)
@@ -218,20 +223,15 @@ def measure_stall(bench, count):
             while not stop.is_set():
                 name = f"k{(number * 7919 + writer * 12347) % total:06}"
                 number += 1
-                connection.request(
-                    "PUT",
-                    f"/v1/children/{name}?adopt",
-                    json.dumps(
-                        {
-                            "name": name,
-                            "command": ["/usr/bin/app"],
-                            "env": {"COUNT": f"{writer}-{number}"},
-                            **NOWHERE,
-                        }
-                    ),
-                    {"Content-Type": "application/json"},
+                replace_spec(
+                    connection,
+                    {
+                        "name": name,
+                        "command": ["/usr/bin/app"],
+                        "env": {"COUNT": f"{writer}-{number}"},
+                        **NOWHERE,
+                    },
                 )
-                connection.getresponse().read()
             connection.close()
 
         writers = [
@@ -250,9 +250,11 @@ def measure_stall(bench, count):
                 longest = max(longest, metric(cluster, server, "brood_loop_longest_turn_seconds"))
                 ran = max(ran, metric(cluster, server, "brood_loop_longest_turn_processor_seconds"))
             time.sleep(0.3)
+        are_writing = all(writer.is_alive() for writer in writers)
         stop.set()
         for writer in writers:
             writer.join(30)
+        assert are_writing, "a writer has failed"
         report(f"loop_stall_max_servers_{count}", longest * 1000, "ms")
         report(f"loop_stall_processor_max_servers_{count}", ran * 1000, "ms")
         report(f"loop_stall_snapshots_servers_{count}", snapshots, "snapshots")
@@ -284,13 +286,13 @@ def measure(bench, name):
         GROUPS[name](bench)
         return True
     except (
-        harness.Failure,
+        AssertionError,
         OSError,
         http.client.HTTPException,
         ValueError,
         subprocess.SubprocessError,
-    ) as error:
-        note(f"{name} broke off: {error}")
+    ):
+        note(f"{name} broke off: {traceback.format_exc()}")
         return False
     finally:
         while bench.directories:

@@ -9,7 +9,7 @@ import time
 
 from tests.bench import verdict
 from tests.lib.cluster import DevCluster
-from tests.lib.harness import expect_equal, free_port
+from tests.lib.harness import free_port
 from tests.lib.programs import NOWHERE, fetch
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -125,7 +125,8 @@ def note_results(skipped):
     """Prints the last tables, for the groups in `Bench.skipped`. Returns whether a target fails."""
     with open(os.path.join(HERE, "targets"), encoding="utf-8") as file:
         targets = verdict.parse_targets(file)
-    expect_equal(targets.keys() - GROUPS.keys(), set(), "unknown groups in the file targets")
+    unknown = targets.keys() - GROUPS.keys()
+    assert not unknown, f"unknown groups in the file targets: {unknown}"
     note_verdicts("beside the other build", verdict.beside_other(**FIGURES))
     counts = note_verdicts("targets", verdict.beside_targets(FIGURES["this"], targets, skipped))
     for name, reasons in skipped.items():

@@ -8,7 +8,7 @@ import subprocess
 import time
 
 from tests.bench.bench import group, median, report
-from tests.lib.harness import call, expect
+from tests.lib.harness import call
 from tests.lib.writer import Load
 
 SIZE = 100 << 20
@@ -71,7 +71,7 @@ def curl_thrice(cluster, blob, then):
         )
         for number in (1, 2, 3)
     ]
-    expect(all(shell.wait() == 0 for shell in shells), "curl failed")
+    assert all(shell.wait() == 0 for shell in shells), "curl failed"
 
 
 def measure_times(cluster, path):

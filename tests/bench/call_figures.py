@@ -11,7 +11,7 @@ import pathlib
 import subprocess
 
 from tests.bench.bench import HERE, group, request_json
-from tests.lib.harness import expect, expect_equal, free_port, kill_all, wait_until
+from tests.lib.harness import free_port, kill_all, wait_until
 
 LOADS = ((1, 1, 1), (3, 32, 1), (3, 32, 32))  # brood's servers, callers, keys
 CALL_PATH = "/v1/services/counter/workers/k%d/call"
@@ -27,8 +27,8 @@ def brood_counters(bench, servers, *arguments):
         cluster.api("PUT", "/v1/services/counter?wait", spec, (200, 201))
 
         def crash():
-            pids = [child["pid"] for child in cluster.children("service=counter")]
-            expect(pids and all(pids), f"the workers' pids are {pids}")
+            pids = [child["pid"] for child in cluster.children("service=counter", specs=False)]
+            assert pids and all(pids), f"the workers' pids are {pids}"
             kill_all(pids)
 
         yield cluster.address(cluster.leader()), crash
@@ -59,7 +59,7 @@ def read_total(address, keys):
 
     def read_all():
         replies = [request_json(address, "POST", CALL_PATH % key, "0") for key in range(keys)]
-        expect(all(status == 200 for status, _ in replies), replies)
+        assert all(status == 200 for status, _ in replies), replies
         return [total for _, total in replies]
 
     return sum(wait_until("the counters reply", read_all))
@@ -70,7 +70,7 @@ def measure(bench, kind, counters, callers, keys):
     totals must survive SIGKILL."""
     name, result = f"{kind}_call_c{callers}_keys_{keys}", pathlib.Path(bench.directory(), "result")
     with counters as (address, crash):
-        expect_equal(read_total(address, keys), 0, f"{name}: the first total")
+        assert read_total(address, keys) == 0, f"{name}: the counters do not start at 0"
         bench.wrk(
             name,
             f"http://{address}",
@@ -85,9 +85,9 @@ def measure(bench, kind, counters, callers, keys):
             crash()
         total = read_total(address, keys)
     replies, errors = map(int, result.read_text().split())
-    expect_equal(errors, 0, f"{name}: failed calls")
+    assert errors == 0, f"{name}: {errors} calls failed"
     # Each caller may have had a call in progress when wrk stopped.
-    expect(0 < replies <= total <= replies + callers, f"{name}: {replies} replies, total {total}")
+    assert 0 < replies <= total <= replies + callers, f"{name}: {replies} replies, total {total}"
 
 
 @group

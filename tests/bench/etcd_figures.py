@@ -8,7 +8,6 @@ import subprocess
 
 from tests.bench.bench import group, report, request_json
 from tests.bench.servers import Brood, Etcd
-from tests.lib.harness import Failure
 
 # A PutRequest in protobuf: a key, and a value of 150 bytes as in etcd-put.lua. h2load repeats one
 # body, so etcd has one key to find where brood has 10,000. It logs and stores a new revision for
@@ -51,7 +50,9 @@ def grpc_rate(bench, etcd, connections, streams, server=None):
     answered, stored = re.search(r"(\d+) succeeded, 0 failed", done.stdout), revision() - before
     # gRPC answers an error with status 200 too.
     if not answered or not 0 < int(answered[1]) <= stored:
-        raise Failure(f"etcd stored {stored} puts, and h2load said: {done.stdout} {done.stderr}")
+        raise AssertionError(
+            f"etcd stored {stored} puts, and h2load said: {done.stdout} {done.stderr}"
+        )
     return int(answered[1]) / bench.seconds
 
 

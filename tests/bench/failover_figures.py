@@ -10,7 +10,7 @@ import time
 
 from tests.bench.bench import Table, group, note, percentile
 from tests.bench.servers import Brood, Etcd
-from tests.lib.harness import call, expect, isolate
+from tests.lib.harness import call, isolate
 from tests.lib.writer import Load
 
 MACHINE_LOST = "lost"  # in place of a signal
@@ -29,10 +29,9 @@ def own_network():
             yield isolated
         finally:
             if isolated:
-                expect(
-                    ctypes.CDLL(None).setns(original.fileno(), 0) == 0,
-                    "cannot return to the original network",
-                )
+                assert (
+                    ctypes.CDLL(None).setns(original.fileno(), 0) == 0
+                ), "cannot return to the original network"
 
 
 def contenders(bench, isolated):

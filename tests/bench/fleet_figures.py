@@ -20,7 +20,7 @@ from tests.bench.bench import (
     report,
 )
 from tests.lib.fleet import Fleet
-from tests.lib.harness import call, expect, wait_until
+from tests.lib.harness import call, wait_until
 
 CHILDREN = int(os.environ.get("BROOD_CHILDREN", 100000))  # whole thousands
 SLEEP = ["/bin/sleep", "1000000"]
@@ -236,18 +236,21 @@ def placing_figures(bench):
 def status_figures(bench):
     """GET /v1/status with 1,000 and with 100,000 healthy children, each on 100 nodes."""
     with fleet_of(bench, 100) as (cluster, fleet):
+        rollouts = "/v1/rollouts"
+        if cluster.get(rollouts).status == 404:  # an older build, given with --beside
+            rollouts = "/v1/deployments"
         for name, count in (("few", 1000), ("many", CHILDREN)):
             place(fleet, count)
             wait_until(
-                "the deployments have ended",
-                lambda: not cluster.api("GET", "/v1/deployments?state=running")["items"],
+                "the rollouts have ended",
+                lambda: not cluster.api("GET", f"{rollouts}?state=running")["items"],
             )
             leader, took = cluster.leader(), []
             for _ in range(301):
                 began = time.perf_counter()
                 response = cluster.get("/v1/status", server=leader)
                 took.append((time.perf_counter() - began) * 1000)
-            expect(response.json["ok"], response.text)
+            assert response.json["ok"], response.text
             note(response.json["summary"])
             report(f"status_{name}_children_first", took[0], "ms")
             report(f"status_{name}_children_p50", median(took), "ms")

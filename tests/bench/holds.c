@@ -14,7 +14,7 @@
 
 #define AT_ONCE "'update':{'stable_ms':0,'max_parallel':0}"
 #define NODE(kind) BROOD__NODE_CHANGE__KIND__##kind
-#define ROLLOUT(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind
+#define STEER(kind) BROOD__ROLLOUT_REQUEST__KIND__##kind
 
 static unsigned records;
 
@@ -79,11 +79,11 @@ static void cycle_release(unsigned count, unsigned per_manifest, const char *fie
     submit(by_team(release(head, "r", count, per_manifest, first)));
     tick();
     settle(NULL);
-    uint64_t deployment = submit(by_team(release(head, "r", count, per_manifest, second)));
-    submit(deployment_timeout(deployment, state_revision(state), 0));
-    submit(deployment_request(deployment, ROLLOUT(PAUSE)));
-    submit(deployment_request(deployment, ROLLOUT(RESUME)));
-    submit(by_team(deployment_request(deployment, ROLLOUT(ROLLBACK))));
+    uint64_t rollout = submit(by_team(release(head, "r", count, per_manifest, second)));
+    submit(rollout_timeout(rollout, state_index(state), 0));
+    submit(rollout_request(rollout, STEER(PAUSE)));
+    submit(rollout_request(rollout, STEER(RESUME)));
+    submit(by_team(rollout_request(rollout, STEER(ROLLBACK))));
     settle(NULL);
     submit(apply_manifest("{%s,'allow_empty':true,'children':[]}", head));
     remove_supervisor("big");
@@ -147,7 +147,7 @@ static void operate_service(void)
     submit(service_request("{'name':'web','kind':'start'}"));
     submit(service_request("{'name':'web','kind':'remove'}"));
     settle(NULL);
-    submit(service_request("{'name':'web','kind':'rollback'}"));
+    submit(rollback_request("web", 0));
     submit(service_request("{'name':'web','kind':'remove','purge':true}"));
     settle(NULL);
 }
@@ -254,7 +254,7 @@ static void small_records(void)
             "{'name':'%s','ttl_ms':60000,'rules':[{'right':'read','scope':'all'}]}", name);
         submit(create_token(token));
         submit(put_name(name, "127.0.0.1", LIMIT_NAME_TTL_MIN_MS));
-        if (i < LIMIT_BLOBS) submit(put_blob(sum, state_revision(state)));
+        if (i < LIMIT_BLOBS) submit(put_blob(sum, state_index(state)));
     }
     hold_begin();
     struct snapshot *snapshot = snapshot_take(state);
@@ -294,6 +294,7 @@ static void administration(void)
     submit_json("add_server", "{'id':1,'raft':'a:1','http':'a:2','token':'a'}");
     submit_json("add_server", "{'id':2,'raft':'b:1','http':'b:2','token':'b'}");
     submit_json("remove_server", "{'id':2}");
+    submit_json("remove_machine", "{'name':'server-2','server':2}");
     submit_json("put_authority",
                 "{'authority':{'version':1,'certificate':'c','fingerprint':'f',"
                 "'expires_at':'2036-01-01T00:00:00.000Z',"
@@ -305,11 +306,12 @@ static void secrets(void)
     situation = "a batch of replicas with secrets";
     add_entries("sealed", up_to(4000) / 1000, 1,
                 "'command':['x'],'count':1000,'secrets':{'A':'b'}");
+    submit(put_secrets("sealed", "'A':'new'"));
     add_entries("private", records / 10, 1000, "'command':['x'],'secrets':{'A':'c'}");
     situation = "secrets in replicas, and in a tenth as many specs as there are records";
     submit_json("add_server", "{'id':1,'raft':'a:1','http':'a:2','token':'a'}");
-    submit_json("put_server_release",
-                "{'id':1,'release':{'version':'1','format':1000,'secrets_keys':['key']}}");
+    submit_json("put_server_report",
+                "{'id':1,'report':{'version':'1','format':1000,'secrets_keys':['key']}}");
     submit(reseal_stored(state, "key"));
     remove_supervisor("sealed");
     remove_supervisor("private");
@@ -338,6 +340,22 @@ static void supervisors(void)
     remove_supervisor("fleet");
 }
 
+static void removals(void)
+{
+    situation = "the largest removal";
+    unsigned entries = up_to(LIMIT_RELEASE_ENTRIES);
+    g_autofree char *fields =
+        g_strdup_printf("'command':['x'],'count':%u", up_to(LIMIT_RELEASE_CHILDREN) / entries);
+    submit(release("'supervisor':'big'," AT_ONCE, "r", entries, 100, fields));
+    tick();
+    settle(NULL);
+    submit(by_team(remove_workloads("{'application':'big'}")));
+    tick();
+    settle(NULL);
+    pass_time(LIMIT_NODE_RETENTION_DEFAULT_MS);
+    submit(sweep_command());
+}
+
 static void recovery(void)
 {
     situation = "a recovery of the emptied cluster; it runs before the server starts";
@@ -361,6 +379,7 @@ static const struct {
     {"secrets", secrets},
     {"administration", administration},
     {"supervisors", supervisors},
+    {"removals", removals},
     {"recovery", recovery},
 };
 

@@ -2,19 +2,19 @@
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/drain_deadlines.h"
 #include "controlplane/decide/due_times.h"
+#include "controlplane/decide/lease_planner.h"
 #include "controlplane/decide/name_leases.h"
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/reconciler.h"
 #include "controlplane/decide/rollout_timers.h"
-#include "controlplane/decide/terms_planner.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/base/time_zone.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/commands/key_timers.h"
 #include "raft_fsm/commands/permissions.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/rollouts.h"
 #include <stdio.h>
 #include <time.h>
 
@@ -115,7 +115,7 @@ Brood__Command *by_team(Brood__Command *command)
         apply_result_clear(&result);
     }
     by_token(token_id, command);
-    command->idempotency_key = g_strdup_printf("%" G_GUINT64_FORMAT, state_revision(state));
+    command->idempotency_key = g_strdup_printf("%" G_GUINT64_FORMAT, state_index(state));
     return command;
 }
 
@@ -128,7 +128,7 @@ static struct apply_result measure(Brood__Command *command, enum fault_code allo
     measure_plan(command, kind);
     size_t size = entry_size(command);
     g_autofree uint8_t *entry = g_malloc(size);
-    entry_pack(command, 1, state_revision(state) + 1, entry);
+    entry_pack(command, 1, state_index(state) + 1, entry);
     message_free(command);
 
     struct apply_result result;
@@ -145,9 +145,9 @@ static struct apply_result measure(Brood__Command *command, enum fault_code allo
 uint64_t submit(Brood__Command *command)
 {
     struct apply_result result = measure(command, FAULT_NONE);
-    uint64_t deployment = result.deployment;
+    uint64_t rollout = result.rollout;
     apply_result_clear(&result);
-    return deployment;
+    return rollout;
 }
 
 bool offer(Brood__Command *command)
@@ -196,7 +196,7 @@ static void tick_nodes(void)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new_with_free_func(message_free);
     struct leases *leases = leases_new();
-    struct terms_planner planner = {0};
+    struct lease_planner planner = {0};
     hold_begin();
     leases_configure(leases, state, now_ms);
     EACH_NODE (node, state, NULL)
@@ -204,7 +204,7 @@ static void tick_nodes(void)
     reconciler_watch_nodes(reconciler, state, leases, now_ms, commands);
     bad_nodes_evaluate(state, leases, now_ms, commands);
     drain_deadlines_tick(state, now_ms, commands);
-    message_free(terms_planner_tick(&planner, state, leases, now_ms, now_ms));
+    message_free(lease_planner_tick(&planner, state, leases, now_ms, now_ms));
     hold_end("tick_nodes");
     leases_free(leases);
 }
@@ -298,9 +298,9 @@ void settle(const char *node)
         g_autoptr(GPtrArray) commands = g_ptr_array_new();
         EACH_NODE (each, state, NULL)
             add_reports(each->name, commands);
-        EACH_ACTIVE_DEPLOYMENT (deployment, state)
-            if (deployment->is_deferred)
-                g_ptr_array_add(commands, deployment_timeout(deployment->head->create_index, 0, 0));
+        EACH_ACTIVE_ROLLOUT (rollout, state)
+            if (rollout->is_deferred)
+                g_ptr_array_add(commands, rollout_timeout(rollout->head->create_index, 0, 0));
         if (commands->len == 0) return;
         EACH_POINTER (Brood__Command, command, commands)
             submit(command);

@@ -21,7 +21,7 @@ void hold_end(const char *name);
 /* Gives the command an idempotency key, and a token for the supervisors "big" and "fleet", and
  * returns it. A token with a limited scope needs the most checks. */
 Brood__Command *by_team(Brood__Command *command);
-/* Plans, applies and frees a command. Returns the number of its deployment, or 0. */
+/* Plans, applies and frees a command. Returns the number of its rollout, or 0. */
 uint64_t submit(Brood__Command *command);
 /* The same for a command that a limit may refuse. Returns whether it was accepted. */
 bool offer(Brood__Command *command);

@@ -3,7 +3,7 @@
 #include "controlplane/decide/verdict/verdict.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "tests/bench/holds_rig.h"
 
 #define STEPS 100 /* in one measurement, because a single step is too short for the report */
@@ -23,14 +23,14 @@ static Brood__Command *release_of(unsigned entries, const char *update, const ch
     return apply_manifest("{'manifests':[%s]}", text->str);
 }
 
-/* Starts the entries, and returns the deployment that replaces their children one by one. */
+/* Starts the entries, and returns the rollout that replaces their children one by one. */
 static uint64_t begin_rollout(unsigned entries, const char *fields)
 {
     submit(release_of(entries, "'stable_ms':0", "x", fields));
     settle(NULL);
-    uint64_t deployment = submit(release_of(entries, "'stable_ms':60000", "y", fields));
-    submit(deployment_timeout(deployment, 0, 0)); /* a large one waits for the leader's tick */
-    return deployment;
+    uint64_t rollout = submit(release_of(entries, "'stable_ms':60000", "y", fields));
+    submit(rollout_timeout(rollout, 0, 0)); /* a large one waits for the leader's tick */
+    return rollout;
 }
 
 static void remove_entries(void)
@@ -40,7 +40,7 @@ static void remove_entries(void)
 }
 
 /* Applies and frees a command, followed by the work of the leader and of one waiting client. */
-static void advance(Brood__Command *command, uint64_t deployment, struct rollout_timers *timers)
+static void advance(Brood__Command *command, uint64_t rollout, struct rollout_timers *timers)
 {
     struct apply_result result;
     state_apply(state, command, &result);
@@ -49,35 +49,35 @@ static void advance(Brood__Command *command, uint64_t deployment, struct rollout
     message_free(command);
     g_autoptr(GPtrArray) commands = g_ptr_array_new_with_free_func(message_free);
     rollout_timers_tick(timers, state, 0, commands);
-    struct expectation expected = {.goal = GOAL_DEPLOYED, .deployment = deployment};
+    struct expectation expected = {.goal = GOAL_DEPLOYED, .rollout = rollout};
     message_free(
-        verdict_judge(state, &expected, &(struct observation){0}, 0, state_steady_ms(state)));
+        verdict_evaluate(state, &expected, &(struct observation){0}, 0, state_steady_ms(state)));
 }
 
 static void measure_steps(const char *row, unsigned entries, const char *fields)
 {
-    uint64_t deployment = begin_rollout(entries, fields);
+    uint64_t rollout = begin_rollout(entries, fields);
     struct rollout_timers *timers = rollout_timers_new();
     hold_begin();
     for (size_t i = 0; i < STEPS; i++) {
-        const char *name = state_deployment(state, deployment)->steps[i].name;
+        const char *name = state_rollout(state, rollout)->steps[i].name;
         g_autofree char *node = g_strdup(state_child(state, name)->node);
-        advance(report(state, name, BROOD__CHILD_STATE__STOPPED, true), deployment, timers);
-        advance(assign(state, name, node), deployment, timers);
-        advance(report(state, name, BROOD__CHILD_STATE__RUNNING, false), deployment, timers);
-        advance(deployment_timeout(deployment, state_revision(state), 0), deployment, timers);
+        advance(report(state, name, BROOD__CHILD_STATE__STOPPED, true), rollout, timers);
+        advance(assign(state, name, node), rollout, timers);
+        advance(report(state, name, BROOD__CHILD_STATE__RUNNING, false), rollout, timers);
+        advance(rollout_timeout(rollout, state_index(state), 0), rollout, timers);
     }
     hold_end(row);
-    g_assert(state_deployment(state, deployment)->by_state[STEP(DONE)] == STEPS);
+    g_assert(state_rollout(state, rollout)->by_state[STEP(DONE)] == STEPS);
     rollout_timers_free(timers);
     remove_entries();
 }
 
-static void measure_registration(const char *row, uint64_t deployment)
+static void measure_registration(const char *row, uint64_t rollout)
 {
     struct rollout_timers *timers = rollout_timers_new();
     hold_begin();
-    advance(register_node("full", "full", "boot"), deployment, timers);
+    advance(register_node("full", "full", "boot"), rollout, timers);
     hold_end(row);
     rollout_timers_free(timers);
 }
@@ -87,8 +87,8 @@ static void measure_joining_node(void)
     unsigned nodes = (unsigned)state_node_count(state);
     unsigned services = MIN(PER_NODE_SERVICES, LIMIT_RELEASE_CHILDREN / nodes);
     submit(node_change("full", BROOD__NODE_CHANGE__KIND__LOST));
-    uint64_t deployment = begin_rollout(services, ",'count':'per_node'");
-    measure_registration("rollout_node_joins", deployment);
+    uint64_t rollout = begin_rollout(services, ",'count':'per_node'");
+    measure_registration("rollout_node_joins", rollout);
     remove_entries();
 }
 
@@ -99,9 +99,9 @@ static void measure_lack_of_room(unsigned services, unsigned count)
     g_autofree char *misfits = g_strconcat(fits, ",'placement':{'require':['zone == none']}", NULL);
     submit(release_of(services, "'stable_ms':0", "x", fits));
     settle(NULL);
-    uint64_t deployment = submit(release_of(services, "", "y", misfits));
-    g_assert(state_deployment(state, deployment)->head->unplaced != NULL);
-    measure_registration("rollout_lacks_room", deployment);
+    uint64_t rollout = submit(release_of(services, "", "y", misfits));
+    g_assert(state_rollout(state, rollout)->head->unplaced != NULL);
+    measure_registration("rollout_lacks_room", rollout);
     remove_entries();
 }
 

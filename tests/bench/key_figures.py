@@ -8,7 +8,7 @@ import time
 
 from tests.bench.bench import HERE, median, memory_kib, named_only, note, process_cpu_ms, report
 from tests.lib.cluster import Cluster
-from tests.lib.harness import expect, expect_equal, free_port, wait_until
+from tests.lib.harness import free_port, wait_until
 
 ROOM = "/v1/services/room"
 FEW = 200
@@ -27,7 +27,7 @@ def server_pids(cluster):
 
 def run(cluster, *arguments):
     done = cluster.run(*arguments, timeout=300)
-    expect(done.returncode == 0, f"{arguments}: {done.stderr}")
+    assert done.returncode == 0, f"{arguments}: {done.stderr}"
 
 
 def release(cluster, number):
@@ -106,7 +106,7 @@ def measure_operations(cluster, count):
     def undo():
         run(cluster, "rollback", "room")
         service = cluster.api("GET", ROOM)
-        expect_equal(service["sleeping"] + service["replicas"], count, "the restored keys")
+        assert service["sleeping"] + service["replicas"] == count, service
 
     operations = {
         "status": lambda: cluster.run("status"),

@@ -4,9 +4,9 @@ import os
 import time
 
 from tests.bench.bench import apply_nowhere, group, median, memory_kib, report
-from tests.lib.harness import expect, wait_until
+from tests.lib.harness import wait_until
 
-REST_S = 1.5
+REST_S = 5  # long enough for a snapshot of 100,000 specs to be written and freed
 
 
 def anonymous_kib(pid):
@@ -41,7 +41,7 @@ def measure_agent(bench):
                 }
             ]
         )
-        cluster.wait_all_running(1000, 60)
+        cluster.wait_all_running(1000, 60, specs=False)
         time.sleep(REST_S)
         report(
             "agent_bytes_a_child",
@@ -58,7 +58,7 @@ def measure_command(*command):
         _, status, usage = os.wait4(
             os.posix_spawn(command[0], command, os.environ, file_actions=silent), 0
         )
-        expect(status == 0, f"{command} has failed")
+        assert status == 0, f"{command} has failed"
         usages.append(usage)
     report(
         "command_processor",

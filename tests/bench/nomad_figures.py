@@ -14,7 +14,7 @@ import time
 from tests.bench.bench import group, median, memory_kib, note, process_cpu_ms, report
 from tests.bench.orchestrators import NODES, TIMEOUT_S, BroodCluster, NomadCluster
 from tests.bench.verdict import short
-from tests.lib.harness import call, expect, kill_all, process_alive, wait_until
+from tests.lib.harness import call, kill_all, process_alive, wait_until
 from tests.lib.isolation import run_isolated
 
 STARTS = 5
@@ -144,7 +144,7 @@ def node_loss(cluster, _):
     for node in faults.values():
         cluster.submit(f"locked-{node}", prefer=node)
         originals[node] = cluster.wait_started(f"locked-{node}")
-        expect(originals[node].node == node, f"the child did not start on {node}")
+        assert originals[node].node == node, f"the child did not start on {node}"
     time.sleep(2)
     frozen = cluster.supervising_pids(faults["frozen"])
     with cut_off(cluster, faults["cut_off"]):
@@ -278,4 +278,4 @@ def nomad_figures(bench):
         for figure, value in columns[column].items():
             report(f"compared_{column.lower().replace(' ', '_')}_{figure}", value, ROWS[figure][1])
     print_markdown(columns, options.per_node)
-    expect(not failed, f"the measurements of {', '.join(failed)} failed; --keep keeps the logs")
+    assert not failed, f"the measurements of {', '.join(failed)} failed; --keep keeps the logs"

@@ -7,7 +7,7 @@ import pathlib
 import time
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import FIRST_PORT, expect, process_alive, wait_until
+from tests.lib.harness import FIRST_PORT, process_alive, wait_until
 from tests.lib.programs import Program
 
 NODES = ("n1", "n2", "n3")
@@ -84,14 +84,14 @@ class Orchestrator(Cluster):
 
     def delete(self, *names):
         for name in names:
-            self.send("DELETE", f"{self.COLLECTION}/{name}")
+            self.send("DELETE", self.DELETE_PATH.format(name))
         wait_until(f"{names} have exited", lambda: not self.alive(names), TIMEOUT_S, 0.1)
 
 
 class BroodCluster(Orchestrator):
     """brood with its defaults."""
 
-    COLLECTION = "supervisors"
+    DELETE_PATH = "supervisors/{}?force"
     SETTLE_S = 3
 
     def submit(self, name, count=1, tag=None, require=None, prefer=None, rolling=False):
@@ -112,7 +112,7 @@ class BroodCluster(Orchestrator):
         return self.send("PUT", "names/probe", body, server, timeout=1)
 
     def is_rolled_out(self, name):
-        return all(item["state"] != "running" for item in self.send("GET", "deployments")["items"])
+        return all(item["state"] != "running" for item in self.send("GET", "rollouts")["items"])
 
     def supervising_pids(self, node):
         """The agent and the warden. The guardian keeps running, as Nomad's executors do."""
@@ -128,7 +128,7 @@ class NomadCluster(Orchestrator):
     """Nomad with the raw_exec driver. `tuned` changes the defaults that make it slower or larger
     than brood; docs/reference/benchmarks.md lists the changes."""
 
-    COLLECTION = "job"
+    DELETE_PATH = "job/{}"
     SETTLE_S = 12  # a client watches the health of a new task for 10 s
     SECOND = 10**9  # durations in the API are in nanoseconds
 
@@ -233,7 +233,7 @@ class NomadCluster(Orchestrator):
 
     def ready(self):
         for number in self.numbers():
-            expect(self.send("GET", "status/leader", server=number), f"{number} has no leader")
+            assert self.send("GET", "status/leader", server=number), f"{number} has no leader"
         statuses = [node["Status"] for node in self.send("GET", "nodes")]
         peers = self.send("GET", "status/peers")
         return statuses.count("ready") == self.agent_count and len(peers) == self.server_count

@@ -51,7 +51,8 @@ def get(port, name, headers="", status=200):
         return None
     connection.sendall(f"GET / HTTP/1.1\r\nHost: {name}.localhost\r\n{headers}\r\n".encode())
     response = connection.recv(9999)
-    assert int(response.split()[1]) == status, response
+    if int(response.split()[1]) != status:
+        raise ValueError(f"expected status {status}, got {response}")
     return connection
 
 

@@ -5,7 +5,7 @@ import time
 
 from tests.bench.bench import Table, group, median, named_only, note, request_json
 from tests.bench.servers import Brood
-from tests.lib.harness import Failure, wait_until
+from tests.lib.harness import wait_until
 from tests.lib.writer import Load
 
 STREAM = {
@@ -33,7 +33,7 @@ def stream(bench, servers, clients, rate=None, seconds=None):
 def check_none_failed(table):
     failed = sum(sum(cells.get("failed", [])) for cells in table.rows.values())
     if failed:
-        raise Failure(f"{failed:.0f} writes failed")
+        raise AssertionError(f"{failed:.0f} writes failed")
 
 
 @group
@@ -76,7 +76,7 @@ def replace_follower(bench, servers, number):
             bench.options.brood,
             "--server",
             f"http://{servers.address(servers.leader())}",
-            "cluster",
+            "server",
             "replace",
             str(old),
             str(number),
@@ -89,7 +89,7 @@ def replace_follower(bench, servers, number):
         check=False,
     )
     if done.returncode != 0:
-        raise Failure(f"brood server replace {old} {number}: {done.stderr}")
+        raise AssertionError(f"brood server replace {old} {number}: {done.stderr}")
     servers.wait_removed(old)
 
 
@@ -194,7 +194,7 @@ def hand_over(servers):
     before = servers.leader()
     status, answer = request_json(servers.address(before), "POST", "/v1/cluster/transfer")
     if status != 202:
-        raise Failure(f"POST /v1/cluster/transfer: {status} {answer}")
+        raise AssertionError(f"POST /v1/cluster/transfer: {status} {answer}")
     wait_until("another server leads", lambda: servers.leader() != before, 20, 0.01)
 
 

@@ -18,7 +18,7 @@ PATHS = {
     "status_about": "/v1/status?about=default",
     "metrics": "/metrics?children",
     "targets": "/v1/targets/children",
-    "deployments": "/v1/deployments?limit=1000",
+    "rollouts": "/v1/rollouts?limit=1000",
     "children": "/v1/children?limit=1000",
     "children_filtered": "/v1/children?node=none",
     "search": "/v1/search",

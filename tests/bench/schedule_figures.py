@@ -5,7 +5,7 @@ import time
 
 from tests.bench.bench import cpu_ns, group, percentile, report
 from tests.bench.start_figures import COMMAND, COUNT, ENVIRONMENT, start_all
-from tests.lib.harness import expect, wait_until
+from tests.lib.harness import wait_until
 
 IDLE_COUNT = 10000
 IDLE_S = 20
@@ -20,7 +20,7 @@ def apply_jobs(cluster, count, schedule, **fields):
         cluster.apply([spec | {"name": f"job-{i:05}"} for i in range(first, last)])
 
     def planned():
-        jobs = cluster.children()
+        jobs = cluster.children(specs=False)
         return all(job["schedule"]["next_due_at"] for job in jobs) and jobs
 
     return wait_until("all are planned", planned, 60, 0.2)
@@ -64,7 +64,7 @@ def burst(cluster):
     jobs = apply_jobs(cluster, COUNT, {"every_ms": due_ms // parts})
     due, leader = seconds_of(jobs[0]["schedule"]["next_due_at"]), cluster.leader()
     wait_s = due - time.time()
-    expect(0 < wait_s <= 8, "the jobs were not ready before their due time")
+    assert 0 < wait_s <= 8, "the jobs were not ready before their due time"
     time.sleep(wait_s)
     # The metrics have six lines for each job, so they would cost more than in `start_all`.
     wait_until(

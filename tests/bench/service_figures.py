@@ -8,7 +8,7 @@ import time
 from tests.bench.bench import cpu_ns, group, median, memory_kib, report
 from tests.bench.rollout_figures import SHORT_LOG, WRITES, measure_writes
 from tests.lib.cluster import Cluster
-from tests.lib.harness import expect_equal, free_port, wait_until
+from tests.lib.harness import free_port, wait_until
 
 
 def service(name, count, release=0):
@@ -39,7 +39,7 @@ def wait_examined(cluster, name):
 
 
 def measure_one_more(cluster):
-    """A deployment watches each pending replica. It has no step for one that is stopped, just as
+    """A rollout watches each pending replica. It has no step for one that is stopped, just as
     for one that runs well."""
     for state in ("pending", "stopped"):
         cluster.apply([service(state, 950)])
@@ -68,7 +68,7 @@ def measure_releases(cluster):
         wait_examined(cluster, "s9-999")
         if release % 20 == 0:
             report(f"server_rss_10000_replicas_{release}_releases", resident_mib(cluster), "MiB")
-    expect_equal(cluster.child("s9-999")["spec"]["meta"]["version"], "1.20", "the last release")
+    assert cluster.child("s9-999")["spec"]["meta"]["version"] == "1.20", "the last release"
 
 
 @group

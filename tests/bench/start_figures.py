@@ -6,7 +6,7 @@ import time
 
 from tests.bench.bench import cpu_ns, group, memory_kib, report
 from tests.bench.spawns import own_cgroup, spawns
-from tests.lib.harness import expect, wait_until
+from tests.lib.harness import wait_until
 
 COUNT = 1000
 COMMAND = ["/bin/sleep", "100000"]
@@ -18,7 +18,7 @@ ENVIRONMENT = {"LANG": "C"}
 def bare_rate(bench, parents):
     with spawns(bench, "many", COUNT, parents, *COMMAND, environment=ENVIRONMENT) as process:
         seconds = process.communicate()[0]
-        expect(process.returncode == 0, "spawns has failed")
+        assert process.returncode == 0, "spawns has failed"
     return COUNT / float(seconds)
 
 
@@ -37,7 +37,7 @@ def start_all(cluster, label):
     answer = cluster.request("POST", "/v1/apply", manifest, server=leader)
     # With its last byte; to parse it would take Python 2 to 14 ms among the busy servers.
     applied = time.monotonic() - began
-    expect(answer.status == 200, f"the apply: {answer}")
+    assert answer.status == 200, f"the apply: {answer}"
     # To list the children again and again would take a sixth of the processor time.
     all_run = re.compile(rf'^brood_children{{state="running"}} {COUNT}$', re.M)
     wait_until(

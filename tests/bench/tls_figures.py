@@ -9,7 +9,7 @@ import time
 from tests.bench.bench import HERE, apply_nowhere, cpu_ns, group, median, report
 from tests.lib.closed import ClosedCluster
 from tests.lib.fleet import Fleet
-from tests.lib.harness import expect, free_port, wait_until
+from tests.lib.harness import free_port, wait_until
 from tests.lib.programs import CLOSED
 
 NODES = int(os.environ.get("BROOD_NODES", 1000))
@@ -62,9 +62,9 @@ def handshakes(cluster):
                     stream.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
                     stream.recv(1000)
                     took.append(1000 * (time.monotonic() - began))
-                    expect(
-                        stream.session_reused == (session is not None), "a session was not resumed"
-                    )
+                    assert stream.session_reused == (
+                        session is not None
+                    ), "a session was not resumed"
                     session = stream.session if kind == "resumed" else None
         report(f"tls_first_answer_{kind}_p50", median(took), "ms")
         report(f"tls_first_answer_{kind}_work", (spent_ms(cluster) - before) / len(took), "ms")
@@ -78,9 +78,9 @@ def agents_at_rest(kind, cluster):
             else None
         )
 
-    # Its one thread needs some 15 ms for the handshakes of an agent. Any faster, and it would miss
+    # Its one thread needs 15 to 30 ms for the handshakes of an agent. Any faster, and it would miss
     # its own renewals.
-    fleet = Fleet(cluster, NODES, context_of, start_s=NODES * 0.03 if kind == "tls" else 2)
+    fleet = Fleet(cluster, NODES, context_of, start_s=NODES * 0.08 if kind == "tls" else 2)
     try:
         wait_until(
             "all nodes are ready",
@@ -92,7 +92,7 @@ def agents_at_rest(kind, cluster):
         before = spent_ms(cluster)
         time.sleep(10)  # two long polls of each agent
         report(f"{kind}_fleet_at_rest", (spent_ms(cluster) - before) / 10, "ms/s")
-        expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")
+        assert not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out"
     finally:
         fleet.end()
 

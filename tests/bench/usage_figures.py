@@ -5,7 +5,7 @@ import signal
 import time
 
 from tests.bench.bench import group, median, process_cpu_ms, report
-from tests.lib.harness import expect, wait_until
+from tests.lib.harness import wait_until
 
 IDLE_COUNT, IDLE_S = 100, 20  # a multiple of the sampling period
 TOP_COUNT, TOP_RUNS = 1000, 11
@@ -36,7 +36,7 @@ def time_command(cluster, name, *arguments):
         began = time.monotonic()
         done = cluster.run(*arguments)
         durations.append((time.monotonic() - began) * 1000)
-        expect(done.returncode == 0, f"brood {' '.join(arguments)}: {done.stderr}")
+        assert done.returncode == 0, f"brood {' '.join(arguments)}: {done.stderr}"
     report(name, median(durations), "ms")
     return done.stdout
 
@@ -44,14 +44,14 @@ def time_command(cluster, name, *arguments):
 def top(cluster):
     start_sampled(cluster, TOP_COUNT)
     listed = time_command(cluster, "top_1000_children", "top").count("\nmany-")
-    expect(listed == TOP_COUNT, f"top lists {listed} children")
+    assert listed == TOP_COUNT, f"top lists {listed} children"
     pid = cluster.pid("agent-n3")
     os.kill(pid, signal.SIGSTOP)
     try:
         output = time_command(cluster, "top_1000_children_one_node_stalled", "top")
     finally:
         os.kill(pid, signal.SIGCONT)
-    expect(output.count("did not respond") == 1, "not exactly one node is without a response")
+    assert output.count("did not respond") == 1, "not exactly one node is without a response"
 
 
 @group

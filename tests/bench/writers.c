@@ -140,7 +140,7 @@ static void compose(struct client *client)
 
 /* ---- what has come of it */
 
-static void note_ack(const struct client *client)
+static void record_ack(const struct client *client)
 {
     uint64_t now = now_ns(), took_us = (now - client->due_ns) / 1000;
     if (acknowledged == latencies_size) {
@@ -191,7 +191,7 @@ static void lose_connection(struct client *client)
 static void take_answer(struct client *client, int status)
 {
     if (status / 100 == 2) {
-        note_ack(client);
+        record_ack(client);
         make_idle(client);
     } else if (status == 503 || status == 504) {
         if (status == 503) no_leader++;
@@ -262,7 +262,7 @@ static const char *header(const char *head, const char *name)
     return NULL;
 }
 
-static void note_leader(const char *head)
+static void record_leader(const char *head)
 {
     const char *leader = header(head, "X-Brood-Leader");
     if (leader == NULL) return;
@@ -283,7 +283,7 @@ static bool parse_answer(struct client *client)
     if (client->in_size < size) return false;
     int status = atoi(client->in + strlen("HTTP/1.1 "));
     end[2] = '\0';
-    note_leader(client->in);
+    record_leader(client->in);
     take_answer(client, status);
     return true;
 }

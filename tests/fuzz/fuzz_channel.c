@@ -119,21 +119,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     state_writer_load(writer, &(Brood__StoredState)BROOD__STORED_STATE__INIT);
     channels_set_observer(channels, &(struct channel_observer){.data = writer, .line = on_line});
     channels_attach(channels, "fuzz", epoch, 1, pair[0], false);
-    struct channel_order order = {.name = "fuzz",
-                                  .epoch = epoch,
-                                  .type = "message",
-                                  .timeout_ms = 600000,
-                                  .is_idempotent = true,
-                                  .done = on_done,
-                                  .data = &called};
-    g_assert(channel_call(channels, &order, &refusal) != NULL);
+    struct channel_request request = {.name = "fuzz",
+                                      .epoch = epoch,
+                                      .type = "message",
+                                      .timeout_ms = 600000,
+                                      .is_idempotent = true,
+                                      .done = on_done,
+                                      .data = &called};
+    g_assert(channel_call(channels, &request, &refusal) != NULL);
     ids[0] = hear_id(pair[1]);
     state_writer_begin_call(writer, ids[0], "0123456789abcdef0123456789abcdef", 0);
-    order.is_idempotent = false;
-    order.is_handoff = true;
-    order.type = "begin_handoff";
-    order.data = &asked;
-    g_assert(channel_request(channels, &order, answers, &refusal) != NULL);
+    request.is_idempotent = false;
+    request.is_handoff = true;
+    request.type = "begin_handoff";
+    request.data = &asked;
+    g_assert(channel_request(channels, &request, answers, &refusal) != NULL);
     ids[1] = hear_id(pair[1]);
     say(pair[1], data, size, ids);
     close(pair[1]);

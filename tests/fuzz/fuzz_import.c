@@ -45,9 +45,9 @@ static void check_results(struct import *import)
     g_autoptr(cJSON) documents = yaml_parse(yaml, strlen(yaml), NULL);
     g_autoptr(cJSON) json = cJSON_Parse(import_json(import));
     g_assert(documents != NULL);
-    g_autoptr(GArray) mistakes = mistakes_new();
-    reader_convert(documents->child, &reader_manifest, mistakes);
-    g_assert(mistakes->len == 0);
+    g_autoptr(GArray) diagnostics = diagnostics_new();
+    reader_convert(documents->child, &reader_manifest, diagnostics);
+    g_assert(diagnostics->len == 0);
     g_assert(cJSON_Compare(documents->child, json, true));
     struct manifest manifest;
     struct fault fault;

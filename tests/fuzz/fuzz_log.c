@@ -1,6 +1,6 @@
 /* fuzz_log.c — any bytes as an entry of the log: it is refused, or the state keeps its invariants
  * and can be saved. */
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_state.h"
 
@@ -36,13 +36,13 @@ static struct state *new_state(void)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct state *state = new_state();
-    uint64_t before = state_revision(state);
+    uint64_t before = state_index(state);
     struct apply_result result;
     if (state_apply_entry(state, data, size, &result)) {
-        g_assert(state_revision(state) == before + 1);
+        g_assert(state_index(state) == before + 1);
         fuzz_check_state(state);
     } else {
-        g_assert(state_revision(state) == before);
+        g_assert(state_index(state) == before);
     }
     apply_result_clear(&result);
     state_free(state);
@@ -74,17 +74,18 @@ void fuzz_seed(GPtrArray *corpus)
     add(corpus, by_token("t-2", join_node("n7", "a")));
     add(corpus, by_token("t-1", revoke_token("t-1")));
     add(corpus, revoke_token("node-n1"));
-    uint64_t deployment = state_step(state, "web")->change->deployment->head->create_index;
+    uint64_t rollout = state_step(state, "web")->change->rollout->head->create_index;
     add(corpus, fuzz_release("2"));
-    add(corpus, deployment_request(deployment, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
-    add(corpus, deployment_timeout(deployment, deployment, deployment));
-    add(corpus, deployment_request(deployment, BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE));
+    add(corpus, rollout_request(rollout, BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK));
+    add(corpus, rollout_timeout(rollout, rollout, rollout));
+    add(corpus, rollback_request("web", 0));
     add(corpus,
         apply_manifest("{'update':{'canary':1},'children':[{'name':'web','count':2,"
                        "'update':{'canary':0},"
                        "'command':['a']},{'name':'all','count':'per_node','command':['a']}]}"));
-    add(corpus, service_request("{'name':'web','kind':'rollback','revision':1}"));
+    add(corpus, rollback_request("web", 1));
     add(corpus, put_supervisor("shop", 1));
+    add(corpus, remove_workloads("{'application':'shop'}"));
     add(corpus, delete_supervisor("shop"));
     add(corpus, register_node("n1", "another", "boot"));
     add(corpus, register_node("n3", "third", "boot"));

@@ -15,26 +15,26 @@ static bool check(const cJSON *body, void *unused, struct fault *fault)
 
 static void read_body(const char *text, size_t size, bool is_yaml)
 {
-    g_autoptr(GArray) mistakes = mistakes_new();
-    g_autoptr(cJSON) body = document_read(text, size, is_yaml, NULL, mistakes);
+    g_autoptr(GArray) diagnostics = diagnostics_new();
+    g_autoptr(cJSON) body = document_read(text, size, is_yaml, NULL, diagnostics);
     if (document_shape(body) == &reader_entry) {
         cJSON *entry = body;
         body = cJSON_CreateObject();
         cJSON_AddItemToArray(cJSON_AddArrayToObject(body, "children"), entry);
     }
     g_autofree char *wire = cJSON_PrintUnformatted(body);
-    if (body != NULL && mistakes_find(mistakes, body, check, NULL)) {
-        g_autoptr(cJSON) again = document_read(wire, strlen(wire), false, NULL, mistakes);
-        g_assert(mistakes->len == 0 && cJSON_Compare(body, again, true));
+    if (body != NULL && diagnostics_find(diagnostics, body, check, NULL)) {
+        g_autoptr(cJSON) again = document_read(wire, strlen(wire), false, NULL, diagnostics);
+        g_assert(diagnostics->len == 0 && cJSON_Compare(body, again, true));
         g_assert(check(again, NULL, &(struct fault){0}));
         return;
     }
-    g_assert(mistakes->len > 0 && mistakes->len <= MISTAKES_MAX);
-    for (guint i = 0; i < mistakes->len; i++) {
-        const struct mistake *mistake = &g_array_index(mistakes, struct mistake, i);
-        g_assert(mistake->line >= 0 && (size_t)mistake->line <= size + 1);
-        g_assert(*mistake->fault.detail != '\0' &&
-                 g_utf8_validate(mistake->fault.detail, -1, NULL));
+    g_assert(diagnostics->len > 0 && diagnostics->len <= DIAGNOSTICS_MAX);
+    for (guint i = 0; i < diagnostics->len; i++) {
+        const struct diagnostic *diagnostic = &g_array_index(diagnostics, struct diagnostic, i);
+        g_assert(diagnostic->line >= 0 && (size_t)diagnostic->line <= size + 1);
+        g_assert(*diagnostic->fault.detail != '\0' &&
+                 g_utf8_validate(diagnostic->fault.detail, -1, NULL));
     }
 }
 

@@ -1,5 +1,5 @@
 /* fuzz_peer.c — any bytes as a message of the servers' introduction, and as a stream of Raft's:
- * what is read is written again as it was, and a stream is judged alike however it is cut. */
+ * what is read is written again as it was, and a stream is evaluated alike however it is cut. */
 #include "controlplane/peers/peer_frame.h"
 #include "controlplane/peers/peer_hello.h"
 #include "tests/fuzz/fuzz.h"

@@ -18,7 +18,7 @@ static void read_file(const uint8_t *data, size_t size)
 
 static void read_as_records(const uint8_t *data, size_t size)
 {
-    static const char line[] = "brood snapshot 2\n";
+    static const char line[] = "brood snapshot 1\n";
     g_autoptr(GByteArray) bytes = g_byte_array_new();
     g_autoptr(GChecksum) checksum = g_checksum_new(G_CHECKSUM_SHA256);
     uint8_t digest[32];

@@ -134,7 +134,7 @@ void members_signal(const struct process *child, int number)
 
 unsigned members_name(const struct process *child, char *text, size_t size)
 {
-    g_assert(child->state == PROCESS_EXITED && size == WARDEN_LEFT_SIZE);
+    g_assert(child->state == PROCESS_EXITED && size == WARDEN_LEFTOVER_SIZE);
     memset(text, 'x', size - 1);
     text[size - 1] = '\0';
     return populated;

@@ -3,26 +3,26 @@
 #include "agent/decide/vouches.h"
 #include "agent/session/lease_holder.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/lib/terms.h"
+#include "tests/lib/lease_parameters.h"
 #include <string.h>
 
 #define NOW_MS 100000
 #define SIGNED_REQUEST_BYTES 64 /* the rest is padding */
 
 static struct witness_keys keys; /* of the node, which is also the first witness */
-static Brood__LeaseTerms *terms;
+static Brood__LeaseParameters *parameters;
 static uint8_t request[WITNESS_PACKET_BYTES], response[WITNESS_PACKET_BYTES];
 
 static void prepare(void)
 {
-    if (terms != NULL) return;
-    terms = terms_new(7500, "abc", "bcdef");
+    if (parameters != NULL) return;
+    parameters = parameters_new(7500, "abc", "bcdef");
     witness_keys_complete(&keys);
-    Brood__Witness *first = lease_terms_witness(terms, 0);
+    Brood__Witness *first = lease_parameters_witness(parameters, 0);
     g_free(first->key);
     first->key = g_base64_encode(keys.public, WITNESS_KEY_BYTES);
     witness_packet_write_request(&(struct witness_packet){WITNESS_REQUEST, 0, NOW_MS, 0}, &keys,
-                                 terms, request);
+                                 parameters, request);
     memcpy(response, request, sizeof response);
     witness_packet_respond(true, &keys, response);
 }
@@ -33,7 +33,7 @@ static void read_datagram(const uint8_t *data, size_t size)
     bool is_genuine =
         size == WITNESS_PACKET_BYTES &&
         (memcmp(data, request, SIGNED_REQUEST_BYTES) == 0 || memcmp(data, response, size) == 0);
-    g_assert(witness_packet_read(data, size, &keys, terms, &packet) == is_genuine);
+    g_assert(witness_packet_read(data, size, &keys, parameters, &packet) == is_genuine);
 }
 
 /* What an agent does with the lease that it inherits. */
@@ -50,18 +50,18 @@ static void read_note(const uint8_t *data, size_t size)
     struct witness_packet packet;
     uint8_t secret[WITNESS_KEY_BYTES];
     witness_key_decode(note->witness_secret, secret);
-    witness_packet_read(request, sizeof request, &keys, note->terms, &packet);
+    witness_packet_read(request, sizeof request, &keys, note->parameters, &packet);
     lease_renew_at_ms(&lease, size);
-    vouches_change_terms(&vouches, terms, note->terms);
+    vouches_change_parameters(&vouches, parameters, note->parameters);
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
         vouches.slots[slot].sent_ms = NOW_MS;
-        vouches_note_response(&vouches, slot, NOW_MS, true);
+        vouches_record_response(&vouches, slot, NOW_MS, true);
         g_assert(vouches_next(&vouches, slot, &lease, NOW_MS).at_ms >= NOW_MS);
     }
-    g_assert(vouches_unreachable(&vouches, note->terms, NOW_MS) == 0);
-    if (lease_vouched(&lease, vouches_quorum_ms(&vouches, note->terms), NOW_MS)) {
-        g_assert(witness_set_size(note->terms->witnesses) > 0);
-        g_assert(lease.end_ms <= NOW_MS + (uint64_t)note->terms->longest->lease_ms);
+    g_assert(vouches_unreachable(&vouches, note->parameters, NOW_MS) == 0);
+    if (lease_vouched(&lease, vouches_quorum_ms(&vouches, note->parameters), NOW_MS)) {
+        g_assert(witness_set_size(note->parameters->witnesses) > 0);
+        g_assert(lease.end_ms <= NOW_MS + (uint64_t)note->parameters->longest->lease_ms);
     }
 }
 
@@ -78,8 +78,8 @@ void fuzz_seed(GPtrArray *corpus)
     prepare();
     Brood__LeaseNote note = BROOD__LEASE_NOTE__INIT;
     size_t size;
-    note.terms = terms;
-    note.witness_secret = lease_terms_witness(terms, 1)->key;
+    note.parameters = parameters;
+    note.witness_secret = lease_parameters_witness(parameters, 1)->key;
     MESSAGE_SET(&note, granted_ms, NOW_MS - 6500);
     MESSAGE_SET(&note, witness_port, 4701);
     uint8_t *packed = message_pack(&note.base, &size);

@@ -42,12 +42,6 @@ tests_fuzz_fuzz_cron_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_cron_LDADD = $(MODEL_LIBS)
 tests_fuzz_fuzz_cron_DEPENDENCIES = lib/model/libmodel.a
 
-check_PROGRAMS += tests/fuzz/fuzz_delta
-tests_fuzz_fuzz_delta_SOURCES = tests/fuzz/fuzz_delta.c $(FUZZ_DRIVER)
-tests_fuzz_fuzz_delta_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
-tests_fuzz_fuzz_delta_LDADD = $(BASE_LIBS)
-tests_fuzz_fuzz_delta_DEPENDENCIES = lib/base/libbase.a
-
 check_PROGRAMS += tests/fuzz/fuzz_discovery
 tests_fuzz_fuzz_discovery_SOURCES = tests/fuzz/fuzz_discovery.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_discovery_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
@@ -104,7 +98,7 @@ tests_fuzz_fuzz_exec_LDADD = $(HTTPD_LIBS)
 tests_fuzz_fuzz_exec_DEPENDENCIES = lib/httpd/libhttpd.a lib/model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_witness
-tests_fuzz_fuzz_witness_SOURCES = tests/fuzz/fuzz_witness.c tests/lib/terms.c tests/lib/terms.h $(FUZZ_DRIVER)
+tests_fuzz_fuzz_witness_SOURCES = tests/fuzz/fuzz_witness.c tests/lib/lease_parameters.c tests/lib/lease_parameters.h $(FUZZ_DRIVER)
 tests_fuzz_fuzz_witness_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_witness_LDADD = $(AGENT_LIBS)
 tests_fuzz_fuzz_witness_DEPENDENCIES = agent/libagent.a lib/model/libmodel.a

@@ -17,7 +17,7 @@ from tests.lib.cluster import Cluster
 
 SERVERS = 3
 PROTOCOL_VERSION = 3
-HELLO_SIZE, REPLY_SIZE = 320, 56
+HELLO_SIZE, REPLY_SIZE = 328, 56
 GROWTH_KIB = 4096  # what an allocator may keep
 PATIENCE_S = 10  # within which a server must close a stranger's connection
 
@@ -31,7 +31,7 @@ def header(kind):
 
 
 def hello(sender, receiver, address, cluster):
-    bytes_ = header(1) + words(sender, receiver) + cluster + address.encode().ljust(256, b"\0")
+    bytes_ = header(1) + words(sender, receiver, 0) + cluster + address.encode().ljust(256, b"\0")
     assert len(bytes_) == HELLO_SIZE
     return bytes_
 
@@ -130,7 +130,7 @@ class Stranger:
                 while piece := connection.recv(4096):
                     heard += piece
             except TimeoutError:
-                raise harness.Failure(
+                raise AssertionError(
                     f"server {server.number} has not hung up within {PATIENCE_S} s"
                 ) from None
             except OSError:
@@ -184,10 +184,9 @@ def test_hostile_bytes_at_the_peer_ports_change_nothing(cluster, options):
 
     servers = [cluster.server(number) for number in cluster.numbers()]
     stranger = Stranger(servers, random.Random(options.seed), cluster.tls)
-    harness.expect(
-        cluster.tls or all(map(stranger.introduce, servers)),
+    assert cluster.tls or all(map(stranger.introduce, servers)), (
         "a true introduction was refused: this program does not speak the servers' "
-        "protocol any more",
+        "protocol any more"
     )
     idle = memory()
     stranger.annoy(100_000)  # the first connections cause allocations that happen only once
@@ -203,14 +202,13 @@ def test_hostile_bytes_at_the_peer_ports_change_nothing(cluster, options):
     print(f"KiB of each server: {idle} idle, {before} before, {after} after")
     # AddressSanitizer retains freed memory.
     sanitized = b"__asan_init" in pathlib.Path(cluster.brood).read_bytes()
-    harness.expect(
-        sanitized or all(now <= then + GROWTH_KIB for then, now in zip(before, after)),
-        "a server has grown",
-    )
-    harness.expect_equal(leadership(), led, "(term, leads) of each server")
-    harness.expect(
-        cluster.server(cluster.wait_leader()).put("after", timeout=10), "the leader takes no write"
-    )
+    assert sanitized or all(
+        now <= then + GROWTH_KIB for then, now in zip(before, after)
+    ), "a server has grown"
+    assert leadership() == led, "(term, leads) of each server"
+    assert cluster.server(cluster.wait_leader()).put(
+        "after", timeout=10
+    ), "the leader takes no write"
     print(
         f"{stranger.sent} bytes in {stranger.connections} connections, {took:.1f} s, "
         f"seed {options.seed}, "

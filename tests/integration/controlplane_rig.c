@@ -254,7 +254,7 @@ static void *run_writer(void *data)
         if (!call_propose(&call, put_child(name, "/bin/true"))) break;
         enum fault_code code = call_wait(&call);
         writer->codes[writer->count] = code;
-        writer->revisions[writer->count] = call.operation.result.revision;
+        writer->indexes[writer->count] = call.operation.result.index;
         writer->count++;
         if (code == FAULT_NONE) {
             ck_assert(call.operation.result.created);

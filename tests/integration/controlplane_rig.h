@@ -71,7 +71,7 @@ struct writer {
     unsigned number;
     atomic_size_t count;
     enum fault_code codes[WRITES_MAX];
-    uint64_t revisions[WRITES_MAX];
+    uint64_t indexes[WRITES_MAX];
     size_t writes_max;
     int acknowledge; /* a pipe to name acknowledged children on; -1: none */
 };

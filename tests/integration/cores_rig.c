@@ -22,11 +22,11 @@ static enum fault_code apply_now(struct rig *rig, Brood__Command *command)
 
 /* ------------------------------------------------------------------ agents */
 
-static bool step(struct rig *rig, struct rig_node *node, const struct supervisor_event *event);
+static bool step(struct rig *rig, struct rig_node *node, const struct manager_event *event);
 
 static void say(struct rig *rig, const struct rig_node *node, const char *name)
 {
-    const Brood__ChildStatus *status = supervisor_status(node->agent, name);
+    const Brood__ChildStatus *status = manager_status(node->agent, name);
     if (status == NULL || node->cut) return;
     Brood__Command *command = g_new(Brood__Command, 1);
     brood__command__init(command);
@@ -47,14 +47,14 @@ static void say(struct rig *rig, const struct rig_node *node, const char *name)
     g_ptr_array_add(rig->waiting_reports, command);
 }
 
-static void end_process(struct rig *rig, struct rig_node *node,
-                        const struct supervisor_effect *about, const struct child_exit *exit)
+static void end_process(struct rig *rig, struct rig_node *node, const struct manager_effect *about,
+                        const struct child_exit *exit)
 {
-    struct supervisor_event event = {.kind = EVENT_EXITED,
-                                     .name = about->name,
-                                     .epoch = about->epoch,
-                                     .incarnation = about->incarnation,
-                                     .exit = *exit};
+    struct manager_event event = {.kind = EVENT_EXITED,
+                                  .name = about->name,
+                                  .epoch = about->epoch,
+                                  .incarnation = about->incarnation,
+                                  .exit = *exit};
     g_autofree char *name = g_strdup(about->name);
     event.name = name;
     step(rig, node, &event);
@@ -62,14 +62,13 @@ static void end_process(struct rig *rig, struct rig_node *node,
     step(rig, node, &event);
 }
 
-static void carry_out(struct rig *rig, struct rig_node *node,
-                      const struct supervisor_effect *effect)
+static void carry_out(struct rig *rig, struct rig_node *node, const struct manager_effect *effect)
 {
-    struct supervisor_event event = {.kind = EVENT_STARTED,
-                                     .name = effect->name,
-                                     .epoch = effect->epoch,
-                                     .incarnation = effect->incarnation,
-                                     .pid = 1000};
+    struct manager_event event = {.kind = EVENT_STARTED,
+                                  .name = effect->name,
+                                  .epoch = effect->epoch,
+                                  .incarnation = effect->incarnation,
+                                  .pid = 1000};
     const struct child_exit terminated = {
         .known = true, .started = true, .code = -1, .signal = SIGTERM};
     switch (effect->kind) {
@@ -77,10 +76,10 @@ static void carry_out(struct rig *rig, struct rig_node *node,
         g_string_append_printf(rig->log, "%s+%s", rig->log->len > 0 ? " " : "", effect->name);
         if (g_strcmp0(rig->fails, effect->name) == 0) {
             event.kind = EVENT_NOT_STARTED;
-            event.failure =
-                start_failure_of(rig->fails_for_good ? BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND
-                                                     : BROOD__CHILD_STATUS__FAILURE__START_FAILED,
-                                 !rig->fails_for_good, "it cannot be started");
+            event.failure = start_failure_of(rig->fails_permanently
+                                                 ? BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND
+                                                 : BROOD__CHILD_STATUS__FAILURE__START_FAILED,
+                                             !rig->fails_permanently, "it cannot be started");
         }
         step(rig, node, &event);
         break;
@@ -104,22 +103,21 @@ static void carry_out(struct rig *rig, struct rig_node *node,
     }
 }
 
-static bool step(struct rig *rig, struct rig_node *node, const struct supervisor_event *event)
+static bool step(struct rig *rig, struct rig_node *node, const struct manager_event *event)
 {
-    struct supervisor_effects effects;
-    supervisor_effects_open(&effects);
-    bool taken = supervisor_step(node->agent, rig->now_ms, rig->now_ms, event, &effects, NULL);
+    struct manager_effects effects;
+    manager_effects_open(&effects);
+    bool taken = manager_step(node->agent, rig->now_ms, rig->now_ms, event, &effects, NULL);
     /* The names are borrowed until the next step, which an effect may bring. */
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     for (guint i = 0; i < effects.items->len; i++) {
-        struct supervisor_effect *effect =
-            &g_array_index(effects.items, struct supervisor_effect, i);
+        struct manager_effect *effect = &g_array_index(effects.items, struct manager_effect, i);
         effect->name = g_strdup(effect->name);
         g_ptr_array_add(names, (char *)effect->name);
     }
     for (guint i = 0; i < effects.items->len; i++)
-        carry_out(rig, node, &g_array_index(effects.items, struct supervisor_effect, i));
-    supervisor_effects_close(&effects);
+        carry_out(rig, node, &g_array_index(effects.items, struct manager_effect, i));
+    manager_effects_close(&effects);
     return taken;
 }
 
@@ -133,7 +131,7 @@ static bool take_assignments(struct rig *rig, struct rig_node *node)
     node->index = answer->index;
     for (size_t i = 0; i < answer->n_assignments; i++) {
         step(rig, node,
-             &(struct supervisor_event){.kind = EVENT_WANT, .assignment = answer->assignments[i]});
+             &(struct manager_event){.kind = EVENT_WANT, .assignment = answer->assignments[i]});
     }
     brood__assignments__free_unpacked(answer, NULL);
     agent_assignments_clear(&taken);
@@ -161,7 +159,7 @@ static bool hear_reports(struct rig *rig)
     apply_now(rig, command);
     if (ended) {
         step(rig, node,
-             &(struct supervisor_event){.kind = EVENT_ACKNOWLEDGED, .name = name, .epoch = epoch});
+             &(struct manager_event){.kind = EVENT_ACKNOWLEDGED, .name = name, .epoch = epoch});
     }
     return true;
 }
@@ -185,8 +183,8 @@ void rig_settle(struct rig *rig)
         bool any = hear_reports(rig) || decide(rig);
         for (size_t i = 0; i < rig->node_count; i++) {
             any = take_assignments(rig, &rig->nodes[i]) || any;
-            if (supervisor_deadline_ms(rig->nodes[i].agent) > rig->now_ms) continue;
-            step(rig, &rig->nodes[i], &(struct supervisor_event){.kind = EVENT_TIMER});
+            if (manager_deadline_ms(rig->nodes[i].agent) > rig->now_ms) continue;
+            step(rig, &rig->nodes[i], &(struct manager_event){.kind = EVENT_TIMER});
             any = true;
         }
         if (!any) return;
@@ -201,10 +199,10 @@ void rig_wait(struct rig *rig, uint64_t ms)
     while (rig->now_ms < until_ms) {
         uint64_t next_ms = MIN(until_ms, reconciler_deadline_ms(rig->reconciler));
         for (size_t i = 0; i < rig->node_count; i++)
-            next_ms = MIN(next_ms, supervisor_deadline_ms(rig->nodes[i].agent));
+            next_ms = MIN(next_ms, manager_deadline_ms(rig->nodes[i].agent));
         rig->now_ms = MAX(next_ms, rig->now_ms + 1);
         for (size_t i = 0; i < rig->node_count; i++)
-            step(rig, &rig->nodes[i], &(struct supervisor_event){.kind = EVENT_TIMER});
+            step(rig, &rig->nodes[i], &(struct manager_event){.kind = EVENT_TIMER});
         rig_settle(rig);
     }
 }
@@ -231,9 +229,9 @@ struct rig *rig_new(size_t nodes)
     for (size_t i = 0; i < nodes; i++) {
         struct rig_node *node = &rig->nodes[rig->node_count++];
         g_snprintf(node->name, sizeof node->name, "n%zu", i + 1);
-        node->agent = supervisor_new();
-        step(rig, node, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = lease});
-        step(rig, node, &(struct supervisor_event){.kind = EVENT_LISTED});
+        node->agent = manager_new();
+        step(rig, node, &(struct manager_event){.kind = EVENT_LEASE, .lease = lease});
+        step(rig, node, &(struct manager_event){.kind = EVENT_LISTED});
         ck_assert_int_eq(rig_do(rig, register_node(node->name, node->name, "boot")), FAULT_NONE);
     }
     return rig;
@@ -242,7 +240,7 @@ struct rig *rig_new(size_t nodes)
 void rig_free(struct rig *rig)
 {
     for (size_t i = 0; i < rig->node_count; i++)
-        supervisor_free(rig->nodes[i].agent);
+        manager_free(rig->nodes[i].agent);
     g_ptr_array_unref(rig->waiting_reports);
     g_string_free(rig->log, TRUE);
     reconciler_free(rig->reconciler);
@@ -290,14 +288,14 @@ void rig_supervisor(struct rig *rig, const char *json)
 
 struct search {
     const char *name;
-    struct supervisor_effect found;
+    struct manager_effect found;
 };
 
-static void find(const struct supervisor_child_view *view, void *data)
+static void find(const struct manager_child_view *view, void *data)
 {
     struct search *search = data;
     if (strcmp(view->name, search->name) != 0) return;
-    search->found = (struct supervisor_effect){
+    search->found = (struct manager_effect){
         .name = search->name, .epoch = view->epoch, .incarnation = view->incarnation};
 }
 

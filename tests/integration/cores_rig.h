@@ -7,7 +7,7 @@
 #ifndef BROOD_TESTS_INTEGRATION_CORES_RIG_H
 #define BROOD_TESTS_INTEGRATION_CORES_RIG_H
 
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 #include "controlplane/decide/reconciler.h"
 #include "tests/unit/raft_fsm/build.h"
 
@@ -15,7 +15,7 @@
 
 struct rig_node {
     char name[4];
-    struct supervisor *agent;
+    struct manager *agent;
     uint64_t index; /* of the newest assignment that it has */
     bool cut;       /* hears and says nothing */
 };
@@ -30,7 +30,7 @@ struct rig {
     GPtrArray *waiting_reports; /* Brood__Command * */
     bool stubborn;              /* what is asked to stop lives on, until rig_end */
     const char *fails;          /* a child whose starts fail */
-    bool fails_for_good;
+    bool fails_permanently;
 };
 
 struct rig *rig_new(size_t nodes);

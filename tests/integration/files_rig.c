@@ -35,7 +35,7 @@ static int machine_restore(struct raft_fsm *fsm, struct raft_buffer *buffer)
     return 0;
 }
 
-static void note_frozen(void *data, const char *why)
+static void record_frozen(void *data, const char *why)
 {
     ((struct files_server *)data)->failure = strdup(why);
 }
@@ -53,7 +53,7 @@ static void bootstrap(struct files_server *server, raft_id id, const char *addre
 void files_open(struct files_server *server, const char *directory, raft_id id, const char *address,
                 bool voter)
 {
-    struct raft_guard_hooks hooks = {.data = server, .frozen = note_frozen};
+    struct raft_guard_hooks hooks = {.data = server, .frozen = record_frozen};
     memset(server, 0, sizeof *server);
     server->fsm = (struct raft_fsm){.version = 1,
                                     .data = server,
@@ -77,7 +77,7 @@ void files_open(struct files_server *server, const char *directory, raft_id id, 
     raft_guard_check(server->guard);
 }
 
-static void note_closed(struct raft *raft)
+static void record_closed(struct raft *raft)
 {
     struct files_server *server =
         (struct files_server *)((char *)raft - offsetof(struct files_server, raft));
@@ -86,7 +86,7 @@ static void note_closed(struct raft *raft)
 
 void files_begin_close(struct files_server *server)
 {
-    raft_close(&server->raft, note_closed);
+    raft_close(&server->raft, record_closed);
 }
 
 void files_end_close(struct files_server *server)
@@ -131,7 +131,7 @@ void files_await_ready(const struct files_server *server)
     ck_assert(raft_guard_is_ready(server->guard));
 }
 
-static void note_applied(struct raft_apply *request, int status, void *result)
+static void record_applied(struct raft_apply *request, int status, void *result)
 {
     (void)result;
     *(int *)request->data = status;
@@ -145,7 +145,7 @@ int files_write(struct files_server *server, uint64_t number, size_t size, int *
     request->data = status;
     *status = -1;
     memcpy(buffer.base, &number, sizeof number);
-    int refused = raft_guard_apply(server->guard, request, &buffer, 1, note_applied);
+    int refused = raft_guard_apply(server->guard, request, &buffer, 1, record_applied);
     if (refused != 0) {
         raft_free(buffer.base);
         free(request);

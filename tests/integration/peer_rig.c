@@ -224,7 +224,7 @@ bool in_ended;
 static uint8_t *sent;
 static size_t sent_size;
 
-static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
+static void on_capacity(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
 {
     static char bytes[65536];
     (void)handle, (void)suggested;
@@ -260,7 +260,7 @@ void pass_messages(size_t count)
     }
     received_sum = g_checksum_new(G_CHECKSUM_SHA256);
     uv_buf_t buffer = uv_buf_init((char *)sent, (unsigned)sent_size);
-    uv_read_start(one.in, on_room, on_bytes);
+    uv_read_start(one.in, on_capacity, on_bytes);
     ck_assert_int_eq(uv_write(&write, two.out, &buffer, 1, NULL), 0);
     turn_until(all_received);
     uv_read_stop(one.in);
@@ -305,5 +305,5 @@ void watch_end(void)
 {
     in_ended = false;
     received_sum = g_checksum_new(G_CHECKSUM_SHA256);
-    uv_read_start(one.in, on_room, on_bytes);
+    uv_read_start(one.in, on_capacity, on_bytes);
 }

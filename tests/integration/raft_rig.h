@@ -39,7 +39,7 @@ struct cluster {
     pid_t pids[MEMBERS]; /* 0: it was killed */
     int roles[MEMBERS];  /* what they said last */
     bool quiet[MEMBERS]; /* nothing that they have written is under way */
-    uint64_t revisions[MEMBERS], terms[MEMBERS];
+    uint64_t indexes[MEMBERS], terms[MEMBERS];
     char *failures[MEMBERS]; /* why; NULL: none */
     int pipe[2];
     GString *unread;

@@ -55,7 +55,7 @@ struct cluster *cluster_new(enum rig_mode mode)
 void cluster_start(struct cluster *cluster, size_t i)
 {
     cluster->roles[i] = RAFT_NODE_FOLLOWER;
-    cluster->revisions[i] = 0;
+    cluster->indexes[i] = 0;
     g_clear_pointer(&cluster->failures[i], g_free);
     fflush(NULL);
     mask_signals(SIG_BLOCK);
@@ -90,16 +90,16 @@ void cluster_silence(struct cluster *cluster)
 
 static void cluster_hear(struct cluster *cluster, const char *line)
 {
-    uint64_t id, revision, term;
+    uint64_t id, index, term;
     int pid, role, quiet, rest = 0;
     if (g_str_has_prefix(line, "ack ")) {
         g_hash_table_add(cluster->acknowledged, g_strdup(line + 4));
     } else if (sscanf(line, "status %" SCNu64 " %d %d %d %" SCNu64 " %" SCNu64, &id, &pid, &role,
-                      &quiet, &revision, &term) == 6) {
+                      &quiet, &index, &term) == 6) {
         if (pid != cluster->pids[id - 1]) return; /* of an earlier life */
         cluster->roles[id - 1] = role;
         cluster->quiet[id - 1] = quiet;
-        cluster->revisions[id - 1] = revision;
+        cluster->indexes[id - 1] = index;
         cluster->terms[id - 1] = term;
     } else if (sscanf(line, "failed %" SCNu64 " %n", &id, &rest) == 1) {
         g_free(cluster->failures[id - 1]);
@@ -144,8 +144,8 @@ void cluster_await(struct cluster *cluster, bool (*reached)(struct cluster *clus
             for (size_t i = 0; i < MEMBERS; i++) {
                 int status = 0;
                 waitpid(cluster->pids[i], &status, WNOHANG);
-                fprintf(stderr, "server %zu: status %x role %d revision %" PRIu64 " %s\n", i + 1,
-                        (unsigned)status, cluster->roles[i], cluster->revisions[i],
+                fprintf(stderr, "server %zu: status %x role %d index %" PRIu64 " %s\n", i + 1,
+                        (unsigned)status, cluster->roles[i], cluster->indexes[i],
                         cluster->failures[i] ? cluster->failures[i] : "");
             }
             ck_abort_msg("%s: not within %d ms", what, TEST_TIMEOUT_MS);
@@ -223,10 +223,10 @@ void cluster_kill(struct cluster *cluster, int i)
 
 static bool all_alike(struct cluster *cluster)
 {
-    uint64_t revision = cluster->revisions[0];
+    uint64_t index = cluster->indexes[0];
     for (size_t i = 0; i < MEMBERS; i++)
-        if (!cluster->quiet[i] || cluster->revisions[i] != revision) return false;
-    return revision >= g_hash_table_size(cluster->acknowledged) && cluster_leader(cluster) >= 0;
+        if (!cluster->quiet[i] || cluster->indexes[i] != index) return false;
+    return index >= g_hash_table_size(cluster->acknowledged) && cluster_leader(cluster) >= 0;
 }
 
 void cluster_end(struct cluster *cluster)
@@ -235,12 +235,12 @@ void cluster_end(struct cluster *cluster)
     gsize first_size = 0;
     for (size_t i = 0; i < MEMBERS; i++) {
         kill(cluster->pids[i], SIGUSR1);
-        cluster->revisions[i] = 0;
+        cluster->indexes[i] = 0;
         cluster->quiet[i] = false;
     }
     cluster_pass(cluster, 300); /* what is on its way arrives */
     /* libraft sends a snapshot that got lost with its connection again after 30 s. */
-    cluster_await(cluster, all_alike, "all states have the same revision");
+    cluster_await(cluster, all_alike, "all states have the same index");
     for (size_t i = 0; i < MEMBERS; i++) {
         int status;
         g_autofree char *path = g_build_filename(cluster->directories[i], "dump", NULL);

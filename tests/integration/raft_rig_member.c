@@ -58,7 +58,7 @@ static void member_report(uv_timer_t *timer)
     bool quiet = !member->writing && !raft_node_batch_in_flight(member->node);
     member_say(member, "status %" PRIu64 " %d %d %d %" PRIu64 " %" PRIu64 "\n", member->id,
                (int)getpid(), (int)raft_node_role(member->node), quiet,
-               state_revision(raft_node_state(member->node)), raft_node_term(member->node));
+               state_index(raft_node_state(member->node)), raft_node_term(member->node));
 }
 
 static void member_failed(void *data, const char *why)

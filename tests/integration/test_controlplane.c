@@ -51,8 +51,8 @@ static void *run_reader(void *data)
         server_status_get(world.plane->status, &status);
         server_status_peers(world.plane->status, peers, G_N_ELEMENTS(peers));
         const struct state *state = shared_state_read(world.plane->state);
-        ck_assert_uint_ge(state_revision(state), last);
-        last = state_revision(state);
+        ck_assert_uint_ge(state_index(state), last);
+        last = state_index(state);
         EACH_CHILD (child, walk_children(state, NULL))
             count_child(child, &bytes);
         leader_loop_lease_remaining_ms(world.plane->leader, "n1", 1);
@@ -84,16 +84,16 @@ START_TEST(many_threads_write_and_read_at_once)
     for (int i = 0; i < 2; i++)
         pthread_join(readers[i].thread, NULL);
 
-    uint64_t revisions[WRITERS * WRITES];
+    uint64_t indexes[WRITERS * WRITES];
     for (size_t i = 0; i < WRITERS * WRITES; i++) {
         const struct writer *writer = &writers[i / WRITES];
         ck_assert_uint_eq(writer->count, WRITES);
         ck_assert_int_eq(writer->codes[i % WRITES], FAULT_NONE);
-        revisions[i] = writer->revisions[i % WRITES];
+        indexes[i] = writer->indexes[i % WRITES];
     }
-    qsort(revisions, G_N_ELEMENTS(revisions), sizeof *revisions, compare_numbers);
-    for (size_t i = 1; i < G_N_ELEMENTS(revisions); i++)
-        ck_assert_uint_lt(revisions[i - 1], revisions[i]); /* each was one command of its own */
+    qsort(indexes, G_N_ELEMENTS(indexes), sizeof *indexes, compare_numbers);
+    for (size_t i = 1; i < G_N_ELEMENTS(indexes); i++)
+        ck_assert_uint_lt(indexes[i - 1], indexes[i]); /* each was one command of its own */
     check_remembered(writers);
     ck_assert_uint_gt(atomic_load(&world.changes), 0);
     g_free(writers);
@@ -231,7 +231,7 @@ static void *run_barriers(void *data)
         call_open(&call, &world);
         ck_assert(call_barrier(&call));
         ck_assert_int_eq(call_wait(&call), FAULT_NONE);
-        ck_assert_uint_ge(call.operation.result.revision, written.revision);
+        ck_assert_uint_ge(call.operation.result.index, written.index);
         call_close(&call);
         apply_result_clear(&written);
     }
@@ -276,7 +276,7 @@ START_TEST(only_the_newest_session_of_a_known_node_is_granted_a_lease)
         ck_assert_int_eq(call_wait(&call), wanted[i].code);
         if (wanted[i].code == FAULT_NONE) {
             ck_assert_int_eq(call.operation.result.grant->duration_ms, LIMIT_LEASE_MAX_MS);
-            ck_assert_int_eq(call.operation.result.grant->terms->kill_budget_ms, 500);
+            ck_assert_int_eq(call.operation.result.grant->parameters->kill_budget_ms, 500);
         }
         call_close(&call);
     }

@@ -30,12 +30,13 @@ static uint64_t sequence;
 
 /* ---- the cluster */
 
-static void note_restored(void *data)
+static void record_restored(void *data)
 {
     ((struct server *)data)->restored++;
 }
 
-static void note_applied(void *data, const struct entry_header *header, struct apply_result *result)
+static void record_applied(void *data, const struct entry_header *header,
+                           struct apply_result *result)
 {
     struct server *server = data;
     ck_assert_uint_eq(header->proposer, PROPOSER);
@@ -67,7 +68,7 @@ static void open_cluster(unsigned threshold)
     ck_assert_int_eq(raft_fixture_initialize(&fixture), 0);
     for (unsigned i = 0; i < SERVERS; i++) {
         struct fsm_hooks hooks = {
-            .data = &servers[i], .applied = note_applied, .restored = note_restored};
+            .data = &servers[i], .applied = record_applied, .restored = record_restored};
         servers[i].fsm = fsm_new(&hooks);
         fixture.servers[i].io.version =
             2; /* it has the async_work that snapshots need, and does not say so */

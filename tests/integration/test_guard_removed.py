@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from tests.lib.harness import ROOT, expect, expect_equal
+from tests.lib.harness import ROOT
 
 SWITCH = "BROOD_TEST_WITHOUT_GUARD"
 PROGRAMS = [
@@ -49,16 +49,17 @@ def contains(path, text):
         return text.encode() in file.read()
 
 
-def test_the_decision_record_lists_every_hazard():
-    page = (ROOT / "docs/decisions/0002-libraft-guarded.md").read_text("utf-8")
-    expect_equal(re.findall(r"^\| (H\d+) \|", page, re.M), HAZARDS, "the hazards in its table")
+def test_the_design_page_lists_every_hazard():
+    page = (ROOT / "docs/design/consensus.md").read_text("utf-8")
+    assert re.findall(r"^\| (H\d+) \|", page, re.M) == HAZARDS, "the hazards in its table"
 
 
 def test_only_test_programs_can_disable_the_guard(options):
     found = [name for name in INSTALLED + PROGRAMS if contains(f"{options.build}/{name}", SWITCH)]
-    expect_equal(found, PROGRAMS, f"the programs that know {SWITCH}")
+    assert found == PROGRAMS, f"the programs that know {SWITCH}"
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(120)
 @pytest.mark.parametrize("hazard", HAZARDS)
 def test_each_test_of_the_hazard_passes_only_with_the_guard(options, hazard):
@@ -66,10 +67,10 @@ def test_each_test_of_the_hazard_passes_only_with_the_guard(options, hazard):
     for program in PROGRAMS:
         guarded = run(options.build, program, hazard, without=False)
         bare = run(options.build, program, hazard, without=True)
-        expect_equal(sorted(bare), sorted(guarded), f"the tests of {program} without the guard")
+        assert sorted(bare) == sorted(guarded), f"the tests of {program} without the guard"
         for test, (letter, message) in guarded.items():
-            expect(letter == "P", f"{program}: {test} fails with the guard: {message}")
-            expect(bare[test][0] != "P", f"{program}: {test} passes without the guard")
+            assert letter == "P", f"{program}: {test} fails with the guard: {message}"
+            assert bare[test][0] != "P", f"{program}: {test} passes without the guard"
             print(f"{program}: {test} without the guard: {bare[test][1]}")
         count += len(guarded)
-    expect(count > 0, f"{hazard} has no test")
+    assert count > 0, f"{hazard} has no test"

@@ -164,7 +164,7 @@ END_TEST
 
 /* ---- H5: a server that joins, and whose first snapshot cannot be stored */
 
-static void note_changed(struct raft_change *request, int status)
+static void record_changed(struct raft_change *request, int status)
 {
     ck_assert_int_eq(status, 0);
     *(bool *)request->data = true;
@@ -196,10 +196,10 @@ START_TEST(an_installation_that_failed_is_not_acknowledged_later)
     files_open(&two, second, 2, other_address, false);
     files_fail_snapshot(-EIO);
     change.data = &changed;
-    ck_assert_int_eq(raft_add(&one.raft, &change, 2, other_address, note_changed), 0);
+    ck_assert_int_eq(raft_add(&one.raft, &change, 2, other_address, record_changed), 0);
     ck_assert(files_turn_until(&changed, TEST_TIMEOUT_MS));
     changed = false;
-    ck_assert_int_eq(raft_assign(&one.raft, &change, 2, RAFT_STANDBY, note_changed), 0);
+    ck_assert_int_eq(raft_assign(&one.raft, &change, 2, RAFT_STANDBY, record_changed), 0);
     ck_assert(files_turn_until(&changed, TEST_TIMEOUT_MS));
     while (files_faults() == 0)
         uv_run(&files_loop, UV_RUN_ONCE);
@@ -254,7 +254,7 @@ static void after_release(uv_work_t *work, int status)
     (void)work, (void)status;
 }
 
-static void note_appended(struct raft_io_append *request, int status)
+static void track_appended(struct raft_io_append *request, int status)
 {
     (void)status;
     *(bool *)request->data = true;
@@ -284,7 +284,7 @@ START_TEST(a_server_may_be_closed_while_its_log_is_shortened)
     for (size_t i = 0; i < G_N_ELEMENTS(busy); i++)
         uv_queue_work(&files_loop, &busy[i], wait_for_release, after_release);
     ck_assert_int_eq(one.io.truncate(&one.io, last), 0);
-    ck_assert_int_eq(one.io.append(&one.io, &request, &entry, 1, note_appended), 0);
+    ck_assert_int_eq(one.io.append(&one.io, &request, &entry, 1, track_appended), 0);
     files_begin_close(&one);
     ck_assert_msg(!files_turn_until(&one.closed, 300), "closed while another thread works for it");
     for (size_t i = 0; i < G_N_ELEMENTS(busy); i++)

@@ -51,7 +51,7 @@ static bool has_failed(struct cluster *cluster)
 static bool has_caught_up(struct cluster *cluster)
 {
     return cluster->roles[failing] == RAFT_NODE_LEADER ||
-           cluster->revisions[failing] >= g_hash_table_size(cluster->acknowledged);
+           cluster->indexes[failing] >= g_hash_table_size(cluster->acknowledged);
 }
 
 /* No file of the process can grow past `bytes`: its log's next write fails. */

@@ -1,5 +1,5 @@
 /* test_raft_node_alone.c — one raft node, in the test's own process. */
-#include "controlplane/consensus/aio_release.h"
+#include "controlplane/consensus/aio_destroy.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_inspect.h"
 #include "controlplane/consensus/raft_node_internal.h"
@@ -145,7 +145,7 @@ static bool is_initialised(const char *directory)
 }
 
 /* It is not reported as damage, for which a server would move its files aside. */
-START_TEST(a_directory_of_an_older_format_is_refused)
+START_TEST(a_directory_of_an_unknown_format_is_refused)
 {
     uv_loop_t loop;
     g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
@@ -156,11 +156,11 @@ START_TEST(a_directory_of_an_older_format_is_refused)
     uv_loop_init(&loop);
     close_alone(&loop, open_alone(&loop, directory, 7, address, NULL, NULL));
     ck_assert(g_file_get_contents(mark, &text, NULL, NULL));
-    *strstr(text, "format=") = '#'; /* format 1 had no such line */
+    strstr(text, "format=")[strlen("format=")] = '9';
     ck_assert(g_file_set_contents(mark, text, -1, NULL));
 
     ck_assert_ptr_null(open_alone(&loop, directory, 7, address, NULL, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "an older build"));
+    ck_assert_ptr_nonnull(strstr(error->message, "has a format that this version"));
     ck_assert(!error_is(error, ERROR_DAMAGED));
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     folder_remove(directory, NULL);
@@ -294,14 +294,14 @@ START_TEST(snapshots_are_taken_by_bytes_as_well_as_by_entries)
         ck_assert_msg(node != NULL, "%s", error ? error->message : "");
         await_ready(&loop, node);
         ck_assert(raft_node_snapshot_age_ms(node) == UINT64_MAX);
-        uint64_t released = aio_release_count();
+        uint64_t released = aio_destroy_count();
         for (int round = 0; round < 3; round++) {
             write_until_snapshot(&loop, node, &alone, &sequence);
             ck_assert_uint_lt(raft_node_snapshot_age_ms(node), 10000);
         }
         /* Each snapshot begins a segment of the log, and the loop does not wait for the old one's
          * end. */
-        ck_assert_uint_ge(aio_release_count(), released + 3);
+        ck_assert_uint_ge(aio_destroy_count(), released + 3);
         g_autoptr(GByteArray) before = state_bytes(node);
         close_alone(&loop, node);
 
@@ -413,7 +413,7 @@ START_TEST(inspecting_a_data_directory_does_not_modify_it)
     ck_assert_ptr_nonnull(strstr(error->message, "another server uses"));
     g_clear_error(&error);
     g_autoptr(GByteArray) bytes = state_bytes(node);
-    uint64_t revision = state_revision(raft_node_state(node));
+    uint64_t applied_index = state_index(raft_node_state(node));
     uint64_t index = raft_node_commit_raft_index(node);
     close_alone(&loop, node);
 
@@ -423,11 +423,11 @@ START_TEST(inspecting_a_data_directory_does_not_modify_it)
     g_autofree char *digest =
         g_compute_checksum_for_data(G_CHECKSUM_SHA256, bytes->data, bytes->len);
     ck_assert_str_eq(check.digest, digest);
-    ck_assert_uint_eq(check.revision, revision);
+    ck_assert_uint_eq(check.applied_index, applied_index);
     ck_assert_uint_eq(check.last_index, index);
     ck_assert_uint_gt(check.snapshot_index, 0);
     ck_assert(raft_inspect_directory(directory, index - 1, &earlier, &error));
-    ck_assert_uint_eq(earlier.revision, revision - 1);
+    ck_assert_uint_eq(earlier.applied_index, applied_index - 1);
     ck_assert_str_ne(earlier.digest, digest);
     ck_assert(!raft_inspect_directory(directory, index + 1, &check, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "the log ends at index"));
@@ -449,7 +449,7 @@ int main(void)
     tcase_add_test(alone, inspecting_a_data_directory_does_not_modify_it);
     tcase_add_test(alone, batches_are_proposed_one_at_a_time_and_complete_once);
     tcase_add_test(alone, a_directory_belongs_to_one_server);
-    tcase_add_test(alone, a_directory_of_an_older_format_is_refused);
+    tcase_add_test(alone, a_directory_of_an_unknown_format_is_refused);
     tcase_add_test(alone, an_interrupted_first_start_begins_again);
     tcase_add_test(alone, opening_a_node_fails_if_its_port_is_in_use);
     suite_add_tcase(suite, alone);

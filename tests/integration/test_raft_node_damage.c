@@ -255,7 +255,7 @@ START_TEST(an_installation_that_was_interrupted_is_finished)
     struct counts counts = {0};
     uint64_t term, index;
     interrupt_installation(&term, &index);
-    ck_assert(raft_directory_note_install(directory, term, index, &error));
+    ck_assert(raft_directory_record_install(directory, term, index, &error));
     struct raft_node *node = open_node(&counts, &error);
     ck_assert_msg(node != NULL, "%s", error ? error->message : "");
     close_node(node);
@@ -272,7 +272,7 @@ START_TEST(a_log_older_than_its_snapshot_is_damaged_unless_installing)
     g_autoptr(GError) error = NULL;
     uint64_t term, index;
     interrupt_installation(&term, &index);
-    ck_assert(raft_directory_note_install(directory, term, index + 1, &error));
+    ck_assert(raft_directory_record_install(directory, term, index + 1, &error));
     int lock = raft_directory_lock(directory, &error);
     ck_assert_msg(lock >= 0, "%s", error ? error->message : "");
     close(lock);

@@ -23,7 +23,7 @@
 #define STRANGE_TERM (UINT64_C(1) << 40)
 
 #ifdef __SANITIZE_ADDRESS__
-/* It keeps what is freed, as far as it is let: memory is judged here. */
+/* It keeps what is freed, as far as it is let: memory is evaluated here. */
 const char *__asan_default_options(void);
 const char *__asan_default_options(void)
 {
@@ -182,7 +182,7 @@ static bool stays_flat(struct cluster *cluster, int i)
 static void await_follower(struct cluster *cluster, int follower, int leader)
 {
     cluster_await_writes(cluster, 50);
-    for (uint64_t revision = cluster->revisions[leader]; cluster->revisions[follower] <= revision;)
+    for (uint64_t index = cluster->indexes[leader]; cluster->indexes[follower] <= index;)
         cluster_pass(cluster, 20);
 }
 

@@ -52,7 +52,7 @@ static void bring_about(enum end end)
 {
     g_autofree char *node = NULL;
     rig->fails = end == END_FAILED_START || end == END_IMPOSSIBLE_START ? "x" : NULL;
-    rig->fails_for_good = end == END_IMPOSSIBLE_START;
+    rig->fails_permanently = end == END_IMPOSSIBLE_START;
     if (rig->fails != NULL) { /* of its next start */
         ask("x", KIND(RESTART));
         rig->fails = NULL;
@@ -232,6 +232,17 @@ START_TEST(a_move_preserves_the_backoff_and_the_failure_count)
 }
 END_TEST
 
+START_TEST(a_new_spec_does_not_inherit_the_count_of_restarts)
+{
+    into_back_off("x");
+    rig_wait(rig, 1000);
+    ck_assert_uint_eq(child_restarts(rig_get(rig, "x")), 2);
+    put("x", "{'env':{'VERSION':'2'}}");
+    ck_assert_str_eq(rig_state(rig, "x"), "running");
+    ck_assert_uint_eq(child_restarts(rig_get(rig, "x")), 0);
+}
+END_TEST
+
 START_TEST(a_long_run_resets_the_failure_count_across_a_move)
 {
     into_back_off("x");
@@ -385,6 +396,7 @@ TCase *restart_tests(void)
     tcase_add_test(tests, retries_are_counted_across_nodes_and_a_restart_renews_them);
     tcase_add_test(tests, a_clean_exit_is_followed_by_the_minimum_delay);
     tcase_add_test(tests, a_move_preserves_the_backoff_and_the_failure_count);
+    tcase_add_test(tests, a_new_spec_does_not_inherit_the_count_of_restarts);
     tcase_add_test(tests, a_long_run_resets_the_failure_count_across_a_move);
     tcase_add_test(tests, a_failed_restart_is_tried_again_and_counted);
     tcase_add_test(tests, a_child_over_the_restart_limit_fails_without_its_siblings);

@@ -286,7 +286,7 @@ START_TEST(siblings_start_without_a_child_that_has_failed_permanently)
     ck_assert_int_eq(rig_do(rig, child_request("cache", KIND(START), NULL)), FAULT_NONE);
     rig_expect(rig, "+cache");
     rig->fails = "db";
-    rig->fails_for_good = true;
+    rig->fails_permanently = true;
     rig_end(rig, "web", 1, 0);
     rig_wait(rig, 60000); /* it has run, so it is tried as often as its supervisor allows */
     ck_assert(g_str_has_prefix(rig->log->str, "-cache -db +db +db +db +db"));

@@ -3,6 +3,7 @@
 #include "lib/model/limits.h"
 #include "tests/integration/warden_rig.h"
 #include "tests/lib/cases.h"
+#include "tests/lib/skip.h"
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -77,7 +78,7 @@ START_TEST(a_failed_start_reports_its_step_and_errno)
                        WARDEN_STEP_DIRECTORY, ENOENT);
     expect_not_started(&(struct rig_child){.name = "f", .command = good, .nofile = UINT64_MAX - 1},
                        WARDEN_STEP_LIMITS, EPERM);
-    if (geteuid() != 0) return;
+    if (geteuid() != 0) SKIP("the failure to change the user needs root");
     expect_not_started(
         &(struct rig_child){.name = "g", .command = good, .set_user = true, .uid = UINT32_MAX},
         WARDEN_STEP_USER, EINVAL);
@@ -112,9 +113,9 @@ START_TEST(a_child_has_a_clean_environment)
 }
 END_TEST
 
-START_TEST(a_child_becomes_its_user_for_good)
+START_TEST(privilege_drop_is_irreversible)
 {
-    if (geteuid() != 0) return;
+    if (geteuid() != 0) SKIP("needs root");
     struct rig *rig = rig_open();
     rig_start(rig,
               &(struct rig_child){
@@ -230,21 +231,23 @@ END_TEST
 START_TEST(nested_cgroups_are_removed_with_their_child)
 {
     struct rig *rig = rig_open();
-    if (!rig->hello.weak && geteuid() == 0) {
-        char script[1024];
-        snprintf(script, sizeof script,
-                 "cd %s/web.1.1 && mkdir -p a/b/c a/d e && (echo 0 > a/b/c/cgroup.procs; "
-                 "setsid sleep 1000 & echo $!); sleep 1000",
-                 rig->hello.cgroup);
-        rig_start_script(rig, "web", script);
-        struct received started = rig_expect(rig, WARDEN_STARTED, "web");
-        pid_t inner = (pid_t)rig_read_number(started.output[0]);
-        kill(started.started.pid, SIGKILL);
-        rig_expect(rig, WARDEN_EXITED, "web");
-        rig_expect(rig, WARDEN_EMPTY, "web");
-        ck_assert(!rig_is_alive(inner));
-        ck_assert_uint_eq(rig_count_cgroups(rig), 0);
+    if (rig->hello.weak || geteuid() != 0) {
+        rig_free(rig);
+        SKIP("needs root and cgroups");
     }
+    char script[1024];
+    snprintf(script, sizeof script,
+             "cd %s/web.1.1 && mkdir -p a/b/c a/d e && (echo 0 > a/b/c/cgroup.procs; "
+             "setsid sleep 1000 & echo $!); sleep 1000",
+             rig->hello.cgroup);
+    rig_start_script(rig, "web", script);
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
+    pid_t inner = (pid_t)rig_read_number(started.output[0]);
+    kill(started.started.pid, SIGKILL);
+    rig_expect(rig, WARDEN_EXITED, "web");
+    rig_expect(rig, WARDEN_EMPTY, "web");
+    ck_assert(!rig_is_alive(inner));
+    ck_assert_uint_eq(rig_count_cgroups(rig), 0);
     rig_free(rig);
 }
 END_TEST
@@ -462,7 +465,7 @@ static TCase *test_warden_children(void)
     tcase_add_test(children, death_by_a_signal_is_reported_without_an_exit_code);
     tcase_add_test(children, a_failed_start_reports_its_step_and_errno);
     tcase_add_test(children, a_child_has_a_clean_environment);
-    tcase_add_test(children, a_child_becomes_its_user_for_good);
+    tcase_add_test(children, privilege_drop_is_irreversible);
     tcase_add_test(children, a_script_without_an_interpreter_is_for_the_shell);
     tcase_add_test(children, a_stop_kills_a_daemon_that_ignores_sigterm);
     tcase_add_test(children, leftover_processes_are_killed_when_the_main_process_exits);

@@ -4,7 +4,7 @@
 
 #include <check.h>
 
-/* A sanitizer needs memory of its own: then that is not judged. */
+/* A sanitizer needs memory of its own: then that is not evaluated. */
 #if defined __SANITIZE_ADDRESS__
 #define SANITIZED 1
 #elif defined __has_feature

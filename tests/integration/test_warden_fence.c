@@ -1,6 +1,7 @@
 /* The lease and what may not outlive it, whether an agent is there or not. */
 #include "tests/integration/test_warden.h"
 #include "tests/integration/warden_rig.h"
+#include "tests/lib/skip.h"
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -131,7 +132,7 @@ START_TEST(the_fence_holds_while_the_warden_is_halted)
     struct rig *rig = open_leased();
     if (rig->hello.weak) {
         rig_free(rig);
-        return;
+        SKIP("needs cgroups");
     }
     pid_t wild = start_fenced(rig, "wild", true, stubborn);
     pid_t held = start_fenced(rig, "held", false, sleeper);
@@ -153,17 +154,18 @@ END_TEST
 START_TEST(a_warden_that_stays_halted_is_killed_after_its_fence)
 {
     struct rig *rig = open_leased();
-    if (!rig->hello.weak) {
-        pid_t web = start_fenced(rig, "web", true, sleeper);
-        uint64_t fenced_ms = halt_warden(rig);
-        rig_await_death(web);
-        ck_assert_int_eq(rig_await_exit(rig), -SIGKILL);
-        ck_assert_uint_ge(rig_now_ms(),
-                          fenced_ms + 4000); /* not one that was halted for a moment */
-        rig_lose_agent(rig);
-        rig_start_warden(rig);
-        rig_await_ready(rig);
+    if (rig->hello.weak) {
+        rig_free(rig);
+        SKIP("needs cgroups");
     }
+    pid_t web = start_fenced(rig, "web", true, sleeper);
+    uint64_t fenced_ms = halt_warden(rig);
+    rig_await_death(web);
+    ck_assert_int_eq(rig_await_exit(rig), -SIGKILL);
+    ck_assert_uint_ge(rig_now_ms(), fenced_ms + 4000); /* not one that was halted for a moment */
+    rig_lose_agent(rig);
+    rig_start_warden(rig);
+    rig_await_ready(rig);
     rig_free(rig);
 }
 END_TEST
@@ -171,14 +173,16 @@ END_TEST
 START_TEST(a_warden_that_stays_halted_is_killed_although_it_had_nothing_to_fence)
 {
     struct rig *rig = open_leased();
-    if (!rig->hello.weak) {
-        start_fenced(rig, "held", false, sleeper);
-        halt_warden(rig);
-        ck_assert_int_eq(rig_await_exit(rig), -SIGKILL);
-        rig_lose_agent(rig);
-        rig_start_warden(rig);
-        rig_await_ready(rig);
+    if (rig->hello.weak) {
+        rig_free(rig);
+        SKIP("needs cgroups");
     }
+    start_fenced(rig, "held", false, sleeper);
+    halt_warden(rig);
+    ck_assert_int_eq(rig_await_exit(rig), -SIGKILL);
+    rig_lose_agent(rig);
+    rig_start_warden(rig);
+    rig_await_ready(rig);
     rig_free(rig);
 }
 END_TEST
@@ -186,13 +190,15 @@ END_TEST
 START_TEST(a_warden_that_runs_again_in_time_is_not_killed)
 {
     struct rig *rig = open_leased();
-    if (!rig->hello.weak) {
-        expect_guardian_to_kill(rig, start_fenced(rig, "web", true, stubborn));
-        /* Without a lease, and without anything to do: it answers all the same. */
-        for (int i = 0; i < 80; i++) {
-            usleep(100000);
-            ck_assert(rig_is_alive(rig->warden));
-        }
+    if (rig->hello.weak) {
+        rig_free(rig);
+        SKIP("needs cgroups");
+    }
+    expect_guardian_to_kill(rig, start_fenced(rig, "web", true, stubborn));
+    /* Without a lease, and without anything to do: it answers all the same. */
+    for (int i = 0; i < 80; i++) {
+        usleep(100000);
+        ck_assert(rig_is_alive(rig->warden));
     }
     rig_free(rig);
 }
@@ -424,7 +430,7 @@ START_TEST(only_a_fenced_leftover_of_a_former_warden_starves_the_watchdog)
     struct rig *rig = rig_open();
     if (rig->hello.weak) {
         rig_free(rig);
-        return;
+        SKIP("needs cgroups");
     }
     char path[128];
     struct stat killed = {.st_size = 0};

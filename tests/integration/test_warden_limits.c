@@ -3,6 +3,7 @@
 #include "agent/warden/protocol.h"
 #include "tests/integration/test_warden.h"
 #include "tests/integration/warden_rig.h"
+#include "tests/lib/skip.h"
 #include <dirent.h>
 #include <signal.h>
 #include <stdio.h>
@@ -58,7 +59,7 @@ START_TEST(exceeding_the_memory_limit_is_reported_as_an_oom_kill)
     struct rig *rig = rig_open();
     if (rig->controllers.limits[WARDEN_MEMORY] == WARDEN_NO_FORCE) { /* nothing would stop it */
         rig_free(rig);
-        return;
+        SKIP("needs the memory controller");
     }
     start_limited(rig, EATER, 64 * MEBIBYTE, 0, 0);
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
@@ -98,6 +99,7 @@ START_TEST(the_pids_limit_is_enforced)
         rig_expect(rig, WARDEN_EMPTY, "web");
     } else {
         ck_assert_uint_eq(force, WARDEN_NO_FORCE);
+        REPORT_SKIP("needs the pids controller");
     }
     rig_free(rig);
 }
@@ -123,6 +125,8 @@ START_TEST(limits_are_in_force_before_its_program_is_executed)
         ck_assert_int_eq(limit, 64 * MEBIBYTE);
         ck_assert_int_eq(is_in, 1);
         ck_assert_uint_eq(count_directories(memory), 1);
+    } else {
+        REPORT_SKIP("reading the limit needs the memory controller of cgroup v1");
     }
     if (started.started.limits[WARDEN_PIDS] == WARDEN_CGROUP1) ck_assert_int_eq(most, 30);
     rig_stop(rig, "web", 0, 0);
@@ -177,26 +181,28 @@ START_TEST(a_new_warden_removes_stale_cgroups_at_a_former_path)
     struct rig *rig = rig_open();
     char memory[256], former[300], path[300], line[600], id[16];
     find_base(rig, "memory", memory, sizeof memory);
-    if (memory[0] != '\0') {
-        snprintf(former, sizeof former, "%s.elsewhere", memory);
-        ck_assert_int_eq(mkdir(former, 0755), 0);
-        snprintf(path, sizeof path, "%.256s.elsewhere/web.1.1", memory);
-        ck_assert_int_eq(mkdir(path, 0755), 0);
-        snprintf(path, sizeof path, "%s/warden.memory", rig->directory);
-        kill(rig->warden, SIGKILL);
-        ck_assert_int_eq(rig_await_exit(rig), -SIGKILL);
-        rig_lose_agent(rig);
-        FILE *file = fopen(path, "re");
-        ck_assert_ptr_nonnull(fgets(line, sizeof line, file));
-        ck_assert_ptr_nonnull(fgets(id, sizeof id, file));
-        fclose(file);
-        file = fopen(path, "we");
-        fprintf(file, "%s\n%s", former, id);
-        fclose(file);
-        rig_start_warden(rig);
-        rig_await_ready(rig);
-        ck_assert_int_ne(access(former, F_OK), 0);
+    if (memory[0] == '\0') {
+        rig_free(rig);
+        SKIP("needs the memory controller of cgroup v1");
     }
+    snprintf(former, sizeof former, "%s.elsewhere", memory);
+    ck_assert_int_eq(mkdir(former, 0755), 0);
+    snprintf(path, sizeof path, "%.256s.elsewhere/web.1.1", memory);
+    ck_assert_int_eq(mkdir(path, 0755), 0);
+    snprintf(path, sizeof path, "%s/warden.memory", rig->directory);
+    kill(rig->warden, SIGKILL);
+    ck_assert_int_eq(rig_await_exit(rig), -SIGKILL);
+    rig_lose_agent(rig);
+    FILE *file = fopen(path, "re");
+    ck_assert_ptr_nonnull(fgets(line, sizeof line, file));
+    ck_assert_ptr_nonnull(fgets(id, sizeof id, file));
+    fclose(file);
+    file = fopen(path, "we");
+    fprintf(file, "%s\n%s", former, id);
+    fclose(file);
+    rig_start_warden(rig);
+    rig_await_ready(rig);
+    ck_assert_int_ne(access(former, F_OK), 0);
     rig_free(rig);
 }
 END_TEST

@@ -1,6 +1,7 @@
 /* What survives the loss of the agent, and what is left of that of the warden. */
 #include "tests/integration/test_warden.h"
 #include "tests/integration/warden_rig.h"
+#include "tests/lib/skip.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -256,22 +257,24 @@ END_TEST
 START_TEST(the_guardian_kills_children_when_warden_and_agent_die)
 {
     struct rig *rig = rig_open();
-    if (!rig->hello.weak) {
-        rig_start_script(rig, "web", WITH_DAEMON);
-        struct received started = rig_expect(rig, WARDEN_STARTED, "web");
-        pid_t daemon = (pid_t)rig_read_number(started.output[0]);
-        pid_t guardian = await_guardian(rig, 0);
-        if (!SANITIZED) ck_assert_int_lt(rig_memory_kib(guardian, "RssAnon"), 300);
-        kill(guardian, SIGTERM); /* to no effect */
-        kill(rig->relay, SIGKILL);
-        lose_warden(rig);
-        rig_await_death(started.started.pid);
-        rig_await_death(daemon);
-        rig_await_death(guardian);
-        rig_lose_agent(rig);
-        rig_start_warden(rig); /* nothing holds the lock any more */
-        rig_await_ready(rig);
+    if (rig->hello.weak) {
+        rig_free(rig);
+        SKIP("needs cgroups");
     }
+    rig_start_script(rig, "web", WITH_DAEMON);
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
+    pid_t daemon = (pid_t)rig_read_number(started.output[0]);
+    pid_t guardian = await_guardian(rig, 0);
+    if (!SANITIZED) ck_assert_int_lt(rig_memory_kib(guardian, "RssAnon"), 300);
+    kill(guardian, SIGTERM); /* to no effect */
+    kill(rig->relay, SIGKILL);
+    lose_warden(rig);
+    rig_await_death(started.started.pid);
+    rig_await_death(daemon);
+    rig_await_death(guardian);
+    rig_lose_agent(rig);
+    rig_start_warden(rig); /* nothing holds the lock any more */
+    rig_await_ready(rig);
     rig_free(rig);
 }
 END_TEST
@@ -279,20 +282,22 @@ END_TEST
 START_TEST(a_guardian_that_dies_is_replaced)
 {
     struct rig *rig = rig_open();
-    if (!rig->hello.weak) {
-        rig_start_script(rig, "web", WITH_DAEMON);
-        struct received started = rig_expect(rig, WARDEN_STARTED, "web");
-        pid_t daemon = (pid_t)rig_read_number(started.output[0]);
-        pid_t first = await_guardian(rig, 0);
-        kill(first, SIGKILL);
-        await_guardian(rig, first);
-        ck_assert(rig_is_alive(started.started.pid));
-        lose_warden(rig);
-        rig_await_death(daemon);
-        rig_lose_agent(rig);
-        rig_start_warden(rig);
-        rig_await_ready(rig);
+    if (rig->hello.weak) {
+        rig_free(rig);
+        SKIP("needs cgroups");
     }
+    rig_start_script(rig, "web", WITH_DAEMON);
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
+    pid_t daemon = (pid_t)rig_read_number(started.output[0]);
+    pid_t first = await_guardian(rig, 0);
+    kill(first, SIGKILL);
+    await_guardian(rig, first);
+    ck_assert(rig_is_alive(started.started.pid));
+    lose_warden(rig);
+    rig_await_death(daemon);
+    rig_lose_agent(rig);
+    rig_start_warden(rig);
+    rig_await_ready(rig);
     rig_free(rig);
 }
 END_TEST
@@ -315,7 +320,7 @@ START_TEST(leftovers_are_found_where_the_former_warden_had_them)
     struct rig *rig = rig_open();
     if (rig->hello.weak) {
         rig_free(rig);
-        return;
+        SKIP("needs cgroups");
     }
     /* As if the former one had been started in another session. */
     char former[300], text[400];
@@ -365,7 +370,7 @@ START_TEST(only_a_stop_signal_ends_the_wait_for_leftovers)
     struct rig *rig = rig_open();
     if (rig->hello.weak) {
         rig_free(rig);
-        return;
+        SKIP("needs cgroups");
     }
     lose_warden(rig);
     rig_lose_agent(rig);
@@ -399,7 +404,7 @@ START_TEST(a_warden_in_a_copied_directory_spares_the_original_children)
     pid_t web = rig_expect(rig, WARDEN_STARTED, "web").started.pid;
     if (rig->hello.weak) { /* then nothing in it could lead there */
         rig_free(rig);
-        return;
+        SKIP("needs cgroups");
     }
     char command[300];
     struct rig *copy = rig_new();
@@ -497,7 +502,7 @@ END_TEST
 /* All that a warden does, by one that ends when anything asks for memory after its start. */
 START_TEST(the_warden_never_allocates_heap_memory)
 {
-    if (SANITIZED) return; /* has a heap of its own */
+    if (SANITIZED) SKIP("a sanitizer has its own heap");
     setenv("BROOD_WARDEN", "tests/integration/brood-warden-bare", 1);
     struct rig *rig = rig_open();
     rig_start_script(rig, "loud", "head -c 500000 /dev/zero");

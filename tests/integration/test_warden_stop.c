@@ -36,8 +36,8 @@ static void the_worker_of_a_script_has_time(struct rig *rig)
     rig_stop(rig, "web", SIGTERM, PATIENT_MS);
     struct received exited = rig_expect(rig, WARDEN_EXITED, "web");
     ck_assert_int_eq(exited.exited.signal, SIGTERM);
-    ck_assert_uint_ge(exited.exited.left, 1);
-    ck_assert_ptr_nonnull(strstr(exited.exited.left_names, "(pid "));
+    ck_assert_uint_ge(exited.exited.leftover_count, 1);
+    ck_assert_ptr_nonnull(strstr(exited.exited.leftover_names, "(pid "));
     expect_line(started.output[0], "saved\n");
     ck_assert_uint_eq(rig_expect(rig, WARDEN_EMPTY, "web").exited.late, 0);
     rig_free(rig);
@@ -64,7 +64,7 @@ START_TEST(leftover_processes_get_a_grace_period_after_a_clean_exit)
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     expect_line(started.output[0], "up\n");
     kill(started.started.pid, SIGUSR1);
-    ck_assert_uint_ge(rig_expect(rig, WARDEN_EXITED, "web").exited.left, 1);
+    ck_assert_uint_ge(rig_expect(rig, WARDEN_EXITED, "web").exited.leftover_count, 1);
     expect_line(started.output[0], "saved\n");
     ck_assert_int_eq(rig_expect(rig, WARDEN_EMPTY, "web").exited.sent_signal, SIGTERM);
     rig_free(rig);

@@ -5,6 +5,8 @@ import contextlib
 import http.client
 import json
 import os
+import pathlib
+import re
 import shutil
 import signal
 import ssl
@@ -15,13 +17,11 @@ import urllib.parse
 
 from tests.lib.harness import (
     DEADLINE_S,
-    Failure,
-    expect,
-    expect_equal,
+    Unavailable,
     kill_all,
     process_alive,
     processes_of,
-    remark,
+    skip_part,
     wait_until,
 )
 from tests.lib.programs import UNREACHABLE, Agent, Program, Server, connect, fetch, send_request
@@ -114,9 +114,10 @@ class Cluster:
     @contextlib.contextmanager
     def started_and_checked(self):
         """Runs the cluster for a `with` block. However that ends, it stops the cluster, and checks
-        the children's records and the sanitizers' reports."""
+        the children's records, the servers' logs and the sanitizers' reports."""
         with contextlib.ExitStack() as stack:
-            for step in (self.check_sanitizers, self.check_witness_logs, self.stop):
+            checks = (self.check_sanitizers, self.check_defects, self.check_witness_logs)
+            for step in (*checks, self.stop):
                 stack.callback(step)  # called in reverse order
             self.start()
             yield self
@@ -126,7 +127,7 @@ class Cluster:
         `wait_until` ignores."""
         for number in self.numbers():
             response = fetch(self.address(number), "GET", "/readyz", timeout=2)
-            expect(response.status == 200, f"server {number} is not ready: {response}")
+            assert response.status == 200, f"server {number} is not ready: {response}"
         return (
             not self.agent_count
             or sum(node["state"] in self.ready_states for node in self.nodes(timeout=2))
@@ -137,15 +138,15 @@ class Cluster:
         wait_until("all servers and agents are ready", self.ready, seconds * self.slow, 0.05)
 
     def wait_settled(self, seconds=DEADLINE_S):
-        """Waits until the witnesses are chosen and all nodes have applied the lease terms. Older
-        builds have neither."""
+        """Waits until the witnesses are chosen and all nodes have applied the lease parameters.
+        Older builds have neither."""
 
         def settled():
             view = self.api("GET", "/v1/cluster", timeout=2)
             from_leader = view["leader"] and view["leader"]["id"] == view["answered_by"]
             return from_leader and view.get("lease_settled") is not False
 
-        wait_until("the lease terms are settled", settled, seconds * self.slow, 0.05)
+        wait_until("the lease parameters are settled", settled, seconds * self.slow, 0.05)
 
     def disable_witnesses(self):
         """From now on a node fences its children whenever it reaches no leader, and any silent
@@ -159,14 +160,14 @@ class Cluster:
             for program in reversed(self.programs.values()):
                 program.end(signal_number)
         except subprocess.TimeoutExpired as error:
-            raise Failure(
+            raise AssertionError(
                 f"{program.name} did not end within {error.timeout:.0f} s after "
                 f"{signal_number.name}"
             ) from None
         finally:
             left = processes_of(self.directory)
             kill_all(left)
-        expect(not left, f"processes were left behind: {left}")
+        assert not left, f"processes were left behind: {left}"
 
     # ------------------------------------------------------------ processes
 
@@ -279,7 +280,9 @@ class Cluster:
         JSON."""
         response = self.request(method, path, body, **options)
         statuses = status if isinstance(status, tuple) else (status,)
-        expect(response.status in statuses, f"{method} {path}: expected {statuses}, got {response}")
+        if response.status not in statuses:
+            error = Unavailable if response.status in (502, 503, 504) else AssertionError
+            raise error(f"{method} {path}: expected {statuses}, got {response}")
         return response.json if response.body else None
 
     # ------------------------------------------------------------ reading the state
@@ -300,13 +303,12 @@ class Cluster:
     def child(self, name, **options):
         return self.api("GET", f"/v1/children/{name}", **options)
 
-    def children(self, query="", **options):
+    def children(self, query="", specs=True, **options):
+        path = "/v1/children?" + "&".join(filter(None, ["limit=1000", specs and "specs", query]))
         items, cursor = [], ""
         while True:
             more = f"&cursor={urllib.parse.quote(cursor)}" if cursor else ""
-            page = self.api(
-                "GET", f"/v1/children?specs&limit=1000{query and '&' + query}{more}", **options
-            )
+            page = self.api("GET", path + more, **options)
             items += page["items"]
             cursor = page["next_cursor"]
             if not cursor:
@@ -320,7 +322,7 @@ class Cluster:
             f"/v1/events?follow=false&after={after}{query and '&' + query}",
             timeout=30 * self.slow,
         )
-        expect_equal(response.status, 200, "GET /v1/events")
+        assert response.status == 200, response
         return [json.loads(line) for line in response.body.splitlines() if line.strip()]
 
     # ------------------------------------------------------------ children
@@ -330,7 +332,7 @@ class Cluster:
 
     def witness_spec(self, name, *options, **fields):
         if "fork" in options and not self.has_cgroups():
-            remark("without grandchildren: only cgroups find them")
+            skip_part("finding grandchildren needs cgroups")
             options = [option for option in options if option != "fork"]
         spec = {"name": name, "command": [self.witness, self.witness_dir, *options]}
         if "fork" in options or "stubborn" in options:
@@ -357,9 +359,9 @@ class Cluster:
             "POST", "/v1/apply", dict(fields, children=children), timeout=30 * self.slow
         )
 
-    def wait_all_running(self, count, seconds=DEADLINE_S, query=""):
+    def wait_all_running(self, count, seconds=DEADLINE_S, query="", specs=True):
         def running():
-            found = self.children("state=running" + (query and "&" + query))
+            found = self.children("state=running" + (query and "&" + query), specs)
             return found if len(found) == count else None
 
         return wait_until(f"{count} children run", running, seconds * self.slow, 0.1)
@@ -426,13 +428,18 @@ class Cluster:
                     faults.append(
                         f"{name}: pid {line_pid} lives although {pid} was started after it"
                     )
-        expect(
-            not faults,
-            "; ".join(faults[:5]) + (f" and {len(faults) - 5} more" if len(faults) > 5 else ""),
+        assert not faults, "; ".join(faults[:5]) + (
+            f" and {len(faults) - 5} more" if len(faults) > 5 else ""
         )
 
     def starts(self, name):
         return [line for line in self.witness_log(name) if line[0] == "start"]
+
+    def check_defects(self):
+        """A server only logs a broken invariant of the state machine, and keeps running."""
+        for log in pathlib.Path(self.directory).glob("*.log"):
+            if log.is_file():  # some tests log to a pipe
+                assert re.findall(rb"internal error: .*", log.read_bytes()) == [], log
 
     def check_sanitizers(self):
         for name in sorted(os.listdir(self.directory)):
@@ -440,7 +447,7 @@ class Cluster:
                 with open(
                     os.path.join(self.directory, name), encoding="utf-8", errors="replace"
                 ) as file:
-                    raise Failure(f"the sanitizer reported:\n{file.read()[:6000]}")
+                    raise AssertionError(f"the sanitizer reported:\n{file.read()[:6000]}")
 
 
 class DevCluster(Cluster):
@@ -524,7 +531,7 @@ class DevCluster(Cluster):
             old["raft"],
         ]
         done = self.run("snapshot", "restore", snapshot, *where)
-        expect(done.returncode == 0, done.stderr)
+        assert done.returncode == 0, done.stderr
         self.programs["dev"].freeze()
         pid = self.kill("server-1")
         wait_until("the server has exited", lambda: not process_alive(pid))
@@ -547,4 +554,4 @@ class DevCluster(Cluster):
                 continue
             if leader and self.pid(f"server-{leader}"):
                 return int(leader)
-        raise Failure("no server knows a living leader")
+        raise Unavailable("no server knows a living leader")

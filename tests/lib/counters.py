@@ -15,7 +15,7 @@ import random
 import threading
 import time
 
-from tests.lib.harness import DEADLINE_S, expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import DEADLINE_S, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE, connect, send_request
 
 SERVICE = "counter"
@@ -149,7 +149,7 @@ class Counters:
     def _finish(self, connection, operation, seconds):
         def succeeds():
             call = self._attempt(connection, operation, seconds)
-            expect(call.delivered == "yes", call.result)
+            assert call.delivered == "yes", call.result
             return True
 
         wait_until(f"{operation} succeeds", succeeds, every=0.1)
@@ -223,16 +223,16 @@ class Counters:
 
     def check_safety(self):
         """Checks what must hold under any fault."""
-        expect_equal(self.records("overlap"), [], "second processes of a key")
+        assert self.records("overlap") == [], "second processes of a key"
         deliveries = {}
         for record in self.records("call"):
-            expect(record.detail not in deliveries, f"call {record.detail} was delivered twice")
+            assert record.detail not in deliveries, f"call {record.detail} was delivered twice"
             deliveries[record.detail] = record.key, int(record.count)
         for call in self.calls:
             if call.delivered != "unknown" and call.key not in self.histories:
-                expect(call.delivered in ("yes", "no"), f"call {call.id}: {call.result}")
+                assert call.delivered in ("yes", "no"), f"call {call.id}: {call.result}"
                 wanted = (call.key, call.result) if call.delivered == "yes" else None
-                expect_equal(deliveries.get(call.id), wanted, call)
+                assert deliveries.get(call.id) == wanted, call
 
     def check_histories(self):
         """Finishes the interrupted operations, reads each durable total, and checks that it is
@@ -248,12 +248,12 @@ class Counters:
     def check_no_call_failed(self, first=0):
         """`first` is an index into `calls`."""
         failed = [call for call in self.calls[first:] if call.delivered != "yes"]
-        expect(not failed, f"{len(failed)} calls failed, such as {failed[:3]}")
+        assert not failed, f"{len(failed)} calls failed, such as {failed[:3]}"
 
     def check_no_state_lost(self, first=0):
         """Checks that each delivery, from the index `first` on, has continued its key's count."""
         counts = {}
         for index, record in enumerate(self.records("call")):
             if index >= first:
-                expect_equal(int(record.count), counts.get(record.key, 0) + 1, record)
+                assert int(record.count) == counts.get(record.key, 0) + 1, record
             counts[record.key] = int(record.count)

@@ -3,7 +3,7 @@
 import os
 import re
 
-from tests.lib.harness import ROOT, call, expect
+from tests.lib.harness import ROOT, call
 
 PAGE = ROOT / "docs/guides/certificates.md"
 
@@ -13,7 +13,7 @@ def commands(name):
     with open(PAGE, encoding="utf-8") as file:
         page = file.read()
     found = re.search(rf"<!-- test: {name} -->\n\n((?:    .*\n)+)", page)
-    expect(found, f"docs/guides/certificates.md has no lines for {name}")
+    assert found, f"docs/guides/certificates.md has no lines for {name}"
     return found.group(1)
 
 

@@ -5,7 +5,7 @@ import pathlib
 import re
 import shutil
 
-from tests.lib.harness import call, expect
+from tests.lib.harness import call
 
 
 def mirror():
@@ -13,7 +13,7 @@ def mirror():
     addresses = re.findall(
         r"^'(\S+/debian)/dists/", call("apt-get", "--print-uris", "update"), re.MULTILINE
     )
-    expect(addresses, "this machine's apt sources name no Debian mirror")
+    assert addresses, "this machine's apt sources name no Debian mirror"
     return addresses[0]
 
 

@@ -10,7 +10,7 @@ import threading
 from time import monotonic
 
 from tests.lib.async_http import Client, Loop
-from tests.lib.harness import expect, wait_until
+from tests.lib.harness import wait_until
 
 RETRY_S = 0.1
 REPORT_CHILDREN = 256
@@ -30,7 +30,7 @@ class Agent:
         self.renews_at = self.polls_at = self.reports_at = fleet.server_of(number)
         self.session = self.min_index = self.sequence = 0
         self.lease, self.phase, self.granted = 10.0, random.random(), monotonic()
-        self.poll_s, self.period, self.grant, self.terms_version = 5.0, 2.0, None, 0
+        self.poll_s, self.period, self.grant, self.parameters_version = 5.0, 2.0, None, 0
         self.running, self.unreported, self.loop = {}, [], fleet.loop
 
     async def run(self, start_s):
@@ -67,26 +67,31 @@ class Agent:
         self.min_index = response["index"]
         self.lease = response["lease_ms"] / 1000
         self.poll_s, self.period = self.lease * 2 / 3, self.lease / 5
-        self.granted, self.terms_version, self.index = monotonic(), 0, 0
+        self.granted, self.parameters_version, self.index = monotonic(), 0, 0
 
     def lease_request(self):
-        if not self.terms_version:
+        if not self.parameters_version:
             return f'{{"session":{self.session}}}'
         term, stamp_ms, received = self.grant
         return (
-            f'{{"session":{self.session},"terms_version":{self.terms_version},"terms_applied":true,'
+            f'{{"session":{self.session},"parameters_version":{self.parameters_version},'
+            f'"parameters_applied":true,'
+            f'"terms_version":{self.parameters_version},"terms_applied":true,'
             f'"assignments_index":{self.index},'
             f'"witness":{{"term":{term},"stamp_ms":{stamp_ms},'
             f'"since_stamp_ms":{int((monotonic() - received) * 1000)},"since_vouch_ms":1000000}}}}'
         )
 
     def apply_grant(self, grant):
-        """An older build, beside which a benchmark may run, sends no terms."""
+        """An older build, beside which a benchmark may run, calls the parameters terms."""
         if "duration_ms" in grant:
             self.lease = grant["duration_ms"] / 1000
             self.grant = grant["term"], grant["stamp_ms"], monotonic()
-        if terms := grant.get("terms"):
-            self.terms_version, self.period = terms["version"], terms["renew_ms"] / 1000
+        if parameters := grant.get("parameters") or grant.get("terms"):
+            self.parameters_version, self.period = (
+                parameters["version"],
+                parameters["renew_ms"] / 1000,
+            )
 
     async def renew(self):
         """A slow request is sent to the next server as well, and the first response counts."""
@@ -221,6 +226,6 @@ class Fleet:
         )
 
     def end(self):
-        expect(self.thread.is_alive(), "the fleet itself has failed")
+        assert self.thread.is_alive(), "the fleet itself has failed"
         self.loop.ended = True
         self.thread.join(10)

@@ -2,7 +2,7 @@
 
 A test may therefore enter namespaces, change its environment or leave threads behind. Afterwards
 its remaining processes are killed, and its temporary directory is removed unless it failed.
-docs/decisions/0042-pytest.md explains why this is not pytest-forked."""
+docs/design/structure.md#tests explains why this is not pytest-forked."""
 
 import contextlib
 import fcntl

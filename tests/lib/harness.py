@@ -1,5 +1,4 @@
-"""Helpers for every test of real processes: assertions, waiting with a deadline, ports and
-namespaces."""
+"""Helpers for every test of real processes: waiting with a deadline, ports and namespaces."""
 
 import collections
 import contextlib
@@ -20,23 +19,14 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]  # of the source tree
 DEADLINE_S = 60
 
 
-class Failure(Exception):
-    """A failed check."""
-
-
-def expect(condition, what):
-    if not condition:
-        raise Failure(what)
-
-
-def expect_equal(found, wanted, what):
-    if found != wanted:
-        raise Failure(f"{what}: expected {wanted!r}, found {found!r}")
+class Unavailable(AssertionError):
+    """The cluster cannot answer at the moment, for example during an election."""
 
 
 def wait_until(what, condition, seconds=DEADLINE_S, every=0.02):
     """Calls `condition` until it returns a true value, and returns that value. After a network
-    error or a Failure, the call is retried."""
+    error or a failed assertion, the call is retried. A condition that finds something that must
+    never happen calls `pytest.fail`, which ends the test at once."""
     deadline = time.monotonic() + seconds
     last = None
     while True:
@@ -44,27 +34,27 @@ def wait_until(what, condition, seconds=DEADLINE_S, every=0.02):
             last = condition()
             if last:
                 return last
-        except (OSError, http.client.HTTPException, Failure) as error:
+        except (OSError, http.client.HTTPException, AssertionError) as error:
             last = error
         if time.monotonic() > deadline:
-            raise Failure(f"not within {seconds:.1f} s: {what} (last: {last!r})")
+            raise AssertionError(f"not within {seconds:.1f} s: {what} (last: {last!r})")
         time.sleep(every)
 
 
 def assert_stays(what, condition, seconds, equal_to=True, every=0.1):
     """Fails as soon as `condition()` differs from `equal_to`; it is called throughout `seconds`.
-    A network error or a Failure means that nothing could be observed, for example during an
-    election. That is ignored, except in the last call, which begins after the time is up."""
+    A network error or Unavailable means that nothing could be observed. That is ignored, except in
+    the last call, which begins after the time is up. A failed assertion is never ignored."""
     began = time.monotonic()
     while True:
         elapsed = time.monotonic() - began
         try:
             found = condition()
-        except (OSError, http.client.HTTPException, Failure):
+        except (OSError, http.client.HTTPException, Unavailable):
             if elapsed >= seconds:
                 raise
         else:
-            expect_equal(found, equal_to, f"{what}, after {elapsed:.1f} of {seconds:.1f} s")
+            assert found == equal_to, f"{what}, after {elapsed:.1f} of {seconds:.1f} s"
             if elapsed >= seconds:
                 return
         time.sleep(every)
@@ -166,7 +156,7 @@ def call(*command, **options):
     done = subprocess.run(
         command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, **options
     )
-    expect(done.returncode == 0, f"{' '.join(map(str, command))}:\n{done.stdout[-3000:]}")
+    assert done.returncode == 0, f"{' '.join(map(str, command))}:\n{done.stdout[-3000:]}"
     return done.stdout
 
 
@@ -174,7 +164,7 @@ def run(*command, **options):
     """Runs a command that must succeed, by default in the root of the source tree. Its output
     becomes part of the test's output."""
     status = subprocess.run(command, check=False, **{"cwd": ROOT, **options}).returncode
-    expect_equal(status, 0, f"exit code of {' '.join(map(str, command))[:300]}")
+    assert status == 0, f"exit code {status} of {' '.join(map(str, command))[:300]}"
 
 
 def table(rows):
@@ -188,3 +178,8 @@ def table(rows):
 def remark(text):
     """Shows a figure or a note in the summary of the test run."""
     print(f"REMARK {text}", flush=True)
+
+
+def skip_part(reason):
+    """Reports that the test omits some of its checks on this machine. The test continues."""
+    print(f"SKIPPED {reason}", flush=True)

@@ -7,7 +7,7 @@ import os
 import pathlib
 import signal
 
-from tests.lib.harness import call, expect, isolate, isolate_mounts, wait_until
+from tests.lib.harness import call, isolate, isolate_mounts, wait_until
 
 LIBC = ctypes.CDLL(None)
 CLONE_NEWCGROUP, CLONE_NEWPID, PR_SET_PDEATHSIG = 0x02000000, 0x20000000, 1
@@ -50,7 +50,7 @@ class Cgroups:
                 for name in ("cpuset.cpus", "cpuset.mems"):
                     (directory / name).write_text((directory.parent / name).read_text())
         self.enter()
-        expect(LIBC.unshare(CLONE_NEWCGROUP) == 0, "cannot create a cgroup namespace")
+        assert LIBC.unshare(CLONE_NEWCGROUP) == 0, "cannot create a cgroup namespace"
         for directory, mount_point in self.directories.items():
             call("mount", "--bind", directory, mount_point)
         if "/sys/fs/cgroup" in self.directories.values():
@@ -76,7 +76,7 @@ def run_isolated(function, seconds):
 
     def run_as_pid_1():
         LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
-        expect(isolate() and isolate_mounts(), "cannot create network and mount namespaces")
+        assert isolate() and isolate_mounts(), "cannot create network and mount namespaces"
         call("mount", "-t", "proc", "proc", "/proc")
         worker = context.Process(target=work)
         worker.start()
@@ -88,11 +88,11 @@ def run_isolated(function, seconds):
     cgroups = Cgroups(f"brood-test-{os.getpid()}")
     try:
         with open("/proc/self/ns/pid", "rb") as original:
-            expect(LIBC.unshare(CLONE_NEWPID) == 0, "cannot create a pid namespace")
+            assert LIBC.unshare(CLONE_NEWPID) == 0, "cannot create a pid namespace"
             try:
                 first.start()
             finally:
-                expect(LIBC.setns(original.fileno(), 0) == 0, "cannot leave the pid namespace")
+                assert LIBC.setns(original.fileno(), 0) == 0, "cannot leave the pid namespace"
         first.join(seconds)
         return first.exitcode == 0
     finally:

@@ -2,7 +2,7 @@
 
 import datetime
 
-from tests.lib.harness import expect, remark, wait_until
+from tests.lib.harness import remark, wait_until
 
 BALLAST_BYTES = 128 << 20
 WRITTEN_BYTES = 4 << 20
@@ -63,7 +63,7 @@ def limited_spec(name, **fields):
 
 def usage_of(cluster, name):
     report = cluster.api("GET", f"/v1/usage?name={name}&history&timeout_ms=10000")
-    expect(len(report["children"]) == 1, f"the usage of {name}: {report}")
+    assert len(report["children"]) == 1, f"the usage of {name}: {report}"
     return report["children"][0]
 
 
@@ -87,12 +87,12 @@ def expect_measured(cluster, name, source, seconds=60):
         usage = usage_of(cluster, name)
         lines = cluster.get(f"/v1/children/{name}/logs?stream=stdout&tail=1000").text.splitlines()
         account = [tuple(map(float, line.split()[-3:])) for line in lines]
-        expect(len(usage["history"]) >= 2 and account, f"too few samples: {usage}")
+        assert len(usage["history"]) >= 2 and account, f"too few samples: {usage}"
         first, last = usage["history"][-2:]
         start, end = _seconds_of(first["at"]), _seconds_of(last["at"])
         # The account does not include the time that it takes to fill the ballast.
-        expect((first["memory_bytes"] or 0) >= BALLAST_BYTES, f"it is starting: {usage}")
-        expect(account[0][0] < start and end < account[-1][0], "its account ends too early")
+        assert (first["memory_bytes"] or 0) >= BALLAST_BYTES, f"it is starting: {usage}"
+        assert account[0][0] < start and end < account[-1][0], "its account ends too early"
         return usage, account, _cpu_bounds(account, start, end)
 
     usage, account, (least, most) = wait_until(
@@ -102,19 +102,18 @@ def expect_measured(cluster, name, source, seconds=60):
         f"{name} ({usage['source']}): {usage['cpu_millis']} millis, by its own account {least:.0f} "
         f"to {most:.0f}; {usage['memory_bytes'] / BALLAST_BYTES:.3f} of its ballast"
     )
-    expect(usage["source"] == source, f"expected the source {source}: {usage}")
+    assert usage["source"] == source, f"expected the source {source}: {usage}"
     rounding = ROUNDING_MILLIS[source]
     below, above = (max(TOLERANCE * bound, rounding) for bound in (least, most))
-    expect(
-        least - below <= usage["cpu_millis"] <= most + above,
-        f"its own account is {least:.0f} to {most:.0f} millis: {usage}",
-    )
-    expect(abs(usage["memory_bytes"] / BALLAST_BYTES - 1) <= TOLERANCE, f"its memory: {usage}")
-    expect(usage["processes"] in (4, 5), f"its processes: {usage}")
+    assert (
+        least - below <= usage["cpu_millis"] <= most + above
+    ), f"its own account is {least:.0f} to {most:.0f} millis: {usage}"
+    assert abs(usage["memory_bytes"] / BALLAST_BYTES - 1) <= TOLERANCE, f"its memory: {usage}"
+    assert usage["processes"] in (4, 5), f"its processes: {usage}"
     # A file system in memory counts nothing as written.
     written = account[0][2]
-    expect(written <= usage["written_bytes"] <= written + WRITTEN_BYTES, f"its I/O: {usage}")
-    expect(usage["throttled_ms"] is None, f"it has no CPU limit: {usage}")
+    assert written <= usage["written_bytes"] <= written + WRITTEN_BYTES, f"its I/O: {usage}"
+    assert usage["throttled_ms"] is None, f"it has no CPU limit: {usage}"
 
 
 def expect_throttled(cluster, name, seconds=60):

@@ -8,7 +8,7 @@ import subprocess
 
 from tests.lib import programs
 from tests.lib.cluster import ELECTION_MS, LEASE_MS, Cluster
-from tests.lib.harness import DEADLINE_S, expect, wait_until
+from tests.lib.harness import DEADLINE_S, wait_until
 
 
 class ManagedCluster(Cluster):
@@ -21,6 +21,7 @@ class ManagedCluster(Cluster):
         self.lease_ms = max(lease_ms, int(3000 * self.slow))
         self.ca = os.path.join(directory, "ca.pem")
         self.token = self.context = None
+        self.first_token_file = os.path.join(directory, "first.token")
         # If the tests run as root, children run as an unprivileged user.
         os.chmod(directory, 0o755)
         os.chmod(self.data, 0o755)
@@ -54,17 +55,26 @@ class ManagedCluster(Cluster):
         host, port = self.address(number).split(":")
         usual = ["--dir", self.home(number), "--name", f"n{number}", "--port", port]
         done = self.on(number, command, *usual, "--address", host, *flags, stdin=token)
-        expect(done.returncode == status, f"{command} exited with {done.returncode}: {done.stderr}")
+        assert done.returncode == status, f"{command} exited with {done.returncode}: {done.stderr}"
         return done.stdout + done.stderr
 
     def join_token(self, *flags):
         done = self.run("token", "join", *flags, server=self.wait_leader())
-        expect(done.returncode == 0, done.stderr)
+        assert done.returncode == 0, done.stderr
         return done.stdout
+
+    def root_token(self, number):
+        """The token that the user of a server's machine has."""
+        done = self.on(number, "context", "show", "--print", "token")
+        assert done.returncode == 0, done.stderr
+        return done.stdout.strip()
 
     def init(self):
         self.set_up(1, "init", "--cluster", "test")
-        self.token = self.on(1, "context", "show", "--print", "token").stdout.strip()
+        # Unlike the token of root's context, this one outlasts server 1.
+        if not os.path.exists(self.first_token_file):
+            self.on(1, "token", "generate", "-f", self.first_token_file).check_returncode()
+        self.token = pathlib.Path(self.first_token_file).read_text().strip()
         pathlib.Path(self.ca).write_text((self.home(1) / "agent/tls/ca.pem").read_text())
         self.context = ssl.create_default_context(cafile=self.ca)
         self.context.verify_flags |= ssl.VERIFY_X509_STRICT
@@ -74,8 +84,8 @@ class ManagedCluster(Cluster):
         """`role` is "--server" or nothing. Starts no program."""
         return self.set_up(number, "join", *role, token=self.join_token(*role))
 
-    def start_server(self, number):
-        """Starts the server of a machine that is set up, and waits until it is ready."""
+    def launch_server(self, number):
+        """Starts the server of a machine that is set up, without waiting for it."""
         server = super().new_server(number)
         server.directory = str(self.home(number) / "server")
         server.arguments[2:] = [
@@ -84,11 +94,18 @@ class ManagedCluster(Cluster):
             f"--election-ms={ELECTION_MS}",
             f"--pid-file={self.data}/{server.name}.pid",
         ]
+        if number == 1 and os.path.exists(self.first_token_file):
+            server.arguments.append(f"--admin-token-file={self.first_token_file}")
         programs.CLOSED[server.http] = self
         # Programs are stopped in reverse order, and the agents need the servers for that.
         self.programs.pop(server.name, None)
         self.programs = {server.name: server.start(), **self.programs}
         self.server_count = max(self.server_count, number)
+        return server
+
+    def start_server(self, number):
+        """Starts the server of a machine that is set up, and waits until it is ready."""
+        server = self.launch_server(number)
         wait_until(
             f"{server.name} is ready",
             lambda: not server.alive()

@@ -11,7 +11,7 @@ import re
 import signal
 import subprocess
 
-from tests.lib.harness import DEADLINE_S, Failure, expect
+from tests.lib.harness import DEADLINE_S
 
 UNREACHABLE = (OSError, http.client.HTTPException)
 NOWHERE = {"placement": {"require": ["planet == mars"]}}  # makes a spec that fits no node
@@ -124,7 +124,9 @@ class Program:
 
     def expect_alive(self):
         if not self.alive():
-            raise Failure(f"{self.name} ended with {self.process.poll()}: {self.log_text()[-500:]}")
+            raise AssertionError(
+                f"{self.name} ended with {self.process.poll()}: {self.log_text()[-500:]}"
+            )
 
     def end(self, signal_number=signal.SIGKILL):
         """Signals the process, even if it is frozen, and waits for it to exit. Returns its exit
@@ -174,10 +176,9 @@ class Program:
         libc = ctypes.CDLL(None, use_errno=True)
         thread = int(self.thread(name).name)
         for request in (PTRACE_SEIZE, PTRACE_INTERRUPT):
-            expect(
-                libc.ptrace(request, thread, None, None) == 0,
-                f"halt the thread '{name}': {os.strerror(ctypes.get_errno())}",
-            )
+            assert (
+                libc.ptrace(request, thread, None, None) == 0
+            ), f"halt the thread '{name}': {os.strerror(ctypes.get_errno())}"
         os.waitpid(thread, WALL)
         try:
             yield
@@ -243,7 +244,7 @@ class Server(Program):
     def metrics(self, *names):
         """Their values as integers, all from one scrape."""
         found = dict(re.findall(r"^(\w+) (\S+)$", self.get("/metrics").text, re.M))
-        expect(found.keys() >= set(names), f"{self.name} lacks one of the metrics {names}")
+        assert found.keys() >= set(names), f"{self.name} lacks one of the metrics {names}"
         return tuple(int(float(found[name])) for name in names)
 
 

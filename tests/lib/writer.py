@@ -6,7 +6,7 @@ import subprocess
 import threading
 import time
 
-from tests.lib.harness import DEADLINE_S, expect, expect_equal, wait_until
+from tests.lib.harness import DEADLINE_S, wait_until
 from tests.lib.programs import NOWHERE, UNREACHABLE, Server, fetch
 
 
@@ -15,13 +15,24 @@ class Writer(threading.Thread):
     whose outcome is unknown is repeated at the next server.
 
     servers: numbers of the cluster's servers, or Server objects. The list may grow meanwhile.
-    may_be_refused: a refused write is repeated too, and does not fail `finish`."""
+    may_be_refused: a refused write is repeated too, and does not fail `finish`.
+    fields: the part of the spec that keeps the children from running."""
 
-    def __init__(self, cluster, prefix, rate, servers=(1, 2, 3), timeout=1, may_be_refused=False):
+    def __init__(
+        self,
+        cluster,
+        prefix,
+        rate,
+        servers=(1, 2, 3),
+        timeout=1,
+        may_be_refused=False,
+        fields=NOWHERE,
+    ):
         super().__init__(daemon=True)
         self.cluster, self.prefix, self.servers = cluster, prefix, servers
         self.period, self.timeout = 1 / rate if rate else 0, timeout
         self.may_be_refused, self.refused = may_be_refused, None
+        self.fields = fields
         self.acknowledged = []  # (name, when)
         self.ending = threading.Event()
         self.start()
@@ -29,7 +40,12 @@ class Writer(threading.Thread):
     def put(self, server, name, number):
         """Returns whether the write was acknowledged."""
         address = server.http if isinstance(server, Server) else self.cluster.address(server)
-        spec = {"name": name, "command": ["/bin/true"], "env": {"NUMBER": str(number)}, **NOWHERE}
+        spec = {
+            "name": name,
+            "command": ["/bin/true"],
+            "env": {"NUMBER": str(number)},
+            **self.fields,
+        }
         try:
             response = fetch(address, "PUT", f"/v1/children/{name}", spec, self.timeout)
         except UNREACHABLE:
@@ -65,8 +81,8 @@ class Writer(threading.Thread):
     def finish(self):
         self.ending.set()
         self.join(DEADLINE_S)
-        expect(self.refused is None, f"a write was refused: {self.refused}")
-        expect(self.acknowledged, "no write was acknowledged")
+        assert self.refused is None, f"a write was refused: {self.refused}"
+        assert self.acknowledged, "no write was acknowledged"
 
     def longest_pause(self):
         times = [when for _, when in self.acknowledged]
@@ -80,11 +96,11 @@ class Writer(threading.Thread):
             for child in self.cluster.children(f"prefix={self.prefix}-")
         }
         for name, _ in self.acknowledged:
-            expect(name in there, f"{name} was acknowledged and is not there")
-            expect_equal(
-                there[name]["spec"]["env"]["NUMBER"], name.rpartition("-")[2], f"what {name} holds"
-            )
-            expect_equal(there[name]["revision"], 1, f"generation of {name}")
+            assert name in there, f"{name} was acknowledged and is not there"
+            assert (
+                there[name]["spec"]["env"]["NUMBER"] == name.rpartition("-")[2]
+            ), f"what {name} holds"
+            assert there[name]["revision"] == 1, f"generation of {name}"
 
 
 class Load:

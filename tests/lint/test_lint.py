@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.lib.harness import ROOT, expect, expect_equal, run
+from tests.lib.harness import ROOT, run
 
 pytestmark = pytest.mark.background
 
@@ -19,22 +19,28 @@ SHELL_SCRIPTS = """
 """.split()
 
 
+def slow(check):
+    return pytest.param(check, marks=pytest.mark.slow)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("language", ["c", "python"])
 def test_the_source_is_formatted(language):
     status = subprocess.call([ROOT / "build-aux/format", "--check", language])
     if status == 77:
         pytest.skip(f"the required release of the formatter for {language} is not installed")
-    expect_equal(status, 0, "exit code of build-aux/format --check")
+    assert status == 0, "exit code of build-aux/format --check"
 
 
 @pytest.mark.parametrize(
-    "check", ["argument_order", "arrows", "python", "rebuild", "references", "sizes"]
+    "check",
+    ["advice", "argument_order", "arrows", slow("python"), "rebuild", "references", "sizes"],
 )
 def test_the_source_passes(check):
     run(f"tests/lint/check_{check}")
 
 
-@pytest.mark.parametrize("check", ["layers", "manual", "purity"])
+@pytest.mark.parametrize("check", ["layers", slow("manual"), "purity"])
 def test_the_build_passes(options, check):
     run(f"tests/lint/check_{check}", options.build)
 
@@ -57,7 +63,7 @@ def test_the_analyzer_finds_a_null_dereference(directory):
     source.write_text("int fault(int *pointer) { return pointer ? 0 : *pointer; }\n")
     command = ["clang-tidy-19", f"--config-file={ROOT}/.clang-tidy", source, "--"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
-    expect(done.returncode != 0 and "NullDereference" in done.stdout, str(done))
+    assert done.returncode != 0 and "NullDereference" in done.stdout, str(done)
 
 
 @pytest.mark.extended

@@ -12,7 +12,7 @@ import jsonschema
 import pytest
 import yaml
 
-from tests.lib.harness import ROOT, expect, expect_equal, run
+from tests.lib.harness import ROOT, run
 from tests.lint import tree
 
 # The other fields that a valid file needs in order to have a field with this prefix.
@@ -47,6 +47,10 @@ SAMPLES = {
     "{SPEC, limits: {memory: 5s}}": False,
     "{SPEC, ports: {x-a: b}}": False,
     "{SPEC, secrets: {A: true}}": False,
+    "{SPEC, secrets: [A, B]}": True,
+    "{SPEC, secrets: [{A: x}]}": False,
+    "{SPEC, secrets: {A: {name: X}, B: {name: Y, value: 1}, C: {name: Z, from_env: Z}}}": True,
+    "{SPEC, secrets: {A: {value: x, from_env: X}}}": False,
     "{SPEC, env: {A: [1]}}": False,
     "{SPEC, count: per_node, ready: {type: tcp, port: 80}}": True,
     "{SPEC, secrets: {A: x, B: null, C: {from_env: X}, D: {from_file: x}, E: {set: true}}}": True,
@@ -92,7 +96,7 @@ def apigen(action, root, directory):
 
 def test_the_generated_documents_are_up_to_date(directory):
     done = apigen("check-docs", ROOT, directory)
-    expect(done.returncode == 0, done.stderr)
+    assert done.returncode == 0, done.stderr
 
 
 EFFECTS = "(effects) = {change: LIVE, privileged: NEVER, level: 0}"
@@ -115,7 +119,7 @@ def test_an_unfinished_addition_of_a_spec_field_is_rejected(directory, error):
     start = "message Backoff {\n"
     spec.write_text(spec.read_text().replace(start, f"{start}{NEW_FIELDS[error]}\n"))
     done = apigen("check-docs", root, directory)
-    expect(done.returncode == 1 and error in done.stderr, done.stderr)
+    assert done.returncode == 1 and error in done.stderr, done.stderr
 
 
 def ranges(schema, prefix=""):
@@ -147,8 +151,8 @@ def expect_verdict(options, validator, text, valid):
         text=True,
         check=False,
     )
-    expect_equal(done.returncode, 0 if valid else 1, f"exit code for {text} {done.stderr}")
-    expect_equal(validator.is_valid(yaml.safe_load(text)), valid, f"validity of {text}")
+    assert done.returncode == (0 if valid else 1), f"exit code for {text} {done.stderr}"
+    assert validator.is_valid(yaml.safe_load(text)) == valid, f"validity of {text}"
 
 
 def test_brood_and_the_json_schema_accept_the_same_forms_of_files(options, validator):
@@ -157,11 +161,12 @@ def test_brood_and_the_json_schema_accept_the_same_forms_of_files(options, valid
 
 
 @pytest.mark.parametrize("definition", ["spec", "hook", "manifest"])
+@pytest.mark.slow
 def test_brood_enforces_the_ranges_of_the_json_schema(options, validator, definition):
     base = {"children": [SPEC]} if definition == "manifest" else SPEC
     prefix = "hooks.stop[]." if definition == "hook" else ""
     fields = list(ranges(validator.schema["definitions"][definition], prefix))
-    expect(fields, "the definition has no ranges")
+    assert fields, "the definition has no ranges"
     for path, low, high in fields:
         for value in (low - 1, low, high, high + 1):
             expect_verdict(options, validator, file_with(base, path, value), low <= value <= high)
@@ -175,10 +180,10 @@ def test_the_example_manifests_conform_to_the_json_schema(validator):
     # The .yml files in examples/ are CI pipelines.
     paths = tree.paths(".yaml", ".json", ".json.in")
     files = {path: tree.read(path) for path in paths if path.startswith("examples/")}
-    expect(files, "no examples were found")
+    assert files, "no examples were found"
     page = "docs/reference/spec.md"
     files[page] = re.search(r"```yaml\n(.*?)```", tree.read(page), re.S)[1]
     for path, text in files.items():
         for document in yaml.safe_load_all(text):
             error = jsonschema.exceptions.best_match(validator.iter_errors(document))
-            expect(error is None, f"{path}: {error}")
+            assert error is None, f"{path}: {error}"

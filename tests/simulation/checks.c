@@ -4,8 +4,8 @@
 #include "lib/model/restart_policy.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
@@ -20,7 +20,7 @@
 #include <raft.h>
 #include <string.h>
 
-#define DIGEST_EVERY 100 /* revisions */
+#define DIGEST_EVERY 100 /* indexes */
 
 /* The history of one name. */
 struct history {
@@ -39,12 +39,12 @@ static struct {
     struct checks_options options;
     GPtrArray *live;       /* struct task * */
     GHashTable *histories; /* name → struct history */
-    GHashTable *entries;   /* revision → digest of the entry that was applied there */
-    GHashTable *digests;   /* revision → digest of the state */
+    GHashTable *entries;   /* index → digest of the entry that was applied there */
+    GHashTable *digests;   /* index → digest of the state */
     GHashTable *events;    /* struct event *, referenced → its digest */
-    GHashTable *done;      /* digest of proposer and sequence → revision at which it took effect */
-    uint64_t applied;      /* the highest revision that any server has had */
-    uint64_t acknowledged; /* the highest revision acknowledged to an operator */
+    GHashTable *done;      /* digest of proposer and sequence → index at which it took effect */
+    uint64_t applied;      /* the highest index that any server has had */
+    uint64_t acknowledged; /* the highest index acknowledged to an operator */
     unsigned exempt[NODES_MAX + 1];
     uint64_t exempt_overlaps;
     moment recovered_at; /* the last time; 0: never */
@@ -222,7 +222,7 @@ static const struct state *newest_state(void)
     for (unsigned i = 1; i <= servers_count(); i++) {
         const struct state *state = server_state(server_get(i));
         if (state == NULL) continue;
-        if (newest == NULL || state_revision(state) > state_revision(newest)) newest = state;
+        if (newest == NULL || state_index(state) > state_index(newest)) newest = state;
     }
     return newest;
 }
@@ -273,7 +273,7 @@ void checks_ended(const struct task *task)
     if (!checks.options.gentle || !task->main || task->ended || !task->executed) return;
     const struct state *state = newest_state();
     /* The only server that applied the latest entry has just died: the reason may be in there. */
-    if (state == NULL || state_revision(state) < checks.applied) return;
+    if (state == NULL || state_index(state) < checks.applied) return;
     const struct child_record *child = state_child(state, task->name);
     if (child != NULL && child->epoch == task->epoch && child->node != NULL && !child->want_down) {
         world_fail("%s %" G_GUINT64_FORMAT "/%u on n%u was ended, though only agents and servers "
@@ -312,9 +312,9 @@ unsigned checks_starts(const char *name)
 
 /* ---- one history, alike on all servers; nothing acknowledged is lost, nothing done twice */
 
-void checks_acknowledged(uint64_t revision)
+void checks_acknowledged(uint64_t index)
 {
-    checks.acknowledged = MAX(checks.acknowledged, revision);
+    checks.acknowledged = MAX(checks.acknowledged, index);
 }
 
 uint64_t checks_readable(void)
@@ -332,16 +332,15 @@ void checks_forget_history(moment copied_at, uint64_t era_index)
     g_hash_table_remove_all(checks.digests);
 }
 
-static void check_entry(uint64_t revision, const uint8_t *bytes, size_t size)
+static void check_entry(uint64_t index, const uint8_t *bytes, size_t size)
 {
     uint64_t digest = digest_of(bytes, size);
-    const uint64_t *known = g_hash_table_lookup(checks.entries, &revision);
+    const uint64_t *known = g_hash_table_lookup(checks.entries, &index);
     if (known == NULL) {
-        g_hash_table_insert(checks.entries, g_memdup2(&revision, sizeof revision),
+        g_hash_table_insert(checks.entries, g_memdup2(&index, sizeof index),
                             g_memdup2(&digest, sizeof digest));
     } else if (*known != digest) {
-        world_fail("at revision %" G_GUINT64_FORMAT " two servers applied different commands",
-                   revision);
+        world_fail("at index %" G_GUINT64_FORMAT " two servers applied different commands", index);
     }
 }
 
@@ -357,7 +356,7 @@ static void check_state_directories(const struct state *state)
 {
     EACH_CHILD (child, walk_children(state, NULL)) {
         if (!child->spec->has_state || child->spec->service == NULL || child->node == NULL ||
-            child->is_worker || child->epoch != state_revision(state))
+            child->is_worker || child->epoch != state_index(state))
             continue;
         coverage_count(COVERED_STATE_DIRECTORY);
         EACH_CHILD (peer, walk_replicas(state, child->spec->service, NULL))
@@ -460,7 +459,7 @@ static void follow_events(const struct state *state)
     const struct events *events = state_events(state);
     for (uint64_t at = events_end_position(events); at > events_first_position(events); at--) {
         const struct event *event = events_at(events, at - 1);
-        if (event->index < state_revision(state)) return;
+        if (event->index < state_index(state)) return;
         if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
             bool failed = event->state == BROOD__CHILD_STATE__FAILED && event->reason != NULL;
             if (failed && strstr(event->reason, "max_restarts")) coverage_count(COVERED_GAVE_UP);
@@ -487,11 +486,10 @@ static void check_once(const struct state *state, const uint8_t *bytes, size_t s
         check_state(state, bytes, size, result);
         follow_events(state);
         g_hash_table_insert(checks.done, g_memdup2(&key, sizeof key),
-                            g_memdup2(&result->revision, sizeof result->revision));
-    } else if (*before != result->revision) {
-        world_fail("one command was done at revision %" G_GUINT64_FORMAT
-                   " and at %" G_GUINT64_FORMAT,
-                   *before, result->revision);
+                            g_memdup2(&result->index, sizeof result->index));
+    } else if (*before != result->index) {
+        world_fail("one command was done at index %" G_GUINT64_FORMAT " and at %" G_GUINT64_FORMAT,
+                   *before, result->index);
     }
 }
 
@@ -530,15 +528,15 @@ static uint64_t digest_of_state(const struct state *state)
 
 static void check_digest(const struct state *state)
 {
-    uint64_t revision = state_revision(state), digest = digest_of_state(state);
-    const uint64_t *known = g_hash_table_lookup(checks.digests, &revision);
+    uint64_t index = state_index(state), digest = digest_of_state(state);
+    const uint64_t *known = g_hash_table_lookup(checks.digests, &index);
     const char *broken = state_check_invariants(state);
     if (broken != NULL) world_fail("a state is not sound: %s", broken);
     if (known == NULL) {
-        g_hash_table_insert(checks.digests, g_memdup2(&revision, sizeof revision),
+        g_hash_table_insert(checks.digests, g_memdup2(&index, sizeof index),
                             g_memdup2(&digest, sizeof digest));
     } else if (*known != digest) {
-        world_fail("at revision %" G_GUINT64_FORMAT " the states of two servers differ", revision);
+        world_fail("at index %" G_GUINT64_FORMAT " the states of two servers differ", index);
     }
 }
 
@@ -562,11 +560,11 @@ static int on_apply(struct raft_fsm *raft, const struct raft_buffer *entry, void
 
 static void on_applied(void *data, const struct entry_header *header, struct apply_result *result)
 {
-    uint64_t revision = state_revision(watched.state);
-    checks.applied = MAX(checks.applied, revision);
-    check_entry(revision, watched.entry->base, watched.entry->len);
+    uint64_t index = state_index(watched.state);
+    checks.applied = MAX(checks.applied, index);
+    check_entry(index, watched.entry->base, watched.entry->len);
     check_once(watched.state, watched.entry->base, watched.entry->len, result);
-    if (revision % DIGEST_EVERY == 0) check_digest(watched.state);
+    if (index % DIGEST_EVERY == 0) check_digest(watched.state);
     watched.hooks.applied(data, header, result);
 }
 
@@ -604,7 +602,7 @@ struct settling {
 static bool waits_for_memory_or_target(const struct state *state, const struct child_record *child)
 {
     const struct step *step = state_step(state, child->name);
-    bool is_halted = step != NULL && step->change->deployment->head->halt == HALT(NODES_LOST);
+    bool is_halted = step != NULL && step->change->rollout->head->halt == HALT(NODES_LOST);
     if (!child->no_node_fits || (child->spec->memory_bytes == 0 && child->spec->follows == NULL &&
                                  !child->spec->has_state && !is_halted))
         return false;
@@ -637,7 +635,7 @@ static bool visit_child(const struct child_record *child, struct settling *settl
         if (!lives || epoch != child->epoch || g_strcmp0(name, child->node) != 0) {
             settling->why = g_strdup_printf("%s is called running on %s and does not live there",
                                             child->name, child->node);
-        } else if (follower_is_left_behind(settling->state, child) &&
+        } else if (sidecar_is_left_behind(settling->state, child) &&
                    child->assigned->misplaced == NULL) {
             settling->why = g_strdup_printf("%s has not followed its target", child->name);
         }
@@ -677,14 +675,14 @@ char *checks_unsettled(bool *waits)
     const struct server *leader = servers_leader();
     if (leader == NULL) return g_strdup("there is no leader");
     struct settling settling = {.state = server_state(leader)};
-    if (state_revision(settling.state) < checks.acknowledged) {
-        return g_strdup_printf("the leader has revision %" G_GUINT64_FORMAT
+    if (state_index(settling.state) < checks.acknowledged) {
+        return g_strdup_printf("the leader has index %" G_GUINT64_FORMAT
                                ", though %" G_GUINT64_FORMAT " was acknowledged",
-                               state_revision(settling.state), checks.acknowledged);
+                               state_index(settling.state), checks.acknowledged);
     }
     for (unsigned i = 1; i <= servers_count(); i++) {
         const struct state *state = server_state(server_get(i));
-        if (state == NULL || state_revision(state) + 4 < state_revision(settling.state))
+        if (state == NULL || state_index(state) + 4 < state_index(settling.state))
             return g_strdup_printf("server %u is behind", i);
     }
     char *rolling = rollouts_unsettled(settling.state);

@@ -34,8 +34,8 @@ bool checks_is_running(const char *name, uint64_t *epoch, unsigned *node);
 unsigned checks_starts(const char *name);
 
 /* This write was acknowledged to an operator. */
-void checks_acknowledged(uint64_t revision);
-/* The revision that a consistent read must show at least, if it begins now. */
+void checks_acknowledged(uint64_t index);
+/* The index that a consistent read must show at least, if it begins now. */
 uint64_t checks_readable(void);
 /* All servers resume from an older copy, whose last entries may never have been committed. */
 void checks_forget_history(moment copied_at, uint64_t era_index);

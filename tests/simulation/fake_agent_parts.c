@@ -51,7 +51,7 @@ void logs_set_limits(struct logs *logs, const char *name, const Brood__LogLimits
     (void)limits;
 }
 
-char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation)
+char *logs_error_line(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation)
 {
     (void)logs;
     (void)name;
@@ -77,10 +77,10 @@ void logs_notify(struct logs *logs, const char *name)
 }
 
 struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
-                                   const struct supervisor *supervisor,
+                                   const struct manager *manager,
                                    void (*found)(const char *name, void *data), void *data)
 {
-    (void)loop, (void)data_dir, (void)supervisor, (void)found, (void)data;
+    (void)loop, (void)data_dir, (void)manager, (void)found, (void)data;
     return (struct data_watch *)&nothing;
 }
 
@@ -101,9 +101,9 @@ void data_watch_forget(struct data_watch *watch, const char *name)
 }
 
 struct api_files *api_files_open(uv_loop_t *loop, const char *runtime_dir, struct tls_watch *tls,
-                                 const struct session *session, const struct supervisor *supervisor)
+                                 const struct session *session, const struct manager *manager)
 {
-    (void)loop, (void)runtime_dir, (void)tls, (void)session, (void)supervisor;
+    (void)loop, (void)runtime_dir, (void)tls, (void)session, (void)manager;
     return (struct api_files *)&nothing;
 }
 
@@ -172,19 +172,18 @@ void outbound_close(struct outbound *outbound)
     (void)outbound;
 }
 
-struct usage *usage_open(uv_loop_t *loop, const char *node, const struct supervisor *supervisor)
+struct usage *usage_open(uv_loop_t *loop, const char *node, const struct manager *manager)
 {
     (void)loop;
     (void)node;
-    (void)supervisor;
+    (void)manager;
     return (struct usage *)&nothing;
 }
 
-void usage_start(struct usage *usage, const char *cgroup, const char *prefix)
+void usage_start(struct usage *usage, const char *cgroup)
 {
     (void)usage;
     (void)cgroup;
-    (void)prefix;
 }
 
 void usage_close(struct usage *usage)
@@ -192,16 +191,16 @@ void usage_close(struct usage *usage)
     (void)usage;
 }
 
-struct process_watch *process_watch_open(uv_loop_t *loop, const struct supervisor *supervisor,
+struct process_watch *process_watch_open(uv_loop_t *loop, const struct manager *manager,
                                          const struct process_watch_hooks *hooks)
 {
-    (void)loop, (void)supervisor, (void)hooks;
+    (void)loop, (void)manager, (void)hooks;
     return (struct process_watch *)&nothing;
 }
 
-void process_watch_start(struct process_watch *watch, const char *cgroup, const char *prefix)
+void process_watch_start(struct process_watch *watch, const char *cgroup)
 {
-    (void)watch, (void)cgroup, (void)prefix;
+    (void)watch, (void)cgroup;
 }
 
 const char *process_watch_replaced_file(const struct process_watch *watch,
@@ -255,11 +254,9 @@ void child_checks_set_address(struct child_checks *checks, const char *address)
     (void)address;
 }
 
-void child_checks_set_cgroup(struct child_checks *checks, const char *path,
-                             const char *fenced_prefix)
+void child_checks_set_cgroup(struct child_checks *checks, const char *path)
 {
     (void)checks;
-    (void)fenced_prefix;
     (void)path;
 }
 
@@ -439,17 +436,18 @@ static uint32_t add_strings(GByteArray *bytes, char *const *strings)
     return count;
 }
 
-bool warden_link_start(struct warden_link *link, const struct launch_order *order, GError **error)
+bool warden_link_start(struct warden_link *link, const struct launch_request *request,
+                       GError **error)
 {
     g_autoptr(GByteArray) bytes = g_byte_array_new();
-    struct warden_start message = order->message;
-    scheduled_jobs_launched(order->variables);
+    struct warden_start message = request->message;
+    scheduled_jobs_launched(request->variables);
     if (message.channel) programs_add(node_of_link(link), &message.identity);
     message.channel = message.notify = 0; /* the simulated kernel has no sockets */
     char *directory[] = {(char[]){""}, NULL};
     g_byte_array_set_size(bytes, sizeof message);
-    message.argument_count = add_strings(bytes, order->arguments);
-    message.variable_count = add_strings(bytes, order->variables);
+    message.argument_count = add_strings(bytes, request->arguments);
+    message.variable_count = add_strings(bytes, request->variables);
     add_strings(bytes, directory);
     message.header = warden_header(WARDEN_START, bytes->len);
     memcpy(bytes->data, &message, sizeof message);

@@ -7,6 +7,7 @@
 
 struct client {
     uv_loop_t *loop;
+    uint64_t era_id;
     GPtrArray *calls; /* struct client_call * that are under way */
 };
 
@@ -85,10 +86,20 @@ void client_set_tls(struct client *client, struct tls_watch *watch)
     g_assert(watch == NULL);
 }
 
+void client_skip_verification(struct client *client)
+{
+    (void)client;
+}
+
 void client_set_token(struct client *client, const char *token)
 {
     (void)client;
     g_assert(token == NULL);
+}
+
+void client_set_era(struct client *client, uint64_t era_id)
+{
+    client->era_id = era_id;
 }
 
 const char *client_scheme(const struct client *client)
@@ -172,6 +183,7 @@ struct client_call *client_send(struct client *client, const struct client_reque
     request->body_size = asked->body_size;
     request->from = node_of_process(process)->network;
     request->caller = process;
+    request->era_id = client->era_id;
     request->caller_life = process->life;
     request->responded = responded;
     request->lost = call_lose;

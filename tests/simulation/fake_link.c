@@ -19,8 +19,8 @@ static struct link links[NODES_MAX + 1]; /* by the number of the node */
 
 /* ---- the link */
 
-struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls,
-                       const struct link_target *target, const struct link_hooks *hooks)
+struct link *call_link_open(uv_loop_t *loop, int fd, gnutls_session_t tls,
+                            const struct link_target *target, const struct link_hooks *hooks)
 {
     const struct agent_node *node = node_of_process(loop_process(loop));
     (void)fd, (void)tls, (void)target;
@@ -34,18 +34,18 @@ void fake_link_receive(const struct agent_node *node, const struct link_frame *f
     hooks->received(frame, hooks->data);
 }
 
-void link_send(struct link *link, const struct link_frame *frame)
+void call_link_send(struct link *link, const struct link_frame *frame)
 {
     if (link->node->agent.alive) callers_take_result(link->node, frame);
 }
 
-bool link_is_congested(const struct link *link)
+bool call_link_is_congested(const struct link *link)
 {
     (void)link;
     return false;
 }
 
-void link_close(struct link *link)
+void call_link_close(struct link *link)
 {
     (void)link;
 }
@@ -144,10 +144,10 @@ bool agent_http_drain(struct agent_http *http, bool refuse)
 
 /* `brood exec` changes no state, and simulated nodes have no sessions. */
 
-struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct supervisor *supervisor,
+struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct manager *manager,
                                          struct launch *launch)
 {
-    (void)loop, (void)supervisor, (void)launch;
+    (void)loop, (void)manager, (void)launch;
     return NULL;
 }
 
@@ -156,10 +156,9 @@ void exec_sessions_close(struct exec_sessions *sessions)
     (void)sessions;
 }
 
-void exec_sessions_set_cgroup(struct exec_sessions *sessions, const char *path,
-                              const char *fenced_prefix)
+void exec_sessions_set_cgroup(struct exec_sessions *sessions, const char *path)
 {
-    (void)sessions, (void)path, (void)fenced_prefix;
+    (void)sessions, (void)path;
 }
 
 bool exec_sessions_use(const struct exec_sessions *sessions, const char *name)

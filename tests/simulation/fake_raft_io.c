@@ -1,3 +1,4 @@
+#include "controlplane/peers/peer_hello.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/loop.h"
 #include "tests/simulation/network.h"
@@ -303,12 +304,22 @@ static void receive_message(void *data)
     g_free(message);
 }
 
+/* There are no connections here, so each message gets the check of a new one. */
+static bool is_accepted(const struct raft_wire *message)
+{
+    const struct peer_self self = {.id = message->to,
+                                   .era_id = raft_host(message->to)->disk->mark.era_id};
+    const struct peer_hello hello = {
+        .from = message->message.server_id, .to = message->to, .era_id = message->era_id};
+    return peer_hello_check(&self, &hello, NULL) == PEER_ACCEPTED;
+}
+
 static void deliver_message(void *data)
 {
     struct raft_wire *message = data;
     const struct raft_host *host = raft_host(message->to);
     struct inner *inner = host->io != NULL ? host->io->impl : NULL;
-    if (inner == NULL || inner->closing || inner->receive == NULL) {
+    if (inner == NULL || inner->closing || inner->receive == NULL || !is_accepted(message)) {
         raft_wire_free(message);
         return;
     }
@@ -331,6 +342,7 @@ static int io_send(struct raft_io *io, struct raft_io_send *request,
     pending->status = reached ? 0 : RAFT_NOCONNECTION;
     if (!reached) return 0;
     struct raft_wire *copy = raft_wire_new(message, inner->id, inner->host->disk->mark.address, to);
+    copy->era_id = inner->host->disk->mark.era_id;
     network_send(inner->host->machine, raft_host(to)->machine, NETWORK_STREAM,
                  raft_host(to)->process, deliver_message, raft_wire_free, copy);
     return 0;

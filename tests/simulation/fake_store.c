@@ -112,7 +112,7 @@ static GBytes *pack(const Brood__AgentRecord *record)
     return g_bytes_new_take(bytes, size);
 }
 
-bool store_note_end(struct store *store, const Brood__ChildStatus *status, GError **error)
+bool store_record_end(struct store *store, const Brood__ChildStatus *status, GError **error)
 {
     GTree *records = disk_of(store)->records;
     size_t size = 0;

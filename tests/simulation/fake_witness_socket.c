@@ -106,13 +106,13 @@ static void receive(void *data)
 {
     const struct datagram *datagram = data;
     struct witness_socket *self = datagram->to->witness_socket;
-    const Brood__LeaseTerms *terms = self->hooks.terms(self->hooks.data);
-    if (terms == NULL) return;
+    const Brood__LeaseParameters *parameters = self->hooks.parameters(self->hooks.data);
+    if (parameters == NULL) return;
     if (datagram->packet.kind == WITNESS_PROBE || datagram->packet.kind == WITNESS_REQUEST) {
-        if (g_strcmp0(datagram->request_key, terms->request_key) == 0) respond(self, datagram);
+        if (g_strcmp0(datagram->request_key, parameters->request_key) == 0) respond(self, datagram);
         return;
     }
-    const Brood__Witness *witness = lease_terms_witness(terms, datagram->packet.slot);
+    const Brood__Witness *witness = lease_parameters_witness(parameters, datagram->packet.slot);
     if (witness != NULL && strcmp(witness->key, datagram->signer) == 0 &&
         strcmp(self->key, datagram->requester) == 0)
         self->hooks.response(&datagram->packet, self->hooks.data);
@@ -144,13 +144,13 @@ static void send_datagram(const struct datagram *datagram)
 
 void witness_socket_send(struct witness_socket *self, const struct witness_packet *request)
 {
-    const Brood__LeaseTerms *terms = self->hooks.terms(self->hooks.data);
-    char *rest = lease_terms_witness(terms, request->slot)->address + strlen(HOST_PREFIX);
+    const Brood__LeaseParameters *parameters = self->hooks.parameters(self->hooks.data);
+    char *rest = lease_parameters_witness(parameters, request->slot)->address + strlen(HOST_PREFIX);
     struct datagram datagram = {.from = self->node, .from_port = self->port, .packet = *request};
-    if (terms->request_key == NULL) return;
+    if (parameters->request_key == NULL) return;
     datagram.to = node_get((unsigned)strtoul(rest, &rest, 10));
     datagram.to_port = (unsigned)strtoul(rest + 1, NULL, 10);
-    g_strlcpy(datagram.request_key, terms->request_key, sizeof datagram.request_key);
+    g_strlcpy(datagram.request_key, parameters->request_key, sizeof datagram.request_key);
     memcpy(datagram.requester, self->key, sizeof self->key);
     send_datagram(&datagram);
 }

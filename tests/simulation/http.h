@@ -15,7 +15,7 @@ struct response {
     char *text;      /* JSON, for agents; may be NULL */
     /* For operators: */
     enum fault_code fault;
-    uint64_t revision;
+    uint64_t index;
     bool created;
 };
 
@@ -26,7 +26,8 @@ struct request {
     uint8_t *command; /* an operator's, packed; NULL if path and body are used */
     size_t command_size;
     bool forwarded;
-    unsigned from; /* the caller's machine in the network */
+    uint64_t era_id; /* see client_set_era */
+    unsigned from;   /* the caller's machine in the network */
     struct process *caller;
     unsigned caller_life;
     void (*responded)(void *data, const struct response *response); /* in the caller's name */

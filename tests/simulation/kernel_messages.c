@@ -119,7 +119,7 @@ unsigned kernel_unread_leases(const struct kernel *kernel)
 
 /* ---- messages to the warden */
 
-static void note_message(struct kernel *kernel, const void *message)
+static void record_message(struct kernel *kernel, const void *message)
 {
     const struct warden_start *start = message;
     if (((const struct warden_header *)message)->kind != WARDEN_START) return;
@@ -136,7 +136,7 @@ ssize_t kernel_receive(void *data, void *buffer, size_t size)
     const void *bytes = g_bytes_get_data(message, &length);
     g_assert(length <= size);
     memcpy(buffer, bytes, length);
-    note_message(kernel, buffer);
+    record_message(kernel, buffer);
     g_bytes_unref(message);
     return (ssize_t)length;
 }

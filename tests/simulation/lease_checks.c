@@ -11,9 +11,9 @@
 
 /* What is known of one node. */
 struct holder {
-    Brood__LeaseTerms *terms; /* that it received last; NULL: none */
-    moment sent, received;    /* its last request that was granted, and the grant */
-    moment terms_received;
+    Brood__LeaseParameters *parameters; /* that it received last; NULL: none */
+    moment sent, received;              /* its last request that was granted, and the grant */
+    moment parameters_received;
     uint64_t vouched_end_ms; /* the last that witnesses have set */
     bool lost;               /* and it has not registered since */
     bool awaited;            /* it has not registered since the last recovery */
@@ -22,20 +22,20 @@ struct holder {
 
 static struct {
     struct holder holders[NODES_MAX + 1];
-    uint64_t last_version; /* of the terms, while no era was settling */
-    bool last_terms_known; /* to the servers, since the last recovery */
+    uint64_t last_version;      /* of the parameters, while no era was settling */
+    bool last_parameters_known; /* to the servers, since the last recovery */
 } leases;
 
 void lease_checks_open(void)
 {
     memset(&leases, 0, sizeof leases);
-    leases.last_terms_known = true;
+    leases.last_parameters_known = true;
 }
 
 void lease_checks_close(void)
 {
     for (unsigned i = 1; i <= NODES_MAX; i++)
-        message_free(leases.holders[i].terms);
+        message_free(leases.holders[i].parameters);
 }
 
 bool lease_checks_is_exempt(unsigned node)
@@ -49,13 +49,13 @@ bool lease_checks_is_exempt(unsigned node)
 
 /* Whether a leader has renewed the node's lease until `since`, and it has run without a fault from
  * then on. A prompt restart of its agent is no fault. */
-static bool is_intact(unsigned number, const Brood__LeaseTerms *terms, moment since)
+static bool is_intact(unsigned number, const Brood__LeaseParameters *parameters, moment since)
 {
     const struct agent_node *node = node_get(number);
     const struct holder *holder = &leases.holders[number];
-    return holder->terms != NULL && holder->terms->version == terms->version &&
+    return holder->parameters != NULL && holder->parameters->version == parameters->version &&
            holder->sent >= since &&
-           holder->received - holder->sent <= (moment)terms->lease_ms * MILLISECOND / 8 &&
+           holder->received - holder->sent <= (moment)parameters->lease_ms * MILLISECOND / 8 &&
            !node->leaving && node->witness_socket != NULL &&
            process_has_run_since(&node->warden, since) &&
            process_has_run_since(&node->renewer, since);
@@ -82,23 +82,24 @@ static bool reaches_quorum(unsigned number, const Brood__WitnessSet *set, unsign
  * a grant, and in which everybody has been connected to enough witnesses of the group. */
 static bool is_protected(unsigned number)
 {
-    const Brood__LeaseTerms *terms = leases.holders[number].terms;
-    if (terms == NULL) return false;
-    moment lease = (moment)terms->lease_ms * MILLISECOND, last_grant = 0;
+    const Brood__LeaseParameters *parameters = leases.holders[number].parameters;
+    if (parameters == NULL) return false;
+    moment lease = (moment)parameters->lease_ms * MILLISECOND, last_grant = 0;
     for (unsigned i = 1; i <= nodes_count(); i++)
         last_grant = MAX(last_grant, leases.holders[i].sent);
     moment since = last_grant - MIN(last_grant, lease / 8);
-    if (world_now() + 2 * lease > since + (moment)terms->max_outage_ms * MILLISECOND * 98 / 100)
+    if (world_now() + 2 * lease >
+        since + (moment)parameters->max_outage_ms * MILLISECOND * 98 / 100)
         return false;
     unsigned group = 0, former;
     for (unsigned i = 1; i <= nodes_count(); i++)
-        if (is_intact(i, terms, since)) group |= 1u << i;
+        if (is_intact(i, parameters, since)) group |= 1u << i;
     do {
         former = group;
         for (unsigned i = 1; i <= nodes_count(); i++)
-            if (!reaches_quorum(i, terms->witnesses, group, since) ||
-                (terms->next_witnesses != NULL &&
-                 !reaches_quorum(i, terms->next_witnesses, group, since)))
+            if (!reaches_quorum(i, parameters->witnesses, group, since) ||
+                (parameters->next_witnesses != NULL &&
+                 !reaches_quorum(i, parameters->next_witnesses, group, since)))
                 group &= ~(1u << i);
     } while (group != former);
     return (group & 1u << number) != 0;
@@ -143,15 +144,15 @@ bool __wrap_lease_holder_apply_grant(struct lease_holder *real, const Brood__Lea
     if (!__real_lease_holder_apply_grant(real, grant, sent_ms)) return false;
     holder->received = world_now();
     holder->sent = world_now() - MIN(world_now(), (clock_boot_ms() - sent_ms) * MILLISECOND);
-    if (grant->terms != NULL) {
-        trace("n%u: terms %" G_GUINT64_FORMAT, node->number, grant->terms->version);
+    if (grant->parameters != NULL) {
+        trace("n%u: parameters %" G_GUINT64_FORMAT, node->number, grant->parameters->version);
         /* After a recovery, a later request may rightly get an older version. */
-        if (holder->terms != NULL && holder->sent < holder->terms_received &&
-            grant->terms->version < holder->terms->version)
-            world_fail("a late grant has given n%u older terms", node->number);
-        holder->terms_received = world_now();
-        message_free(holder->terms);
-        holder->terms = message_copy(&grant->terms->base);
+        if (holder->parameters != NULL && holder->sent < holder->parameters_received &&
+            grant->parameters->version < holder->parameters->version)
+            world_fail("a late grant has given n%u older parameters", node->number);
+        holder->parameters_received = world_now();
+        message_free(holder->parameters);
+        holder->parameters = message_copy(&grant->parameters->base);
     }
     if (lease->end_ms < former_end_ms) coverage_count(COVERED_LEASE_SHORTENED);
     if (grant->duration_ms > (int64_t)lease->duration_ms) coverage_count(COVERED_MAINTENANCE);
@@ -169,7 +170,7 @@ bool __wrap_lease_vouched(struct lease *lease, uint64_t sent_ms, uint64_t now_ms
     holder->vouched_end_ms = lease->end_ms;
     coverage_count(COVERED_LEASE_VOUCHED);
     if (is_protected(number)) coverage_count(COVERED_OUTAGE_PROTECTED);
-    if (holder->terms->next_witnesses != NULL) coverage_count(COVERED_VOUCHED_BY_TWO_SETS);
+    if (holder->parameters->next_witnesses != NULL) coverage_count(COVERED_VOUCHED_BY_TWO_SETS);
     if (node_get(number)->agent_since > holder->received)
         coverage_count(COVERED_VOUCHED_AFTER_RESTART);
     if (lease->end_ms == lease->granted_ms + lease->max_outage_ms)
@@ -196,27 +197,28 @@ static void check_over(unsigned number, const char *conclusion)
     struct holder *holder = &leases.holders[number];
     uint64_t left_ms = lease_left_ms(node_get(number));
     if (left_ms == 0 || holder->exempt) return;
-    if (leases.last_terms_known) {
+    if (leases.last_parameters_known) {
         world_fail("n%u %s, and its lease runs for another %" G_GUINT64_FORMAT " ms", number,
                    conclusion, left_ms);
         return;
     }
-    trace("n%u is exempt: the recovered servers have not learned the last terms", number);
+    trace("n%u is exempt: the recovered servers have not learned the last parameters", number);
     holder->exempt = true;
     checks_exempt(number, true);
 }
 
-static void note_registration(const Brood__RegisterNode *command)
+static void record_registration(const Brood__RegisterNode *command)
 {
     struct holder *holder = &leases.holders[node_named(command->name)->number];
     const Brood__AgentPast *past = command->registration->past;
     if (holder->lost) coverage_count(COVERED_NODE_RETURNED);
     holder->lost = holder->awaited = false;
-    if (past != NULL && past->terms != NULL && past->terms->version == leases.last_version)
-        leases.last_terms_known = true;
+    if (past != NULL && past->parameters != NULL &&
+        past->parameters->version == leases.last_version)
+        leases.last_parameters_known = true;
 }
 
-static void note_node_change(const Brood__NodeChange *change)
+static void record_node_change(const Brood__NodeChange *change)
 {
     unsigned number = node_named(change->name)->number;
     if (change->kind == BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD)
@@ -230,24 +232,25 @@ static void note_node_change(const Brood__NodeChange *change)
 void lease_checks_applied(const struct state *state, const Brood__Command *command,
                           const struct apply_result *result)
 {
-    const Brood__LeaseTerms *terms = state_lease_terms(state);
+    const Brood__LeaseParameters *parameters = state_lease_parameters(state);
     switch (command->kind_case) {
     case BROOD__COMMAND__KIND_REGISTER_NODE:
-        if (result->registered != NULL) note_registration(command->register_node);
+        if (result->registered != NULL) record_registration(command->register_node);
         break;
     case BROOD__COMMAND__KIND_NODE_CHANGE:
-        if (result->changed) note_node_change(command->node_change);
+        if (result->changed) record_node_change(command->node_change);
         break;
     case BROOD__COMMAND__KIND_PUT_CLUSTER:
-        if (command->put_cluster->terms == NULL) break;
-        trace("terms %" G_GUINT64_FORMAT ": lease %" G_GINT64_FORMAT " ms, witnesses %zu and %zu",
-              terms->version, terms->lease_ms, witness_set_size(terms->witnesses),
-              witness_set_size(terms->next_witnesses));
-        if (terms->witnesses != NULL && terms->next_witnesses != NULL)
+        if (command->put_cluster->parameters == NULL) break;
+        trace("parameters %" G_GUINT64_FORMAT ": lease %" G_GINT64_FORMAT
+              " ms, witnesses %zu and %zu",
+              parameters->version, parameters->lease_ms, witness_set_size(parameters->witnesses),
+              witness_set_size(parameters->next_witnesses));
+        if (parameters->witnesses != NULL && parameters->next_witnesses != NULL)
             coverage_count(COVERED_WITNESS_CHANGE);
         break;
     case BROOD__COMMAND__KIND_BEGIN_ERA:
-        leases.last_terms_known = terms->version == leases.last_version;
+        leases.last_parameters_known = parameters->version == leases.last_version;
         for (unsigned i = 1; i <= nodes_count(); i++)
             leases.holders[i].awaited = true;
         break;
@@ -258,6 +261,6 @@ void lease_checks_applied(const struct state *state, const Brood__Command *comma
     default: break;
     }
     if (state_era(state).settling) return;
-    leases.last_version = terms->version;
-    leases.last_terms_known = true;
+    leases.last_version = parameters->version;
+    leases.last_parameters_known = true;
 }

@@ -29,6 +29,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/process_behaviour.c tests/simulation/process_behaviour.h \
 	tests/simulation/programs.c tests/simulation/programs.h \
 	tests/simulation/recovery.c tests/simulation/recovery.h \
+	tests/simulation/release_checks.c tests/simulation/release_checks.h \
 	tests/simulation/rollout_checks.c tests/simulation/rollout_checks.h \
 	tests/simulation/rollouts.c tests/simulation/rollouts.h \
 	tests/simulation/raft_disk.c tests/simulation/raft_disk.h tests/simulation/raft_wire.c tests/simulation/raft_wire.h \
@@ -36,7 +37,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/scheduled_jobs.c tests/simulation/scheduled_jobs.h \
 	tests/simulation/server.c tests/simulation/server.h tests/simulation/server_requests.c \
 	tests/simulation/state_checks.c tests/simulation/state_checks.h \
-	tests/simulation/trial_checks.c tests/simulation/trial_checks.h \
+	tests/simulation/canary_checks.c tests/simulation/canary_checks.h \
 	tests/simulation/workload.c tests/simulation/workload.h \
 	tests/simulation/world.c tests/simulation/world.h
 tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fsm_new -Wl,--wrap=waits_any_uninterruptible \

@@ -160,8 +160,8 @@ bool raft_directory_write_mark(const char *data_dir, const struct raft_directory
     return true;
 }
 
-bool raft_directory_note_install(const char *data_dir, uint64_t term, uint64_t index,
-                                 GError **error)
+bool raft_directory_record_install(const char *data_dir, uint64_t term, uint64_t index,
+                                   GError **error)
 {
     (void)data_dir, (void)term, (void)index, (void)error; /* its disk installs at once */
     return true;

@@ -3,10 +3,12 @@
 #define BROOD_SIMULATION_RAFT_WIRE_H
 
 #include <raft.h>
+#include <stdint.h>
 
 struct raft_wire {
     struct raft_message message;
     raft_id to;
+    uint64_t era_id; /* the sender's */
 };
 /* `address` is the sender's, and borrowed. */
 struct raft_wire *raft_wire_new(const struct raft_message *message, raft_id from,

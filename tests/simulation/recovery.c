@@ -8,6 +8,7 @@
 #include "tests/simulation/workload.h"
 
 #define RECOVERY_DURATION (2 * SECOND)
+#define OLD_SERVERS_DURATION (8 * SECOND)
 
 struct recovery {
     struct raft_disk disk;
@@ -24,8 +25,7 @@ struct recovery *recovery_copy(unsigned number, moment lasts, moment outage)
     const struct server *leader = servers_leader();
     /* The real command replays the log first. Here the applied state stands for the log, so it must
      * not be behind. */
-    if (state == NULL || leader == NULL ||
-        state_revision(state) < state_revision(server_state(leader)))
+    if (state == NULL || leader == NULL || state_index(state) < state_index(server_state(leader)))
         return recovery;
     raft_disk_copy(&recovery->disk, &server->disk);
     recovery->copied_at = world_now();
@@ -51,7 +51,7 @@ static void write_era(struct raft_disk *disk, const Brood__Command *era)
 {
     size_t size = entry_size(era);
     g_autofree uint8_t *bytes = g_malloc0(size);
-    entry_pack(era, UINT64_MAX - disk->term, 1, bytes);
+    entry_pack(era, UINT64_MAX - era->begin_era->id, 1, bytes);
     g_ptr_array_add(disk->entries, raft_disk_entry_new(bytes, size, disk->term, RAFT_COMMAND));
     disk->durable = disk->entries->len;
 }
@@ -98,31 +98,67 @@ void recovery_assist(const struct state *state)
     }
 }
 
+/* Starts the server with the recovered log. As in raft_recovery.c, its term follows that of the
+ * copy, although the old servers may have used it too. */
+static void replace_disk(const struct recovery *recovery, struct server *server)
+{
+    server_kill(server->number);
+    struct raft_disk *disk = &server->disk;
+    struct raft_directory_mark mark = disk->mark;
+    moment latency = disk->latency;
+    raft_disk_close(disk);
+    raft_disk_copy(disk, &recovery->disk);
+    disk->mark = mark;
+    disk->mark.era_id = recovery->era->begin_era->id;
+    disk->latency = latency;
+    disk->term += 1;
+    disk->vote = 0;
+    write_era(disk, recovery->era);
+    server->is_superseded = false;
+    server_boot(server->number);
+}
+
+/* A server applies nothing of a later era, and leads only with the log of its own. */
+static void check_era(const struct server *server)
+{
+    if (!server->process.alive) return;
+    uint64_t applied_id = state_era(shared_state_peek(server->plane->state)).id;
+    uint64_t own_id = server->disk.mark.era_id;
+    bool leads = raft_node_is_ready(server->node);
+    if (applied_id > own_id || (leads && (server->is_superseded || applied_id != own_id)))
+        world_fail("s%u has exchanged Raft messages with another era", server->number);
+}
+
+static void replace_old_servers(void *data)
+{
+    struct recovery *recovery = data;
+    bool is_latest = server_get(1)->disk.mark.era_id == recovery->era->begin_era->id;
+    for (unsigned i = 1; is_latest && i <= servers_count(); i++) {
+        check_era(server_get(i));
+        if (server_get(i)->is_superseded) replace_disk(recovery, server_get(i));
+    }
+    recovery->done();
+    recovery_free(recovery);
+}
+
 static void recover(void *data)
 {
-    const struct recovery *recovery = data;
-    raft_term term = recovery->disk.term;
-    for (unsigned i = 1; i <= servers_count(); i++) {
+    struct recovery *recovery = data;
+    Brood__BeginEra *era = recovery->era->begin_era;
+    /* The operator's clock is right, whatever faults those of the servers have. */
+    era->id = MAX(era->id, server_get(1)->disk.mark.era_id + 1);
+    for (unsigned i = 1; i <= servers_count(); i++)
         server_kill(i); /* the end of another fault may have started it */
-        term = MAX(term, server_get(i)->disk.term);
-    }
-    checks_forget_history(recovery->copied_at, recovery->era->begin_era->index);
-    for (unsigned i = 1; i <= servers_count(); i++) {
-        struct raft_disk *disk = &server_get(i)->disk;
-        struct raft_directory_mark mark = disk->mark;
-        moment latency = disk->latency;
-        raft_disk_close(disk);
-        raft_disk_copy(disk, &recovery->disk);
-        disk->mark = mark;
-        disk->latency = latency;
-        disk->term = term + 1;
-        disk->vote = 0;
-        write_era(disk, recovery->era);
+    checks_forget_history(recovery->copied_at, era->index);
+    unsigned majority = servers_count() / 2 + 1;
+    for (unsigned i = 1; i <= majority; i++)
+        replace_disk(recovery, server_get(i));
+    for (unsigned i = majority + 1; i <= servers_count(); i++) {
+        server_get(i)->is_superseded = true;
         server_boot(i);
     }
     confirm_nodes(NULL);
-    recovery->done();
-    recovery_free(data);
+    world_in(OLD_SERVERS_DURATION, NULL, replace_old_servers, recovery_free, recovery);
 }
 
 void recovery_begin(struct recovery *recovery, void (*done)(void))

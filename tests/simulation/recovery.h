@@ -1,5 +1,6 @@
 /* recovery.h — simulates the loss of all servers and their recovery from a copy of one server's
- * directory. It applies the equivalent of `brood server recover` to every server. */
+ * directory. It applies the equivalent of `brood server recover` to a majority of the servers. The
+ * others return with their old disks, and are replaced a while later. */
 #ifndef BROOD_SIMULATION_RECOVERY_H
 #define BROOD_SIMULATION_RECOVERY_H
 

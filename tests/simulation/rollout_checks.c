@@ -3,10 +3,12 @@
 #include "lib/model/json/json.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/dependents.h"
-#include "raft_fsm/store/deployments.h"
-#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/rollouts.h"
+#include "raft_fsm/store/secret_store.h"
+#include "tests/simulation/canary_checks.h"
 #include "tests/simulation/coverage.h"
-#include "tests/simulation/trial_checks.h"
+#include "tests/simulation/release_checks.h"
 #include "tests/simulation/world.h"
 #include <inttypes.h>
 #include <string.h>
@@ -20,11 +22,10 @@ static struct {
     GPtrArray *leaves;    /* likewise, to the single children that depend on no other */
     GHashTable *stranded; /* names of the replicas that were stranded before the entry */
     GHashTable *ready;    /* "name/fencing token" → moment of its first report as running */
-    GHashTable *releases; /* "service/create_index/revision" → its release */
-    GHashTable *targets;  /* deployment's id → the release that was requested, if that is known */
-    GHashTable *begun;    /* deployment's id → moment of its creation */
+    GHashTable *targets;  /* rollout's id → the release that was requested, if that is known */
+    GHashTable *begun;    /* rollout's id → moment of its creation */
     GHashTable *reloaded; /* child's name → moment of its last successful reload */
-    uint64_t calm_index;  /* later deployments must succeed */
+    uint64_t calm_index;  /* later rollouts must succeed */
 } checks;
 
 void rollout_checks_open(void)
@@ -33,11 +34,10 @@ void rollout_checks_open(void)
     checks.leaves = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     checks.stranded = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.ready = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-    checks.releases = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.targets = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.begun = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.reloaded = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-    trial_checks_open();
+    canary_checks_open();
     checks.calm_index = UINT64_MAX;
 }
 
@@ -47,16 +47,15 @@ void rollout_checks_close(void)
     g_ptr_array_unref(checks.leaves);
     g_hash_table_unref(checks.stranded);
     g_hash_table_unref(checks.ready);
-    g_hash_table_unref(checks.releases);
     g_hash_table_unref(checks.targets);
     g_hash_table_unref(checks.begun);
     g_hash_table_unref(checks.reloaded);
-    trial_checks_close();
+    canary_checks_close();
 }
 
-void rollout_checks_expect_success(uint64_t revision)
+void rollout_checks_expect_success(uint64_t index)
 {
-    checks.calm_index = revision;
+    checks.calm_index = index;
 }
 
 /* ---- replicas */
@@ -160,13 +159,12 @@ struct step_search {
     const struct step *found;
 };
 
-/* The deployment may have ended in the same entry, so state_step does not do. */
-static bool find_step(const struct deployment *deployment, struct step_search *search)
+/* The rollout may have ended in the same entry, so state_step does not do. */
+static bool find_step(const struct rollout *rollout, struct step_search *search)
 {
-    if (deployment->head->modify_index != state_revision(search->state)) return true;
-    for (size_t i = 0; i < deployment->step_count; i++)
-        if (strcmp(deployment->steps[i].name, search->name) == 0)
-            search->found = &deployment->steps[i];
+    if (rollout->head->modify_index != state_index(search->state)) return true;
+    for (size_t i = 0; i < rollout->step_count; i++)
+        if (strcmp(rollout->steps[i].name, search->name) == 0) search->found = &rollout->steps[i];
     return search->found == NULL;
 }
 
@@ -174,8 +172,8 @@ static const struct step *step_of(const struct state *state, const char *name)
 {
     struct step_search search = {state, name, state_step(state, name)};
     if (search.found == NULL)
-        EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
-            if (!find_step(deployment, &search)) break;
+        EACH_ROLLOUT (rollout, state, UINT64_MAX)
+            if (!find_step(rollout, &search)) break;
     return search.found;
 }
 
@@ -201,7 +199,7 @@ static bool overrides_budget(const struct state *state, const Brood__Command *co
     const struct events *events = state_events(state);
     for (uint64_t at = events_end_position(events); at > events_first_position(events); at--) {
         const struct event *event = events_at(events, at - 1);
-        if (event->index < state_revision(state)) break;
+        if (event->index < state_index(state)) break;
         if (strcmp(event->type, "budget_overridden") == 0) return strcmp(event->name, node) == 0;
     }
     return false;
@@ -233,7 +231,7 @@ static bool find_stop(const struct state *state, const Brood__Command *command,
         return false;
     const struct step *step = step_of(state, child->name);
     bool is_restarted = step != NULL && step->action == STEP_ACTION(RESTART) &&
-                        step->since_index == state_revision(state);
+                        step->since_index == state_index(state);
     if (!child->removing && child->generation == old->generation && !is_restarted) step = NULL;
     /* A drain stops a per-node member when the others have left, and a release may then update it.
      */
@@ -262,20 +260,20 @@ static bool may_follow(const struct state *state, const GArray *stops, const str
         return other->limit > stop->limit || (is_beyond_count(stop->service, stop->child) &&
                                               !is_beyond_count(stop->service, peer));
     }
-    return peer->create_index == state_revision(state);
+    return peer->create_index == state_index(state);
 }
 
 /* A rollback excuses a stranded replica, and may give it a new spec in the same entry. */
 static bool is_stranded_for_rollback(const struct step *step, const struct child_record *peer)
 {
-    return deployment_is_rollback(step->change->deployment) && peer->node == NULL &&
+    return rollout_is_rollback(step->change->rollout) && peer->node == NULL &&
            g_hash_table_contains(checks.stranded, peer->name);
 }
 
 /* The other replicas that the service should have. */
 struct peers {
     unsigned serving, missing;
-    unsigned stranded; /* a deployment does not wait for these, because they cannot run anywhere */
+    unsigned stranded; /* a rollout does not wait for these, because they cannot run anywhere */
 };
 
 static struct peers count_peers(const struct state *state, const GArray *stops,
@@ -309,15 +307,15 @@ static bool has_stand_in(const struct state *state, const struct child_record *c
 
 static void count_stop(const struct stop *stop)
 {
-    static const enum covered by_kind[] = {[DEPLOYMENT_KIND(APPLY)] = COVERED_REPLACED,
-                                           [DEPLOYMENT_KIND(ROLLBACK)] = COVERED_STOP_FOR_ROLLBACK,
-                                           [DEPLOYMENT_KIND(SCALE)] = COVERED_STOP_FOR_COUNT,
-                                           [DEPLOYMENT_KIND(RESTART)] = COVERED_STOP_FOR_RESTART,
-                                           [DEPLOYMENT_KIND(SECRETS)] = COVERED_STOP_FOR_SECRETS};
+    static const enum covered by_kind[] = {[ROLLOUT_KIND(APPLY)] = COVERED_REPLACED,
+                                           [ROLLOUT_KIND(ROLLBACK)] = COVERED_STOP_FOR_ROLLBACK,
+                                           [ROLLOUT_KIND(SCALE)] = COVERED_STOP_FOR_COUNT,
+                                           [ROLLOUT_KIND(RESTART)] = COVERED_STOP_FOR_RESTART,
+                                           [ROLLOUT_KIND(SECRETS)] = COVERED_STOP_FOR_SECRETS};
     coverage_count(stop->limit == NO_LIMIT ? COVERED_STOP_WITHOUT_BUDGET
                    : stop->step == NULL    ? COVERED_STOP_FOR_MOVE
                    : stop->child->removing ? COVERED_STOP_FOR_COUNT
-                                           : by_kind[stop->step->change->deployment->head->kind]);
+                                           : by_kind[stop->step->change->rollout->head->kind]);
     if (stop->child->rare->pinned_node != NULL) coverage_count(COVERED_STOP_PER_NODE);
 }
 
@@ -339,7 +337,7 @@ static void check_stop(const struct state *state, const GArray *stops, const str
 {
     const struct child_record *child = stop->child;
     const struct change *change = stop->step != NULL ? stop->step->change : NULL;
-    const char *who = change != NULL ? change->deployment->head->id : "a move";
+    const char *who = change != NULL ? change->rollout->head->id : "a move";
     count_stop(stop);
     if (stop->limit == NO_LIMIT) return;
     struct peers peers = count_peers(state, stops, stop);
@@ -350,7 +348,7 @@ static void check_stop(const struct state *state, const GArray *stops, const str
                    "of %u",
                    who, child->name, peers.missing, stop->limit);
     /* A rollback may stop the last one, which serves the release that is to go. */
-    bool returns = change != NULL && deployment_is_rollback(change->deployment);
+    bool returns = change != NULL && rollout_is_rollback(change->rollout);
     /* So may a move that the step has only followed, if its own budget covers the stranded too. */
     bool is_move = stop->may_be_move &&
                    peers.missing + peers.stranded + !is_surplus <= limit_of_service(stop->service);
@@ -403,7 +401,7 @@ static void check_stops(const struct state *state, const Brood__Command *command
 
 /* ---- the order of a drain */
 
-/* A child that depends on no other and has no followers is in no cycle. So only the operator or a
+/* A child that depends on no other and has no sidecars is in no cycle. So only the operator or a
  * deadline may make it leave before its dependents. */
 static void check_drain_order(const struct state *state, const Brood__Command *command,
                               const struct child_record *child)
@@ -463,36 +461,25 @@ static void check_stop_order(const struct state *state, const struct child_recor
 
 /* ---- what was requested */
 
-static char *revision_key(const struct service_record *service, uint64_t revision)
-{
-    return g_strdup_printf("%s/%" PRIu64 "/%" PRIu64, service->name, service->create_index,
-                           revision);
-}
-
 /* 0 if it is not known. */
-static unsigned requested_release(const struct state *state, const Brood__Command *command)
+static unsigned requested_release(const Brood__Command *command)
 {
     if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST)
         return (unsigned)g_ascii_strtoull(command->apply_manifest->release->message, NULL, 10);
-    if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
-        const Brood__ServiceRequest *request = command->service_request;
-        if (!request->has_revision) return 0;
-        g_autofree char *key = revision_key(state_service(state, request->name), request->revision);
-        return GPOINTER_TO_UINT(g_hash_table_lookup(checks.releases, key));
-    }
     return 0;
 }
 
-/* The budget check takes a deployment's limit from its policy, so that must be the requested one.
+/* The budget check takes a rollout's limit from its policy, so that must be the requested one.
  */
 static void check_policy(const struct state *state, const struct change *change,
                          const Brood__Command *command)
 {
-    const Brood__Deployment *head = change->deployment->head;
+    const Brood__Rollout *head = change->rollout->head;
+    if (change->only_rotates) return; /* the request need not mention it */
     uint32_t limit;
     if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
         const Brood__UpdatePolicy *update =
-            command->apply_manifest->rules[change - change->deployment->changes]->update;
+            command->apply_manifest->rules[change - change->rollout->changes]->update;
         limit = update != NULL ? update->max_parallel : 1;
     } else if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
         const Brood__ServiceRequest *request = command->service_request;
@@ -510,7 +497,7 @@ static void check_policy(const struct state *state, const struct change *change,
                    limit);
 }
 
-/* ---- deployments */
+/* ---- rollouts */
 
 static moment ready_for(const struct child_record *child)
 {
@@ -522,7 +509,7 @@ static moment ready_for(const struct child_record *child)
     return 0;
 }
 
-static void note_moment(GHashTable *moments, const char *key)
+static void record_moment(GHashTable *moments, const char *key)
 {
     moment now = world_now();
     g_hash_table_insert(moments, g_strdup(key), g_memdup2(&now, sizeof now));
@@ -530,13 +517,13 @@ static void note_moment(GHashTable *moments, const char *key)
 
 void rollout_checks_reloaded(const char *name)
 {
-    note_moment(checks.reloaded, name);
+    record_moment(checks.reloaded, name);
 }
 
 /* A process that is older than the request must have received the signal, and survived it. */
 static void check_reloaded(const struct step *step, const struct child_record *child)
 {
-    const moment *requested = g_hash_table_lookup(checks.begun, step->change->deployment->head->id);
+    const moment *requested = g_hash_table_lookup(checks.begun, step->change->rollout->head->id);
     if (requested == NULL || world_now() - ready_for(child) >= *requested) return;
     const moment *reloaded = g_hash_table_lookup(checks.reloaded, step->name);
     if (reloaded == NULL || *reloaded < *requested)
@@ -548,7 +535,7 @@ static void check_step(const struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
     moment stable = (moment)step->change->update->stable_ms * MILLISECOND;
-    bool passes = step->state == STEP(DONE) && step->since_index == state_revision(state);
+    bool passes = step->state == STEP(DONE) && step->since_index == state_index(state);
     if (step->change->count == COUNT_ON_DEMAND &&
         (child == NULL || child->desired == BROOD__DESIRED__DESIRED_STOPPED))
         return; /* it was deleted, or sleeps */
@@ -558,19 +545,19 @@ static void check_step(const struct state *state, const struct step *step)
     if (passes && step->action == STEP_ACTION(RELOAD) && child != NULL) check_reloaded(step, child);
 }
 
-static void check_replica(const Brood__Deployment *head, const struct service_record *service,
+static void check_replica(const Brood__Rollout *head, const struct service_record *service,
                           const struct child_record *replica)
 {
     if (is_beyond_count(service, replica))
         world_fail("%s has ended well, and %s is beyond the count", head->id, replica->name);
-    if (head->kind == DEPLOYMENT_KIND(SCALE) || head->kind == DEPLOYMENT_KIND(RELOAD))
+    if (head->kind == ROLLOUT_KIND(SCALE) || head->kind == ROLLOUT_KIND(RELOAD))
         return; /* it leaves the revisions as they are */
     /* A rollout does not wait for the process of a worker that its user has deleted, even if the
      * key is in use again. The new worker starts with the target. */
     if (service->count == COUNT_ON_DEMAND && replica->epoch < replica->create_index &&
         is_same_spec(replica->spec, service->spec))
         return;
-    if (head->kind == DEPLOYMENT_KIND(RESTART)) {
+    if (head->kind == ROLLOUT_KIND(RESTART)) {
         if (replica->epoch < head->create_index)
             world_fail("%s has ended well, and %s was not restarted", head->id, replica->name);
     } else if (!is_same_spec(replica->spec, service->spec) ||
@@ -580,7 +567,7 @@ static void check_replica(const Brood__Deployment *head, const struct service_re
 }
 
 /* `release` is 0 if it is not known. */
-static void check_target(const struct state *state, const Brood__Deployment *head,
+static void check_target(const struct state *state, const Brood__Rollout *head,
                          const struct change *change, unsigned release)
 {
     const struct service_record *service = state_service(state, change->name);
@@ -607,25 +594,56 @@ static void check_target(const struct state *state, const Brood__Deployment *hea
     }
 }
 
-static void check_end(const struct state *state, const struct deployment *deployment)
+static void check_rotated(const struct state *state, const Brood__Rollout *head, const char *name)
 {
-    const Brood__Deployment *head = deployment->head;
-    bool succeeded = head->state == DEPLOYMENT(SUCCEEDED);
+    g_autoptr(GPtrArray) replicas = replicas_of(state, name);
+    EACH_POINTER (const struct child_record, replica, replicas) {
+        const struct spec *spec = child_assigned_spec(replica);
+        if (replica->node == NULL || replica->want_down || !spec_uses_secret(spec, "TOKEN"))
+            continue;
+        const Brood__SecretRecord *token =
+            state_secret(state, secret_scope_of(spec->supervisor, name), "TOKEN");
+        if (token == NULL || replica->epoch < token->index)
+            world_fail("%s has ended well, and %s has an old secret", head->id, replica->name);
+    }
+}
+
+/* Only an apply confirms a recovered spec. A rollback must therefore stop rather than restart a
+ * child with such a spec in order to give it its secrets. */
+static bool has_stopped_at_recovered_spec(const struct state *state, const struct rollout *rollout)
+{
+    bool has_failed_step = false;
+    EACH_IN (const struct step, step, rollout->steps, rollout->step_count) {
+        if (step->state != STEP(FAILED)) continue;
+        const struct child_record *child = state_child(state, step->name);
+        if (step->action != STEP_ACTION(RESTART) || child == NULL || !child_is_in_doubt(child))
+            return false;
+        has_failed_step = true;
+    }
+    return has_failed_step;
+}
+
+static void check_end(const struct state *state, const struct rollout *rollout)
+{
+    const Brood__Rollout *head = rollout->head;
+    bool succeeded = head->state == ROLLOUT(SUCCEEDED);
     if (head->create_index > checks.calm_index) {
         coverage_count(COVERED_LAST_ROLLBACK);
-        if (!succeeded) world_fail("the rollback %s has not succeeded: %s", head->id, head->reason);
+        if (!succeeded && !has_stopped_at_recovered_spec(state, rollout))
+            world_fail("the rollback %s has not succeeded: %s", head->id, head->reason);
     }
-    /* One that has ended earlier is only marked when a later deployment takes it back. */
-    bool has_returned = head->state == DEPLOYMENT(ROLLED_BACK) &&
+    /* One that has ended earlier is only marked when a later rollout takes it back. */
+    bool has_returned = head->state == ROLLOUT(ROLLED_BACK) &&
                         !g_str_has_prefix(head->reason, "it was rolled back by ");
     if (!succeeded && !has_returned) return;
     coverage_count(succeeded ? COVERED_ROLLED_OUT : COVERED_ROLLED_BACK);
     if (succeeded && head->promoted) coverage_count(COVERED_PROMOTED);
     if (succeeded && head->rollback_of != NULL) coverage_count(COVERED_ENDED_TAKEN_BACK);
     unsigned requested = GPOINTER_TO_UINT(g_hash_table_lookup(checks.targets, head->id));
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        const struct change *change = &deployment->changes[i];
-        if (change->unchanged) continue;
+    for (size_t i = 0; i < rollout->change_count; i++) {
+        const struct change *change = &rollout->changes[i];
+        if (change->rotates) check_rotated(state, head, change->name);
+        if (change->unchanged || change->only_rotates) continue;
         check_target(state, head, change,
                      succeeded                ? requested
                      : change->before != NULL ? release_of(change->before)
@@ -638,33 +656,32 @@ struct entry {
     const Brood__Command *command;
 };
 
-static void check_deployment(const struct deployment *deployment, const struct entry *entry)
+static void check_rollout(const struct rollout *rollout, const struct entry *entry)
 {
     const struct state *state = entry->state;
-    const Brood__Deployment *head = deployment->head;
-    if (head->modify_index != state_revision(state)) return;
+    const Brood__Rollout *head = rollout->head;
+    if (head->modify_index != state_index(state)) return;
     trace("%s: %s%s %s", head->id,
-          json_enum_name(&brood__deployment__state__descriptor, (int)head->state),
+          json_enum_name(&brood__rollout__state__descriptor, (int)head->state),
           head->rolling_back ? " backwards" : "", head->reason);
-    if (head->create_index == state_revision(state)) {
-        for (size_t i = 0; i < deployment->change_count; i++)
-            check_policy(state, &deployment->changes[i], entry->command);
-        note_moment(checks.begun, head->id);
+    if (head->create_index == state_index(state)) {
+        for (size_t i = 0; i < rollout->change_count; i++)
+            check_policy(state, &rollout->changes[i], entry->command);
+        record_moment(checks.begun, head->id);
         g_hash_table_insert(checks.targets, g_strdup(head->id),
-                            GUINT_TO_POINTER(requested_release(state, entry->command)));
+                            GUINT_TO_POINTER(requested_release(entry->command)));
     }
-    if (deployment->blocked_by != 0) coverage_count(COVERED_ROLLOUT_WAITED);
+    if (rollout->blocked_by != 0) coverage_count(COVERED_ROLLOUT_WAITED);
     if (head->unplaced != NULL) coverage_count(COVERED_ROLLOUT_UNPLACED);
     if (head->superseded_by != NULL) coverage_count(COVERED_SUPERSEDED);
-    for (size_t i = 0; i < deployment->step_count; i++)
-        check_step(state, &deployment->steps[i]);
-    if (!deployment_is_active(deployment) || head->state == DEPLOYMENT(PAUSED))
-        check_end(state, deployment);
+    for (size_t i = 0; i < rollout->step_count; i++)
+        check_step(state, &rollout->steps[i]);
+    if (!rollout_is_active(rollout) || head->state == ROLLOUT(PAUSED)) check_end(state, rollout);
 }
 
 static void observe_replica(const struct child_record *replica, void *state)
 {
-    if (replica->modify_index != state_revision(state)) return;
+    if (replica->modify_index != state_index(state)) return;
     trace("%s: generation %" PRIu64 " %s on %s %s", replica->name, replica->generation,
           json_enum_name(&brood__child_state__descriptor, (int)replica->state),
           replica->node != NULL ? replica->node : "no node", replica->reason);
@@ -675,34 +692,16 @@ static void observe_replica(const struct child_record *replica, void *state)
 
 static void observe_service(const struct service_record *service, void *state)
 {
-    if (service->modify_index == state_revision(state))
-        g_hash_table_insert(checks.releases, revision_key(service, service->revision),
-                            GUINT_TO_POINTER(release_of(service->spec)));
     EACH_CHILD (child, walk_replicas(state, service->name, NULL))
         observe_replica(child, state);
 }
 
-/* If the copy has missed an earlier recovery, that era has reused its revision numbers. */
-static void recall_releases(const struct service_record *service)
-{
-    struct generation newest = service_generation(service);
-    g_autoptr(GArray) list = history_list(&newest);
-    for (guint i = 0; i < list->len; i++) {
-        const struct generation *at = &g_array_index(list, struct generation, i);
-        g_hash_table_insert(checks.releases, revision_key(service, at->number),
-                            GUINT_TO_POINTER(release_of(at->spec)));
-    }
-}
-
 void rollout_checks_applied(const struct state *state, const Brood__Command *command)
 {
-    if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA)
-        EACH_SERVICE (service, state, NULL)
-            recall_releases(service);
     EACH_SERVICE (service, state, NULL)
         observe_service(service, (void *)state);
-    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
-        check_deployment(deployment, &(struct entry){state, command});
+    EACH_ROLLOUT (rollout, state, UINT64_MAX)
+        check_rollout(rollout, &(struct entry){state, command});
     check_stops(state, command);
     EACH_POINTER (const struct child_record, old, checks.leaves) {
         check_drain_order(state, command, state_child(state, old->name));
@@ -710,5 +709,6 @@ void rollout_checks_applied(const struct state *state, const Brood__Command *com
     }
     EACH_CHILD (child, walk_children(state, NULL))
         check_wait_ends(state, child);
-    trial_checks_applied(state, command);
+    release_checks_applied(state);
+    canary_checks_applied(state, command);
 }

@@ -1,7 +1,7 @@
 /* rollout_checks.h — the guarantees of docs/guides/services.md and docs/guides/rollouts.md:
  *
  * - every voluntary stop of a replica is within the availability budget, and leaves it a node;
- * - a deployment that has succeeded has left every replica on its target;
+ * - a rollout that has succeeded has left every replica on its target;
  * - once the faults have ended, a rollback to a good revision succeeds.
  *
  * The checks use the requests, and the children's records before and after each entry. They use
@@ -24,8 +24,8 @@ void rollout_checks_close(void);
 /* Called before any server applies an entry, and after the first server applies it successfully. */
 void rollout_checks_before(const struct state *state);
 void rollout_checks_applied(const struct state *state, const Brood__Command *command);
-/* Every deployment that is made after this revision must succeed. */
-void rollout_checks_expect_success(uint64_t revision);
+/* Every rollout that is made after this index must succeed. */
+void rollout_checks_expect_success(uint64_t index);
 /* The process of this child has received its reload signal, and will survive it. */
 void rollout_checks_reloaded(const char *name);
 

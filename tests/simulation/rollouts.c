@@ -2,9 +2,9 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/rollouts.h"
 #include "tests/simulation/faults.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/rollout_checks.h"
@@ -18,7 +18,7 @@
 #define GAP (4 * SECOND) /* between two requests, on average */
 
 #define SERVICE_REQUEST(kind) BROOD__SERVICE_REQUEST__KIND__##kind
-#define DEPLOYMENT_REQUEST(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind
+#define ROLLOUT_REQUEST(kind) BROOD__ROLLOUT_REQUEST__KIND__##kind
 
 static struct {
     moment until; /* 0: this world has no services */
@@ -94,6 +94,8 @@ static void append_entry(GString *text, const char *name, const char *count)
                            rollouts.has_channel ? "true" : "false",
                            rollouts.release_is_broken ? "/no/such" : "/bin/work", rollouts.releases,
                            fits_nowhere ? ",'limits':{'memory_bytes':8589934592}" : "");
+    if (rollouts.releases % 4 != 3)
+        g_string_append_printf(text, ",'secrets':{'TOKEN':'%u'}", rollouts.requests / 4);
     if (strcmp(name, SERVICE_ON_DEMAND) == 0)
         g_string_append_printf(text, ",'on_demand':{'idle_ms':3000,'wait_for_sleep_ms':%u}",
                                rollouts.releases % 3 * 2000);
@@ -131,8 +133,8 @@ static Brood__Command *draw_apply(void)
     g_autofree char *count =
         g_strdup_printf("%u", limit_count(draw(2) == 0 ? 4 : 2 + draw(COUNT_MAX - 1)));
     g_autoptr(GString) text = g_string_new(NULL);
-    g_string_printf(text, "{'supervisor':'app','message':'%u',%s'children':[", rollouts.releases,
-                    update);
+    g_string_printf(text, "{'supervisor':'app','message':'%u','git_sha':'%u',%s'children':[",
+                    rollouts.releases, rollouts.releases, update);
     append_entry(text, SERVICE_COUNTED, count);
     if (rollouts.has_per_node)
         append_entry(g_string_append_c(text, ','), SERVICE_PER_NODE, "'" COUNT_PER_NODE_TEXT "'");
@@ -144,7 +146,7 @@ static Brood__Command *draw_apply(void)
     return command;
 }
 
-/* ---- requests for services and deployments */
+/* ---- requests for services and rollouts */
 
 static Brood__Pace *draw_pace(void)
 {
@@ -163,7 +165,7 @@ static Brood__ChildSpec *secret_spec(const char *name, uint64_t value)
                                                 &(struct fault){0});
 }
 
-/* `number` is the count, the secret, or the revision to return to (0: the default). Takes ownership
+/* `number` is the count or the secret. Takes ownership
  * of `pace`. */
 static Brood__Command *service_command(const char *name, Brood__ServiceRequest__Kind kind,
                                        uint64_t number, Brood__Pace *pace)
@@ -177,11 +179,36 @@ static Brood__Command *service_command(const char *name, Brood__ServiceRequest__
     request->pace = pace;
     if (kind == SERVICE_REQUEST(SCALE)) MESSAGE_SET(request, count, (uint32_t)number);
     if (kind == SERVICE_REQUEST(SECRETS)) request->spec = secret_spec(name, number);
-    if (kind == SERVICE_REQUEST(ROLLBACK) && number != 0) MESSAGE_SET(request, revision, number);
     set_key(command, "%s %s %" G_GUINT64_FORMAT "%s",
             json_enum_name(&brood__service_request__kind__descriptor, kind), name, number,
             pace != NULL ? " with a pace" : "");
     return command;
+}
+
+/* `to` is 0 for the default target, and `only` may be NULL. Takes ownership of `pace`. */
+static Brood__Command *rollback_command(const char *name, uint64_t to, const char *only,
+                                        Brood__Pace *pace)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    Brood__RolloutRequest *request = message_new(&brood__rollout_request__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_ROLLOUT_REQUEST;
+    command->rollout_request = request;
+    request->kind = ROLLOUT_REQUEST(ROLLBACK);
+    request->application = g_strdup(name);
+    request->pace = pace;
+    if (to != 0) MESSAGE_SET(request, to, to);
+    if (only != NULL) MESSAGE_APPEND(request, only, g_strdup(only));
+    set_key(command, "rollback %s to %" G_GUINT64_FORMAT "%s%s", name, to,
+            only != NULL ? " alone" : "", pace != NULL ? " with a pace" : "");
+    return command;
+}
+
+static Brood__Command *draw_numbered_rollback(const struct state *state, const char *name,
+                                              Brood__Pace *pace)
+{
+    const Brood__ReleaseRecord *newest = application_newest(state_application_of(state, name));
+    uint64_t to = 1 + draw(newest != NULL ? (unsigned)newest->number : 1);
+    return rollback_command(name, to, draw(3) == 0 ? name : NULL, pace);
 }
 
 static Brood__Command *draw_service_request(const struct state *state)
@@ -189,7 +216,7 @@ static Brood__Command *draw_service_request(const struct state *state)
     const char *name = rollouts.has_per_node && draw(3) == 0 ? SERVICE_PER_NODE : SERVICE_COUNTED;
     const struct service_record *service = state_service(state, name);
     Brood__Pace *pace = draw_pace();
-    if (service == NULL) return service_command(name, SERVICE_REQUEST(ROLLBACK), 0, pace);
+    if (service == NULL) return rollback_command(name, 0, NULL, pace);
     if (draw(16) == 0) return service_command(name, SERVICE_REQUEST(REMOVE), 0, pace);
     switch (draw(6)) {
     case 0: return service_command(name, SERVICE_REQUEST(RELOAD), 0, pace);
@@ -198,50 +225,45 @@ static Brood__Command *draw_service_request(const struct state *state)
                                limit_count(1 + draw(COUNT_MAX)), pace);
     case 2: return service_command(name, SERVICE_REQUEST(RESTART), 0, pace);
     case 3: return service_command(name, SERVICE_REQUEST(SECRETS), rollouts.requests, pace);
-    case 4: return service_command(name, SERVICE_REQUEST(ROLLBACK), 0, pace);
-    default:
-        return service_command(name, SERVICE_REQUEST(ROLLBACK),
-                               1 + draw((unsigned)service->revision), pace);
+    case 4: return rollback_command(name, 0, NULL, pace);
+    default: return draw_numbered_rollback(state, name, pace);
     }
 }
 
-static Brood__Command *deployment_command(const struct deployment *deployment,
-                                          Brood__DeploymentRequest__Kind kind)
+static Brood__Command *rollout_command(const struct rollout *rollout,
+                                       Brood__RolloutRequest__Kind kind)
 {
     Brood__Command *command = message_new(&brood__command__descriptor);
-    Brood__DeploymentRequest *request = message_new(&brood__deployment_request__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST;
-    command->deployment_request = request;
-    request->deployment = deployment->head->create_index;
+    Brood__RolloutRequest *request = message_new(&brood__rollout_request__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_ROLLOUT_REQUEST;
+    command->rollout_request = request;
+    request->rollout = rollout->head->create_index;
     request->kind = kind;
-    if (kind == DEPLOYMENT_REQUEST(ROLLBACK) || kind == DEPLOYMENT_REQUEST(RESTORE))
-        request->pace = draw_pace();
-    set_key(command, "%s %s%s", json_enum_name(&brood__deployment_request__kind__descriptor, kind),
-            deployment->head->id, request->pace != NULL ? " with a pace" : "");
+    if (kind == ROLLOUT_REQUEST(ROLLBACK)) request->pace = draw_pace();
+    set_key(command, "%s %s%s", json_enum_name(&brood__rollout_request__kind__descriptor, kind),
+            rollout->head->id, request->pace != NULL ? " with a pace" : "");
     return command;
 }
 
-static void collect_deployment(const struct deployment *deployment, void *all)
+static void collect_rollout(const struct rollout *rollout, void *all)
 {
     /* Nobody would repair a return to a broken release of the callers' service. */
-    if (!deployment_is_active(deployment) && deployment->change_count == 1 &&
-        deployment->changes[0].count == COUNT_ON_DEMAND &&
-        deployment->head->state != DEPLOYMENT(SUCCEEDED))
+    if (!rollout_is_active(rollout) && rollout->change_count == 1 &&
+        rollout->changes[0].count == COUNT_ON_DEMAND && rollout->head->state != ROLLOUT(SUCCEEDED))
         return;
-    g_ptr_array_add(all, (void *)deployment);
+    g_ptr_array_add(all, (void *)rollout);
 }
 
-/* `all` are the deployments, newest first. */
-static Brood__Command *draw_deployment_request(const GPtrArray *all)
+/* `all` are the rollouts, newest first. */
+static Brood__Command *draw_rollout_request(const GPtrArray *all)
 {
-    static const Brood__DeploymentRequest__Kind while_active[] = {
-        DEPLOYMENT_REQUEST(PAUSE), DEPLOYMENT_REQUEST(RESUME), DEPLOYMENT_REQUEST(ABORT),
-        DEPLOYMENT_REQUEST(ROLLBACK), DEPLOYMENT_REQUEST(ROLLBACK)};
-    const struct deployment *deployment = all->pdata[draw(2) == 0 ? 0 : draw(all->len)];
-    if (deployment_is_active(deployment))
-        return deployment_command(deployment, while_active[draw(G_N_ELEMENTS(while_active))]);
-    return deployment_command(deployment, draw(2) == 0 ? DEPLOYMENT_REQUEST(ROLLBACK)
-                                                       : DEPLOYMENT_REQUEST(RESTORE));
+    static const Brood__RolloutRequest__Kind while_active[] = {
+        ROLLOUT_REQUEST(PAUSE), ROLLOUT_REQUEST(RESUME), ROLLOUT_REQUEST(ABORT),
+        ROLLOUT_REQUEST(ROLLBACK), ROLLOUT_REQUEST(ROLLBACK)};
+    const struct rollout *rollout = all->pdata[draw(2) == 0 ? 0 : draw(all->len)];
+    if (rollout_is_active(rollout))
+        return rollout_command(rollout, while_active[draw(G_N_ELEMENTS(while_active))]);
+    return rollout_command(rollout, ROLLOUT_REQUEST(ROLLBACK));
 }
 
 /* ---- drains and moves */
@@ -270,11 +292,11 @@ static Brood__Command *draw_move(void)
 
 /* ---- releases that take down machines */
 
-static void crash_machines(const struct deployment *deployment, void *state)
+static void crash_machines(const struct rollout *rollout, void *state)
 {
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct child_record *child = state_child(state, deployment->steps[i].name);
-        if (deployment->steps[i].state != STEP(WATCHING) || !child_is_up(child) ||
+    for (size_t i = 0; i < rollout->step_count; i++) {
+        const struct child_record *child = state_child(state, rollout->steps[i].name);
+        if (rollout->steps[i].state != STEP(WATCHING) || !child_is_up(child) ||
             child->spec->service == NULL || !is_deadly(release_of(child->spec)))
             continue;
         struct fault_event crash = {.kind = FAULT_REBOOT,
@@ -291,8 +313,8 @@ static void watch_deadly_releases(void *data)
     if (world_now() >= rollouts.until) return;
     const struct state *state = servers_leader() != NULL ? server_state(servers_leader()) : NULL;
     if (state != NULL)
-        EACH_ACTIVE_DEPLOYMENT (deployment, state)
-            crash_machines(deployment, (void *)state);
+        EACH_ACTIVE_ROLLOUT (rollout, state)
+            crash_machines(rollout, (void *)state);
     world_in(200 * MILLISECOND, NULL, watch_deadly_releases, NULL, data);
 }
 
@@ -304,22 +326,21 @@ static Brood__Command *draw_command(void)
     const struct server *leader = servers_leader();
     g_autoptr(GPtrArray) all = g_ptr_array_new();
     if (leader != NULL)
-        EACH_DEPLOYMENT (deployment, server_state(leader), UINT64_MAX)
-            collect_deployment(deployment, all);
+        EACH_ROLLOUT (rollout, server_state(leader), UINT64_MAX)
+            collect_rollout(rollout, all);
     if (all->len == 0) return draw_apply();
-    const struct deployment *newest = all->pdata[0];
-    if (newest->head->state == DEPLOYMENT(PAUSED) && draw(3) != 0)
-        return deployment_command(newest, newest->head->awaits_promotion
-                                              ? DEPLOYMENT_REQUEST(PROMOTE)
-                                              : DEPLOYMENT_REQUEST(RESUME));
+    const struct rollout *newest = all->pdata[0];
+    if (newest->head->state == ROLLOUT(PAUSED) && draw(3) != 0)
+        return rollout_command(newest, newest->head->awaits_promotion ? ROLLOUT_REQUEST(PROMOTE)
+                                                                      : ROLLOUT_REQUEST(RESUME));
     if (rollouts.deadly_lease != 0) /* nothing cuts such a release short */
-        return newest->head->state == DEPLOYMENT(RUNNING) ? draw_move() : draw_apply();
+        return newest->head->state == ROLLOUT(RUNNING) ? draw_move() : draw_apply();
     const struct service_record *service = state_service(server_state(leader), SERVICE_COUNTED);
     if (service != NULL && service->start_first && draw(3) == 0) return draw_move();
     unsigned dice = draw(100);
     return dice < 30   ? draw_apply()
            : dice < 68 ? draw_service_request(server_state(leader))
-           : dice < 84 ? draw_deployment_request(all)
+           : dice < 84 ? draw_rollout_request(all)
                        : draw_move();
 }
 
@@ -363,10 +384,23 @@ void rollouts_begin(moment until, moment deadly_lease)
 
 /* ---- after the last fault */
 
-static bool find_running(const struct deployment *deployment, void *why)
+/* A rotation of secrets does not overrule the operator. */
+static bool waits_for_paused_rollout(const struct state *state, const struct rollout *rollout)
 {
-    if (deployment->head->state != DEPLOYMENT(RUNNING)) return true;
-    *(char **)why = g_strdup_printf("%s is still running", deployment->head->id);
+    EACH_IN (const struct step, step, rollout->steps, rollout->step_count)
+        if (step_is_open(step)) return false;
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        const struct change *holder = change->rotates ? state_change(state, change->name) : NULL;
+        if (holder != NULL && holder->rollout->head->state == ROLLOUT(PAUSED)) return true;
+    }
+    return false;
+}
+
+static bool find_running(const struct state *state, const struct rollout *rollout, void *why)
+{
+    if (rollout->head->state != ROLLOUT(RUNNING)) return true;
+    if (waits_for_paused_rollout(state, rollout)) return true;
+    *(char **)why = g_strdup_printf("%s is still running", rollout->head->id);
     return false;
 }
 
@@ -385,15 +419,15 @@ static bool find_surge_replica(const struct child_record *child, struct search *
 /* A rollback can only be expected to succeed if its replicas have somewhere to run. */
 static char *nodes_unsettled(const struct state *state)
 {
-    bool has_room = false;
+    bool has_capacity = false;
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
         if (at.node->state != BROOD__NODE_STATE__NODE_READY || at.node->draining ||
             at.node->leaving)
             return g_strdup_printf("%s is %s", at.node->name,
                                    state_node_state_name(state, at.node));
-        has_room = has_room || state_node_refuses(at.node, NULL, NULL) == NULL;
+        has_capacity = has_capacity || state_node_refuses(at.node, NULL, NULL) == NULL;
     }
-    return has_room ? NULL : g_strdup("no node accepts children");
+    return has_capacity ? NULL : g_strdup("no node accepts children");
 }
 
 static char *requests_unsettled(const struct state *state)
@@ -401,8 +435,8 @@ static char *requests_unsettled(const struct state *state)
     if (rollouts.until == 0) return NULL;
     if (!workload_is_idle()) return g_strdup("a request has no response yet");
     struct search search = {.state = state};
-    EACH_ACTIVE_DEPLOYMENT (deployment, state)
-        if (!find_running(deployment, &search.why)) break;
+    EACH_ACTIVE_ROLLOUT (rollout, state)
+        if (!find_running(state, rollout, &search.why)) break;
     if (search.why == NULL)
         EACH_CHILD (child, walk_children(state, NULL))
             if (!find_surge_replica(child, &search)) break;
@@ -432,17 +466,31 @@ void rollouts_assist(const struct state *state)
     workload_submit(apply, NULL, NULL);
 }
 
-/* Any whose program exists, whether or not it has ever run; 0 if there is none. */
-static uint64_t draw_good_revision(const struct service_record *service)
+/* Whether the release has only services, and their programs exist. It need not have run. */
+static bool is_good_release(const struct application *application,
+                            const Brood__ReleaseRecord *release)
 {
-    struct generation newest = service_generation(service);
-    g_autoptr(GArray) list = history_list(&newest);
-    unsigned first = draw(list->len);
-    for (guint i = 0; i < list->len; i++) {
-        const struct generation *at =
-            &g_array_index(list, struct generation, (first + i) % list->len);
-        message_autofree Brood__ChildSpec *spec = spec_unpack(at->spec);
-        if (strcmp(spec->command[0], "/bin/work") == 0) return at->number;
+    if (release->rolled_back_by == release->number) return false;
+    bool has_service = false;
+    g_autoptr(GPtrArray) content = application_content(application, release->number);
+    EACH_POINTER (const struct release_entry, entry, content) {
+        if (entry->spec == NULL) continue;
+        message_autofree Brood__ChildSpec *spec = spec_unpack(entry->spec);
+        if (spec->service == NULL || strcmp(spec->command[0], "/bin/work") != 0) return false;
+        has_service = true;
+    }
+    return has_service;
+}
+
+/* Returns 0 if there is none. */
+static uint64_t draw_good_release(const struct application *application)
+{
+    const GPtrArray *releases = application->releases;
+    unsigned first = draw(releases->len);
+    for (guint i = 0; i < releases->len; i++) {
+        const Brood__ReleaseRecord *release = releases->pdata[(first + i) % releases->len];
+        if (release->status == RELEASE_STATUS(RUNNING)) continue;
+        if (is_good_release(application, release)) return release->number;
     }
     return 0;
 }
@@ -451,23 +499,20 @@ static void on_last_rollback(void *data, enum fault_code fault)
 {
     (void)data;
     if (fault != FAULT_NONE)
-        world_fail("a rollback to a good revision was refused: %s", fault_code_name(fault));
-}
-
-static void roll_back(const struct service_record *service, void *any)
-{
-    uint64_t revision = draw_good_revision(service);
-    if (revision == 0) return;
-    workload_submit(service_command(service->name, SERVICE_REQUEST(ROLLBACK), revision, NULL),
-                    on_last_rollback, NULL);
-    *(bool *)any = true;
+        world_fail("a rollback to a good release was refused: %s", fault_code_name(fault));
 }
 
 bool rollouts_roll_back_all(const struct state *state)
 {
     bool any = false;
-    rollout_checks_expect_success(state_revision(state));
-    EACH_SERVICE (service, state, NULL)
-        roll_back(service, &any);
+    rollout_checks_expect_success(state_index(state));
+    EACH_APPLICATION(application, state, NULL)
+    {
+        uint64_t to = draw_good_release(application);
+        if (to == 0) continue;
+        workload_submit(rollback_command(application->name, to, NULL, NULL), on_last_rollback,
+                        NULL);
+        any = true;
+    }
     return any;
 }

@@ -1,6 +1,6 @@
 #include "tests/simulation/run.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/network.h"
@@ -156,9 +156,8 @@ static bool is_rolling_back(void)
 {
     const struct server *leader = servers_leader();
     if (leader == NULL) return false;
-    EACH_ACTIVE_DEPLOYMENT (deployment, server_state(leader))
-        if (deployment->head->state == DEPLOYMENT(RUNNING) && deployment->head->rolling_back)
-            return true;
+    EACH_ACTIVE_ROLLOUT (rollout, server_state(leader))
+        if (rollout->head->state == ROLLOUT(RUNNING) && rollout->head->rolling_back) return true;
     return false;
 }
 

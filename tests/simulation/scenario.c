@@ -119,7 +119,7 @@ static char *check_witnesses(const char *wanted)
 {
     const struct server *leader = servers_leader();
     if (leader == NULL) return g_strdup("there is no leader");
-    const Brood__WitnessSet *set = state_lease_terms(server_state(leader))->witnesses;
+    const Brood__WitnessSet *set = state_lease_parameters(server_state(leader))->witnesses;
     g_autoptr(GString) names = g_string_new(NULL);
     for (size_t i = 0; i < witness_set_size(set); i++)
         g_string_append_printf(names, "%s%s", i > 0 ? "," : "", set->members[i]->name);

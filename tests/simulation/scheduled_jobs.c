@@ -164,7 +164,7 @@ static void check_deadline(const struct state *state, const char *name, uint64_t
 {
     const struct child_record *child = state_child(state, name);
     const Brood__Run *run = child != NULL ? child_current_run(child) : NULL;
-    if (run != NULL && run->has_start_by_at && run->epoch == state_revision(state) &&
+    if (run != NULL && run->has_start_by_at && run->epoch == state_index(state) &&
         at_ms > run->start_by_at)
         world_fail("%s is placed after its start deadline", name);
 }

@@ -32,6 +32,7 @@ struct server *server_current(void)
 
 const struct state *server_state(const struct server *server)
 {
+    if (server->is_superseded) return NULL;
     return server->process.alive ? shared_state_peek(server->plane->state) : NULL;
 }
 
@@ -92,6 +93,7 @@ static void open_parts(void *data)
                                         .locked = true,
                                         .id = server->number,
                                         .address = server->address,
+                                        .peers.era_id = server->disk.mark.era_id,
                                         .election_timeout_ms = servers.options.election_timeout_ms,
                                         .heartbeat_ms = servers.options.heartbeat_ms,
                                         .snapshot_threshold = servers.options.snapshot_threshold,

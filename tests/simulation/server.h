@@ -24,6 +24,7 @@ struct server {
     char address[24];
     struct raft_disk disk;
     struct process process;
+    bool is_superseded; /* its disk is from before the last recovery */
     /* State of the running process: */
     uv_loop_t *loop;
     struct controlplane *plane;
@@ -44,7 +45,7 @@ void server_kill(unsigned number);
 void server_hang_up(unsigned number);
 /* The leader, if it may serve requests; otherwise NULL. */
 struct server *servers_leader(void);
-/* The state as this server knows it; NULL: it is not alive. */
+/* The state as this server knows it; NULL: it is not alive, or is superseded. */
 const struct state *server_state(const struct server *server);
 /* The server that owns the current event, or NULL. */
 struct server *server_current(void);

@@ -4,6 +4,7 @@
 #include "controlplane/decide/agent_responses.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "raft_fsm/store/era.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"
@@ -32,7 +33,7 @@ struct pending {
 struct reader {
     struct operation operation;
     const struct server *server;
-    uint64_t least; /* revision */
+    uint64_t least; /* index */
 };
 
 static void on_read(struct operation *operation)
@@ -41,10 +42,10 @@ static void on_read(struct operation *operation)
     if (operation->result.fault.code != FAULT_NONE) return;
     coverage_count(raft_node_is_ready(reader->server->node) ? COVERED_LEADER_READ
                                                             : COVERED_FOLLOWER_READ);
-    if (operation->result.revision >= reader->least) return;
-    world_fail("a consistent read on s%u shows revision %" G_GUINT64_FORMAT
+    if (operation->result.index >= reader->least) return;
+    world_fail("a consistent read on s%u shows index %" G_GUINT64_FORMAT
                ", after %" G_GUINT64_FORMAT,
-               reader->server->number, operation->result.revision, reader->least);
+               reader->server->number, operation->result.index, reader->least);
 }
 
 static void begin_read(void *server)
@@ -72,11 +73,11 @@ static void response(struct server *server, struct request *request, unsigned st
 }
 
 static void respond_fault(struct server *server, struct request *request, const struct fault *fault,
-                          uint64_t revision)
+                          uint64_t index)
 {
     struct response given = {.status = fault_http_status(fault->code),
                              .fault = fault->code,
-                             .revision = revision,
+                             .index = index,
                              .text = g_strdup_printf("{\"detail\":\"%s\"}", fault->detail)};
     http_respond(request, server->network, &given);
 }
@@ -99,9 +100,10 @@ static char *registered_text(const struct server *server, const struct apply_res
     if (result->registered != NULL) respond_message = *result->registered;
     respond_message.has_index = respond_message.has_lease_ms = true;
     respond_message.has_kill_budget_ms = true;
-    respond_message.index = result->revision;
+    respond_message.index = result->index;
     respond_message.lease_ms = settings.lease_ms;
     respond_message.kill_budget_ms = settings.kill_budget_ms;
+    MESSAGE_SET(&respond_message, era_id, state_era(state).id);
     respond_message.servers = addresses;
     respond_message.n_servers = g_strv_length(addresses);
     return json_encode_text(&respond_message.base, &size);
@@ -120,7 +122,7 @@ static char *granted_text(const struct server *server, const struct operation *o
 static char *reported_text(const struct apply_result *result)
 {
     Brood__ReportResponse message = BROOD__REPORT_RESPONSE__INIT;
-    message.index = result->revision;
+    message.index = result->index;
     if (result->awaits_surge) MESSAGE_SET(&message, awaits_surge, true);
     if (result->states != NULL) MESSAGE_BORROW_ARRAY(&message, states, result->states);
     return json_encode_text(&message.base, NULL);
@@ -137,18 +139,18 @@ static void on_done(struct operation *operation)
         request_free(pending->request);
     } else if (result->fault.code != FAULT_NONE) {
         if (pending->renewal) coverage_count(COVERED_RENEWAL_REFUSED);
-        respond_fault(server, pending->request, &result->fault, result->revision);
+        respond_fault(server, pending->request, &result->fault, result->index);
     } else if (pending->renewal) {
         response(server, pending->request, 200, granted_text(server, operation));
     } else if (pending->registration) {
         response(server, pending->request, 200, registered_text(server, result));
     } else {
         struct response given = {.status = 200,
-                                 .revision = result->revision,
+                                 .index = result->index,
                                  .created = result->created,
                                  .text = reported_text(result)};
         http_respond(pending->request, server->network, &given);
-        if (result->revision % 4 == 0) read_everywhere();
+        if (result->index % 4 == 0) read_everywhere();
     }
     apply_result_clear(&operation->result);
     g_free(pending);
@@ -242,7 +244,7 @@ static void respond_assignments(struct server *server, struct request *request, 
 static bool parked_is_due(const struct parked *parked)
 {
     const struct state *state = shared_state_peek(parked->server->plane->state);
-    if (state_revision(state) < parked->min_index) return false;
+    if (state_index(state) < parked->min_index) return false;
     return parked->index == 0 || state_node_wanted_index(state, parked->node) > parked->index;
 }
 
@@ -268,9 +270,9 @@ static void check_parked(struct server *server)
             continue;
         }
         struct request *request = g_steal_pointer(&parked->request);
-        bool behind = state_revision(shared_state_peek(server->plane->state)) < parked->min_index;
+        bool behind = state_index(shared_state_peek(server->plane->state)) < parked->min_index;
         if (behind)
-            refuse(server, request, FAULT_TIMEOUT, "this server has not reached the revision yet");
+            refuse(server, request, FAULT_TIMEOUT, "this server has not reached the index yet");
         else respond_assignments(server, request, parked->node, parked->index);
         g_ptr_array_remove_index(server->parked, i);
     }
@@ -397,6 +399,10 @@ static void handle(void *data)
         g_strlcpy(name, request->path + strlen(AGENTS), sizeof name);
         name[strcspn(name, "/?")] = '\0';
         rest = request->path + strlen(AGENTS) + strlen(name);
+    }
+    if (request->era_id > server->plane->era_id) { /* as in http/auth/auth.c */
+        refuse(server, request, FAULT_NO_LEADER, "this server belongs to an earlier era");
+        return;
     }
     if (g_str_has_prefix(rest, "/assignments")) {
         handle_assignments(server, request, name);

@@ -18,6 +18,11 @@ def simulate(build, first, count, *flags):
     run(f"{build}/tests/simulation/simulate", *seeds, "--jobs", str(os.cpu_count()), *flags)
 
 
+def test_random_faults_break_no_guarantee(options):
+    simulate(options.build, options.first, options.seeds // 5 + 1)
+
+
+@pytest.mark.slow
 def test_random_faults_break_no_guarantee_and_provoke_every_situation(options):
     simulate(options.build, options.first, options.seeds, "--all-covered")
 

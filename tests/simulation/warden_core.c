@@ -153,7 +153,7 @@ void loop_timer_fired(void)
 }
 
 /* The simulation records its own trace. */
-void trace_note(enum trace_topic topic, const char *format, ...)
+void trace_record(enum trace_topic topic, const char *format, ...)
 {
     (void)topic, (void)format;
 }

@@ -91,10 +91,10 @@ static void conclude(struct submission *submission, const struct response *respo
     workload.open--;
     trace("operator: %s -> %s at %" G_GUINT64_FORMAT, submission->text,
           response->fault == FAULT_NONE ? "done" : fault_code_name(response->fault),
-          response->revision);
+          response->index);
     if (response->fault == FAULT_NONE) {
         coverage_count(COVERED_OPERATOR_ACKNOWLEDGED);
-        checks_acknowledged(response->revision);
+        checks_acknowledged(response->index);
     }
     /* A name that nobody else uses, with an Idempotency-Key. */
     if (submission->command->idempotency_key != NULL && response->fault == FAULT_EXISTS)
@@ -162,7 +162,7 @@ static char *describe(const Brood__Command *command)
     case BROOD__COMMAND__KIND_PUT_CLUSTER:
         return json_encode_text(&command->put_cluster->base, NULL);
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
-    case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
+    case BROOD__COMMAND__KIND_ROLLOUT_REQUEST:
     case BROOD__COMMAND__KIND_WORKER_REQUEST:
     case BROOD__COMMAND__KIND_SERVICE_REQUEST: return g_strdup(command->idempotency_key);
     default:

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from tests.lib.cluster import DevCluster
-from tests.lib.harness import ROOT, call, expect, expect_equal, free_port, run
+from tests.lib.harness import ROOT, call, free_port, run
 
 
 @pytest.mark.extended
@@ -49,7 +49,7 @@ def build_example(root, source, program):
     run("cc", "-o", program, source, *flags.split())
     environment = dict(os.environ, LD_LIBRARY_PATH=library.parent)
     done = subprocess.run([program], env=environment, capture_output=True, text=True, check=False)
-    expect("no channel" in done.stdout + done.stderr, str(done))
+    assert "no channel" in done.stdout + done.stderr, str(done)
 
 
 @pytest.mark.timeout(600)
@@ -72,8 +72,8 @@ def test_the_installed_programs_pages_and_examples_work(options, directory, netw
             run(*brood, "apply", "-f", manifest, "--wait", "--timeout", "60s")
         run(*brood, "show", "web")
         reply = call(*brood, "call", "hello-c", '{"type":"status"}')
-        expect("delay_ms" in reply, f"the reply of hello-c: {reply}")
-        expect_equal(cluster.programs["dev"].stop(), 0, "exit code of brood dev")
+        assert "delay_ms" in reply, f"the reply of hello-c: {reply}"
+        assert cluster.programs["dev"].stop() == 0, "exit code of brood dev"
 
 
 @pytest.mark.extended
@@ -92,7 +92,7 @@ def test_the_tarball_is_complete_and_passes_distcheck(options):
         tarball = max(pathlib.Path(options.build).glob("brood-*.tar.xz"), key=os.path.getmtime)
         packed = {name.partition("/")[2] for name in call("tar", "-tf", tarball).splitlines()}
         tracked = call("git", "ls-files", ":!:*.gitignore", ":!:*.gitkeep", cwd=ROOT).splitlines()
-        expect_equal(sorted(set(tracked) - packed), [], "the files that the tarball lacks")
+        assert sorted(set(tracked) - packed) == [], "the files that the tarball lacks"
 
 
 @pytest.mark.manual

@@ -8,7 +8,7 @@ import tempfile
 
 import pytest
 
-from tests.lib.harness import call, expect, isolate, isolate_mounts, run
+from tests.lib.harness import call, isolate, isolate_mounts, run
 from tests.vm.guest import Guest
 from tests.vm.guest_cluster import SingleMachine
 from tests.vm.image import Image
@@ -20,7 +20,7 @@ IMAGE = "/var/tmp/brood-vm"
 def prepared(pytestconfig, package):
     """A stopped guest whose disk has a snapshot of the running system with the package."""
     run("sh", "-c", ". build-aux/packages.sh && packages_install $packages_vm")
-    expect(isolate_mounts(), "cannot create a mount namespace")
+    assert isolate_mounts(), "cannot create a mount namespace"
     del os.environ["TMPDIR"]  # it does not exist in a chroot
     os.makedirs(IMAGE, exist_ok=True)
     # Another run must not rebuild the image while a guest reads it.
@@ -28,7 +28,7 @@ def prepared(pytestconfig, package):
     image, scratch = Image(IMAGE), tempfile.mkdtemp()
     image.update(package)
     call("dpkg-deb", "--extract", package, f"{scratch}/package")
-    expect(isolate(), "cannot create a network namespace")
+    assert isolate(), "cannot create a network namespace"
     with contextlib.closing(Guest(image, scratch, pytestconfig.option.slow)) as guest:
         guest.prepare(package)
     return guest
@@ -36,7 +36,7 @@ def prepared(pytestconfig, package):
 
 @pytest.fixture
 def cluster(options, package, prepared, directory, cluster_settings):
-    expect(isolate() and isolate_mounts(), "cannot create namespaces")
+    assert isolate() and isolate_mounts(), "cannot create namespaces"
     options.package, options.build = package, f"{prepared.directory}/package/usr/bin"
     kind = cluster_settings.pop("kind", SingleMachine)
     with contextlib.closing(Guest(prepared.image, directory, options.slow)) as guest:

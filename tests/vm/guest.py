@@ -10,7 +10,7 @@ import socket
 import subprocess
 import time
 
-from tests.lib.harness import Failure, call, expect, wait_until
+from tests.lib.harness import call, wait_until
 from tests.vm.image import GUEST_ADDRESS, HOST_ADDRESS
 
 SNAPSHOT = "prepared"
@@ -48,7 +48,7 @@ class Guest:
         self.run("sync; echo 1 >/proc/sys/vm/drop_caches")
         self.disconnect()
         error = self.command("human-monitor-command", {"command-line": f"savevm {SNAPSHOT}"})
-        expect(not error, f"savevm: {error}")
+        assert not error, f"savevm: {error}"
 
     def resume(self, prepared):
         """Starts from a copy of the disk that `prepare` has left."""
@@ -94,12 +94,12 @@ class Guest:
         print(json.dumps({"execute": name, "arguments": arguments or {}}), file=self.monitor)
         self.monitor.flush()
         for message in map(json.loads, self.monitor):
-            expect("error" not in message, f"qemu: {name}: {message}")
+            assert "error" not in message, f"qemu: {name}: {message}"
             if "return" in message:
                 return message["return"]
             if "event" in message:
                 self.events.append(message)
-        raise Failure("qemu has ended")
+        raise AssertionError("qemu has ended")
 
     def times_of(self, event):
         """When qemu has reported this event (RESET, WATCHDOG), on the clock of time.time()."""
@@ -135,11 +135,11 @@ class Guest:
 
     def run(self, script, seconds=SCRIPT_SECONDS, stdin=subprocess.DEVNULL):
         """Runs a shell script as root and returns its output, without the surrounding white space.
-        Raises Failure at the first command that fails."""
+        Raises AssertionError at the first command that fails."""
         try:
             output = call(*self.ssh, f"set -e\n{script}", stdin=stdin, timeout=seconds * self.slow)
         except subprocess.TimeoutExpired as error:
-            raise Failure(f"not ended within {error.timeout:.0f} s: {script}") from None
+            raise AssertionError(f"not ended within {error.timeout:.0f} s: {script}") from None
         return output.strip()
 
     def install(self, package):

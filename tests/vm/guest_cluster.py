@@ -9,7 +9,7 @@ import ssl
 
 from tests.lib import programs
 from tests.lib.cluster import Cluster
-from tests.lib.harness import Failure, call, expect, wait_until
+from tests.lib.harness import call, wait_until
 from tests.vm.image import GUEST_ADDRESS, GUEST_NAME, HOST_ADDRESS
 
 PORT = 4700
@@ -50,7 +50,7 @@ class GuestCluster(Cluster):
 
     def stop(self):
         """Also saves the guest's journal, whose end the runner shows after a failure."""
-        with contextlib.suppress(Failure):
+        with contextlib.suppress(AssertionError):
             journal = self.guest.run("journalctl --no-pager --output=short-precise", 30)
             pathlib.Path(self.directory, "journal.log").write_text(journal + "\n", "utf-8")
         self.guest.close()
@@ -62,7 +62,7 @@ class GuestCluster(Cluster):
     def cli(self, *arguments, stdin=None):
         """Runs the command line on the host, and returns its output. It must succeed."""
         done = self.run(*arguments, timeout=WAIT_SECONDS, stdin=stdin)
-        expect(done.returncode == 0, f"brood {' '.join(arguments)}: {done.stdout}{done.stderr}")
+        assert done.returncode == 0, f"brood {' '.join(arguments)}: {done.stdout}{done.stderr}"
         return done.stdout
 
     def deploy(self, **spec):
@@ -79,11 +79,9 @@ class GuestCluster(Cluster):
 
         def running():
             child = self.child(name, timeout=5)
-            expect(
-                (child["state"], child["node"]) == ("running", node)
-                and (after is None or child["fence"] > after["fence"]),
-                f"{child['state']} on {child['node']}: {child['reason']}",
-            )
+            assert (child["state"], child["node"]) == ("running", node) and (
+                after is None or child["fence"] > after["fence"]
+            ), f"{child['state']} on {child['node']}: {child['reason']}"
             return child
 
         return self.wait(f"{name} runs {'again ' if after else ''}on {node}", running)
@@ -91,10 +89,9 @@ class GuestCluster(Cluster):
     def expect_undisturbed(self, before):
         """The child is still the same process as in `before`, for the server and for the guest."""
         now = self.child(before["name"])
-        expect(
-            all(now[field] == before[field] for field in ("state", "pid", "fence")),
+        assert all(now[field] == before[field] for field in ("state", "pid", "fence")), (
             f"{now['name']} had pid {before['pid']}, and is now {now['state']} with pid "
-            f"{now['pid']}; last exit: {now['last_exit']}",
+            f"{now['pid']}; last exit: {now['last_exit']}"
         )
         self.guest.run(f"kill -0 {before['pid']}")
 

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lib.distribution import newer_package
-from tests.lib.harness import assert_stays, expect, expect_equal, remark
+from tests.lib.harness import assert_stays, remark
 from tests.lib.writer import Writer
 from tests.vm.guest_cluster import AS_ROOT, HOST_NAME, SLEEP, NewMachine, TwoMachines
 
@@ -59,7 +59,7 @@ def expect_waiting(cluster, *units):
     cluster.wait("the boot waits only for late mounts", stalled)
     for unit in units:
         started = cluster.guest.unit(unit, "InactiveExitTimestampMonotonic") != "0"
-        expect(not started, f"{unit} was started before its file system was mounted")
+        assert not started, f"{unit} was started before its file system was mounted"
 
 
 def start_database(cluster, *options):
@@ -72,7 +72,7 @@ def expect_database_back(cluster, before):
     cluster.wait_running("database", after=before)
     cluster.wait("it has written again", lambda: cluster.guest.run("ls /run/database-synced"))
     rows = cluster.guest.run("cat /var/lib/database/rows").split()
-    expect_equal(rows, ["start", "start"], "the rows in its state directory")
+    assert rows == ["start", "start"], "the rows in its state directory"
 
 
 @pytest.mark.timeout(1200)
@@ -110,7 +110,7 @@ def test_the_units_wait_for_data_disks_that_are_mounted_late(cluster):
 
     cluster.wait_running("web", after=child)
     for disk in (server_disk, agent_disk):
-        expect_equal(disk.hidden_files(), "", f"the files beneath the mount at {disk.path}")
+        assert disk.hidden_files() == "", f"the files beneath the mount at {disk.path}"
 
 
 @pytest.mark.timeout(900)
@@ -132,8 +132,8 @@ def test_children_have_a_network_mount_from_their_start_to_their_end(cluster):
 
     cluster.wait_running("writer", after=child)
     cluster.wait("it has written again", lambda: log().count("start") == 2)
-    expect_equal(log(), ["start", "stop", "start"], "the log on the mount")
-    expect_equal(share.hidden_files(), "", "the files beneath the mount")
+    assert log() == ["start", "stop", "start"], "the log on the mount"
+    assert share.hidden_files() == "", "the files beneath the mount"
 
 
 @pytest.mark.timeout(900)
@@ -170,7 +170,7 @@ def test_a_child_with_a_state_directory_waits_for_its_machine_after_a_power_cut(
         seconds=5,
         equal_to=False,
     )
-    expect("database" in cluster.run("status").stdout, "brood status does not name the database")
+    assert "database" in cluster.run("status").stdout, "brood status does not name the database"
 
     cluster.guest.power_on()
     expect_database_back(cluster, database)
@@ -192,7 +192,7 @@ def test_a_package_upgrade_restarts_no_child(cluster):
     former_agent = guest.run("cat /var/lib/brood-agent/agent.pid")
     guest.install(newer_package(cluster.package, cluster.directory))
     cluster.wait("the agent runs the new program", agent_is_current)
-    expect(guest.run("cat /var/lib/brood-agent/agent.pid") != former_agent, "it is the same agent")
+    assert guest.run("cat /var/lib/brood-agent/agent.pid") != former_agent, "it is the same agent"
     guest.run("systemctl restart brood-server")
 
     # This start shows that the new server and the new agent work together.
@@ -200,4 +200,4 @@ def test_a_package_upgrade_restarts_no_child(cluster):
     cluster.start_child("after", *SLEEP)
     for child in children:
         cluster.expect_undisturbed(child)
-    expect_equal(guest.unit("brood-agent", "MainPID"), warden, "the warden's pid")
+    assert guest.unit("brood-agent", "MainPID") == warden

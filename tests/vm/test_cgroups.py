@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, remark
+from tests.lib.harness import remark
 from tests.vm.guest_cluster import AS_ROOT, SLEEP
 
 pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
@@ -22,8 +22,8 @@ def expect_out_of_memory(cluster, name):
         return child["last_exit"] and child
 
     child = cluster.wait(f"{name} has ended", ended)
-    expect_equal(child["failure"], "out_of_memory", f"the failure of {name} ({child['reason']})")
-    expect(child["last_exit"]["oom"], f"its last exit is {child['last_exit']}")
+    assert child["failure"] == "out_of_memory", f"the failure of {name} ({child['reason']})"
+    assert child["last_exit"]["oom"], f"its last exit is {child['last_exit']}"
 
 
 def cpu_shares(cluster, children):
@@ -51,7 +51,7 @@ def test_a_leak_without_a_limit_ends_only_the_child_that_leaks(cluster):
     cluster.start_child("after", *SLEEP)
     cluster.expect_undisturbed(neighbour)
     lost = [event for event in cluster.events(last_index) if event["state"] == "lost"]
-    expect_equal(lost, [], "events about the loss of the node")
+    assert lost == [], "events about the loss of the node"
 
 
 @pytest.mark.timeout(300)
@@ -76,7 +76,7 @@ def test_cleanup_runs_after_a_child_has_exceeded_its_memory_limit(cluster):
     expect_out_of_memory(cluster, "large")
     cluster.wait("after_stop has run", lambda: guest.run("ls /tmp/after-stop.*"))
     cluster.wait("the runtime directory is gone", lambda: guest.run("test ! -e /run/large") == "")
-    expect_equal(guest.run("ls /tmp/after-stop.* | wc -l"), "1", "the runs of after_stop")
+    assert guest.run("ls /tmp/after-stop.* | wc -l") == "1"
 
 
 @pytest.mark.timeout(300)
@@ -86,7 +86,7 @@ def test_children_get_equal_cpu_shares_whatever_their_partition_policy(cluster):
         for number, policy in enumerate(["fence", "fence", "fence", "hold"])
     ]
     shares = cpu_shares(cluster, children)
-    expect(max(shares) < 1.5 * min(shares), f"the shares are {shares}")
+    assert max(shares) < 1.5 * min(shares), f"the shares are {shares}"
 
 
 @pytest.mark.timeout(300)
@@ -94,4 +94,4 @@ def test_a_child_with_a_higher_nice_value_gets_less_cpu(cluster):
     children = [cluster.start_child(f"nice-{nice}", "--nice", nice, *BUSY) for nice in ("0", "10")]
     normal, niced = cpu_shares(cluster, children)
     # The kernel's weights for these values are 1024 and 110.
-    expect(normal > 4 * niced, f"the shares are {normal:.2f} and {niced:.2f}")
+    assert normal > 4 * niced, f"the shares are {normal:.2f} and {niced:.2f}"

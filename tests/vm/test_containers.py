@@ -6,7 +6,6 @@ import shlex
 import pytest
 
 from tests.lib import podman
-from tests.lib.harness import expect, expect_equal
 from tests.vm.guest_cluster import AS_ROOT, HOST_NAME, PORT, TwoMachines
 
 pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
@@ -30,9 +29,9 @@ def test_a_container_that_ignores_sigterm_is_dead_before_its_child_moves(cluster
         "the container runs",
         lambda: guest.run("pid=$(pgrep -fx 'sleep infinity'); cat /proc/$pid/cgroup"),
     )
-    expect("brood" not in cgroup, f"the container has not left the unit: {cgroup}")
-    expect_equal(guest.run("flock -n /srv/box/lock true || echo held"), "held", "the lock")
+    assert "brood" not in cgroup, f"the container has not left the unit: {cgroup}"
+    assert guest.run("flock -n /srv/box/lock true || echo held") == "held"
 
     guest.run(f"ip rule add dport {PORT} blackhole")
     verdict = cluster.wait("the child runs on the host", pathlib.Path("/mnt/verdict").read_text)
-    expect_equal(verdict, "alone\n", "what its successor found")
+    assert verdict == "alone\n", "what its successor found"

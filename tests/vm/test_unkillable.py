@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import assert_stays, expect, expect_equal, remark, wait_until
+from tests.lib.harness import assert_stays, remark, wait_until
 from tests.vm.guest_cluster import AS_ROOT, HOST_NAME, SLEEP, TwoMachines
 
 pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
@@ -56,8 +56,8 @@ def test_the_watchdog_resets_a_cut_off_machine_whose_child_survived_an_earlier_k
     )
     # docs/reference/partition-policies.md, "The watchdog". The 2 s are for qemu on a busy host.
     bound = cluster.lease_ms / 1000 + timeout + 2 * cluster.slow
-    expect(reset - cut <= bound, f"the reset came after {reset - cut:.1f} s, not {bound:.1f} s")
-    expect(timeout <= cluster.lease_ms / 1000, f"the timeout of {timeout} s exceeds the lease")
+    assert reset - cut <= bound, f"the reset came after {reset - cut:.1f} s, not {bound:.1f} s"
+    assert timeout <= cluster.lease_ms / 1000, f"the timeout of {timeout} s exceeds the lease"
 
     guest.set_network(True)
     guest.connect()
@@ -91,4 +91,4 @@ def test_the_agent_unit_starts_again_beside_an_unkillable_process(cluster):
     guest.run("fsfreeze --unfreeze /mnt")
     for before in (child, other):
         cluster.wait_running(before["name"], after=before)
-    expect_equal(guest.unit("brood-agent", "MainPID"), warden, "the warden's pid")
+    assert guest.unit("brood-agent", "MainPID") == warden

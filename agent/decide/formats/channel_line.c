@@ -31,10 +31,13 @@ bool channel_line_parse(const char *text, size_t size, struct channel_line *line
     struct json_text whole = {text, size}, type, id;
     *line = (struct channel_line){.whole = whole};
     if (!json_check(text, size, fault)) return false;
-    if (!json_text_member(whole, "type", &type) || !json_text_plain_string(type, &type) ||
-        type.size >= sizeof line->type)
+    if (!json_text_member(whole, "type", &type))
         return fault_set(fault, FAULT_INVALID, "/type",
                          "expected a JSON object with a 'type' field");
+    if (!json_text_plain_string(type, &type))
+        return fault_set(fault, FAULT_INVALID, "/type", "'type' must be a string without escapes");
+    if (type.size >= sizeof line->type)
+        return fault_set(fault, FAULT_INVALID, "/type", "'type' is too long");
     memcpy(line->type, type.text, type.size);
     if (json_text_member(whole, "id", &id)) line->id = read_number(id);
     json_text_member(whole, "body", &line->body);

@@ -1,5 +1,5 @@
 /* end_mark.h — encodes how a child ended in 32 bits, which are written into its old record when the
- * disk is too full for a new record (docs/decisions/0013-record-file.md). Pure. */
+ * disk is too full for a new record (docs/design/processes.md#the-record-file). Pure. */
 #ifndef BROOD_AGENT_DECIDE_FORMATS_END_MARK_H
 #define BROOD_AGENT_DECIDE_FORMATS_END_MARK_H
 

@@ -1,5 +1,5 @@
 #include "agent/decide/formats/http_response.h"
-#include "agent/decide/last_words.h"
+#include "agent/decide/error_line.h"
 #include <glib.h>
 #include <string.h>
 
@@ -49,8 +49,8 @@ char *http_response_summary(const struct http_response *response)
     if (strstr(head, "\r\ncontent-encoding:") != NULL || page[strspn(page, " \r\n\t")] == '<')
         return NULL;
     g_autofree char *text = g_strndup(page, size);
-    struct last_words words = {.size = 0};
+    struct error_line words = {.size = 0};
     g_strdelimit(text, "\r\n", ' ');
-    last_words_add(&words, text, strlen(text));
-    return last_words_line(&words);
+    error_line_add(&words, text, strlen(text));
+    return error_line_text(&words);
 }

@@ -54,9 +54,13 @@ static bool read_number(const char **at, const char *end, char after, uint64_t *
 {
     const char *begin = *at;
     *number = 0;
-    while (*at < end && g_ascii_isdigit(**at) && *at - begin < 20)
-        *number = *number * 10 + (uint64_t)(*(*at)++ - '0');
-    return *at > begin && *at < end && *(*at)++ == after;
+    while (*at < end && g_ascii_isdigit(**at) && *at - begin < 20) {
+        *number = *number * 10 + (uint64_t)(**at - '0');
+        *at += 1;
+    }
+    if (*at == begin || *at >= end || **at != after) return false;
+    *at += 1;
+    return true;
 }
 
 static bool read_stream(const char **at, const char *end, struct log_line *line)
@@ -77,18 +81,20 @@ size_t log_line_read(const char *bytes, size_t size, struct log_line *line)
 {
     const char *at = bytes, *end = bytes + size;
     uint64_t incarnation;
-    if (!read_number(&at, end, ' ', &line->at_ms) || !read_stream(&at, end, line) ||
-        !read_number(&at, end, '.', &line->epoch) || !read_number(&at, end, ' ', &incarnation))
-        return 0;
+    if (!read_number(&at, end, ' ', &line->at_ms)) return 0;
+    if (!read_stream(&at, end, line)) return 0;
+    if (!read_number(&at, end, '.', &line->epoch)) return 0;
+    if (!read_number(&at, end, ' ', &incarnation)) return 0;
     line->incarnation = (uint32_t)incarnation;
     return (size_t)(at - bytes);
 }
 
 bool log_filter_passes(const struct log_filter *filter, const struct log_line *line)
 {
-    return (line->stream == LOG_BROOD || (line->stream == LOG_STDOUT && filter->standard_output) ||
-            (line->stream == LOG_STDERR && filter->standard_error)) &&
-           (filter->epoch == 0 || filter->epoch == line->epoch) && filter->since <= line->epoch &&
-           (filter->incarnation == 0 || filter->incarnation == line->incarnation) &&
-           (filter->until == 0 || filter->until >= line->epoch);
+    if (line->stream == LOG_STDOUT && !filter->standard_output) return false;
+    if (line->stream == LOG_STDERR && !filter->standard_error) return false;
+    if (filter->epoch != 0 && filter->epoch != line->epoch) return false;
+    if (filter->incarnation != 0 && filter->incarnation != line->incarnation) return false;
+    if (filter->until != 0 && line->epoch > filter->until) return false;
+    return line->epoch >= filter->since;
 }

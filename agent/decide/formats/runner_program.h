@@ -1,11 +1,11 @@
-/* runner_program.h — how a runner gets its RunnerOrder: packed, in base64, in one variable. The
+/* runner_program.h — how a runner gets its RunnerRequest: packed, in base64, in one variable. The
  * child's own variables are inside, because the runner is privileged and must not start with an
  * LD_PRELOAD of theirs. */
 #ifndef BROOD_RUNNER_PROGRAM_H
 #define BROOD_RUNNER_PROGRAM_H
 
 #define RUNNER_PROGRAM "brood-runner"
-#define RUNNER_ORDER_VARIABLE "BROOD_RUNNER_ORDER"
+#define RUNNER_REQUEST_VARIABLE "BROOD_RUNNER_REQUEST"
 
 /* The runner of an attached command (`brood exec`) gets two more descriptors. It exits with the
  * command's code, or with 128 plus the number of its signal. If it had to kill the command, it dies

@@ -43,7 +43,8 @@ static void compute_nonce(const uint8_t *bytes, const struct witness_keys *keys,
 }
 
 void witness_packet_write_request(const struct witness_packet *request,
-                                  const struct witness_keys *keys, const Brood__LeaseTerms *terms,
+                                  const struct witness_keys *keys,
+                                  const Brood__LeaseParameters *parameters,
                                   uint8_t bytes[WITNESS_PACKET_BYTES])
 {
     uint8_t nonce[MAC_BYTES];
@@ -55,7 +56,8 @@ void witness_packet_write_request(const struct witness_packet *request,
     little_endian_put(bytes + AT_SENT, request->sent_ms, sizeof request->sent_ms);
     compute_nonce(bytes, keys, nonce);
     memcpy(bytes + AT_NONCE, nonce, NONCE_BYTES);
-    compute_mac(terms->request_key, strlen(terms->request_key), bytes, AT_PROOF, bytes + AT_PROOF);
+    compute_mac(parameters->request_key, strlen(parameters->request_key), bytes, AT_PROOF,
+                bytes + AT_PROOF);
 }
 
 void witness_packet_respond(bool vouched, const struct witness_keys *keys,
@@ -85,9 +87,10 @@ static bool response_is_authentic(const uint8_t *bytes, const struct witness_key
 }
 
 bool witness_packet_read(const uint8_t *bytes, size_t size, const struct witness_keys *keys,
-                         const Brood__LeaseTerms *terms, struct witness_packet *packet)
+                         const Brood__LeaseParameters *parameters, struct witness_packet *packet)
 {
-    if (terms == NULL || size != WITNESS_PACKET_BYTES || memcmp(bytes, magic, sizeof magic) != 0)
+    if (parameters == NULL || size != WITNESS_PACKET_BYTES ||
+        memcmp(bytes, magic, sizeof magic) != 0)
         return false;
     *packet = (struct witness_packet){
         .kind = bytes[AT_KIND],
@@ -97,10 +100,11 @@ bool witness_packet_read(const uint8_t *bytes, size_t size, const struct witness
     };
     switch (packet->kind) {
     case WITNESS_PROBE:
-    case WITNESS_REQUEST: return request_is_authentic(bytes, terms->request_key);
+    case WITNESS_REQUEST: return request_is_authentic(bytes, parameters->request_key);
     case WITNESS_DECLINED:
     case WITNESS_VOUCHED:
-        return response_is_authentic(bytes, keys, lease_terms_witness(terms, packet->slot));
+        return response_is_authentic(bytes, keys,
+                                     lease_parameters_witness(parameters, packet->slot));
     }
     return false;
 }

@@ -14,7 +14,7 @@
 #ifndef BROOD_AGENT_DECIDE_FORMATS_WITNESS_PACKET_H
 #define BROOD_AGENT_DECIDE_FORMATS_WITNESS_PACKET_H
 
-#include "lib/model/lease_terms.h"
+#include "lib/model/lease_parameters.h"
 
 #define WITNESS_PACKET_BYTES 96
 
@@ -27,7 +27,7 @@ enum witness_packet_kind {
 
 struct witness_packet {
     enum witness_packet_kind kind;
-    unsigned slot; /* of the witness, in the terms of the node that sent the request */
+    unsigned slot; /* of the witness, in the parameters of the node that sent the request */
     uint64_t sent_ms;
     unsigned straggler; /* the node's tag if witnesses have made its last extension, otherwise 0 */
 };
@@ -41,16 +41,17 @@ void witness_keys_complete(struct witness_keys *keys);
 /* Decodes a key in base64. Returns false if it has another length, or is NULL. */
 bool witness_key_decode(const char *text, uint8_t key[WITNESS_KEY_BYTES]);
 
-/* `terms` must have a request key. */
+/* `parameters` must have a request key. */
 void witness_packet_write_request(const struct witness_packet *request,
-                                  const struct witness_keys *keys, const Brood__LeaseTerms *terms,
+                                  const struct witness_keys *keys,
+                                  const Brood__LeaseParameters *parameters,
                                   uint8_t bytes[WITNESS_PACKET_BYTES]);
 /* Turns the bytes of a request that witness_packet_read has accepted into its response. */
 void witness_packet_respond(bool vouched, const struct witness_keys *keys,
                             uint8_t bytes[WITNESS_PACKET_BYTES]);
 /* Accepts a request with the cluster's key, or a response to one of this node's requests that the
- * witness in its slot has signed. Returns false for anything else, and if `terms` is NULL. */
+ * witness in its slot has signed. Returns false for anything else, and if `parameters` is NULL. */
 bool witness_packet_read(const uint8_t *bytes, size_t size, const struct witness_keys *keys,
-                         const Brood__LeaseTerms *terms, struct witness_packet *packet);
+                         const Brood__LeaseParameters *parameters, struct witness_packet *packet);
 
 #endif

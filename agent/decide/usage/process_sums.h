@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_DECIDE_USAGE_PROCESS_SUMS_H
 #define BROOD_AGENT_DECIDE_USAGE_PROCESS_SUMS_H
 
-#include "agent/decide/formats/kernel_text.h"
+#include "lib/base/proc/kernel_text.h"
 #include <glib.h>
 
 /* Finds the processes of children that have no cgroup: those in a child's session, and their

@@ -1,8 +1,9 @@
 #include "agent/warden/kernel/cgroup.h"
-#include "agent/warden/kernel/kernel_files.h"
-#include "agent/warden/kernel/own_cgroup.h"
 #include "agent/warden/kernel/spawn.h"
 #include "agent/warden/warden_log.h"
+#include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/kernel_text.h"
+#include "lib/base/proc/own_cgroup.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -97,9 +98,11 @@ static bool kill_if_fenced(int at, const char *name, void *data)
     char file[NAME_MAX + 32];
     struct search *search = data;
     snprintf(file, sizeof file, "%s/cgroup.kill", name);
+    search->result = true;
+    if (!matches(search, at, name)) return true;
+    if (kernel_file_write(at, file, "1")) return true;
     /* ENOENT, ENODEV: it has been removed, so it was empty. */
-    search->result = !matches(search, at, name) || kernel_file_write(at, file, "1") ||
-                     errno == ENOENT || errno == ENODEV;
+    search->result = errno == ENOENT || errno == ENODEV;
     return search->result;
 }
 
@@ -269,8 +272,20 @@ static bool enter_leaf(int own)
         return false;
     }
     if (mkdirat(own, OWN_LEAF, 0755) != 0 && errno != EEXIST) return false;
-    if (has_init && !kernel_file_write(own, OWN_LEAF "/cgroup.procs", "1")) return false;
+    if (has_init) {
+        if (!kernel_file_write(own, OWN_LEAF "/cgroup.procs", "1")) return false;
+    }
     return kernel_file_write(own, OWN_LEAF "/cgroup.procs", "0");
+}
+
+/* Writes `word` to the file `control` of our cgroup, which we first leave if the kernel requires
+ * that. Returns false with errno set. */
+static bool write_own_control(int own, const char *control, const char *word)
+{
+    if (kernel_file_write(own, control, word)) return true;
+    if (errno != EBUSY) return false;
+    if (!enter_leaf(own)) return false;
+    return kernel_file_write(own, control, word);
 }
 
 bool cgroup_enable(const char *controller)
@@ -283,13 +298,14 @@ bool cgroup_enable(const char *controller)
     snprintf(word, sizeof word, "+%s", controller);
     bool enabled = kernel_file_read(own, "cgroup.controllers", offered, sizeof offered) &&
                    line_lists(offered, controller);
-    if (enabled && !kernel_file_write(own, control, word)) {
-        enabled = errno == EBUSY && enter_leaf(own) && kernel_file_write(own, control, word);
+    if (enabled) {
+        enabled = write_own_control(own, control, word);
         if (!enabled)
             log_info("cannot enable the %s cgroup controller: %s", controller, log_why(errno));
     }
     close(own);
-    return enabled && kernel_file_write(base.directory, control, word);
+    if (!enabled) return false;
+    return kernel_file_write(base.directory, control, word);
 }
 
 int cgroup_open_base(void)
@@ -333,8 +349,10 @@ int cgroup_make(const struct process *process)
     char entry[ENTRY_SIZE];
     entry_of(entry, process, "");
     if (!kernel_tree_make_fresh(base.directory, entry)) return -1;
-    if (process->suspendable && fchmodat(base.directory, entry, SUSPENDABLE_MODE, 0) != 0)
-        log_warning("%s: cannot mark its cgroup: %s", process->identity.name, log_why(errno));
+    if (process->suspendable) {
+        if (fchmodat(base.directory, entry, SUSPENDABLE_MODE, 0) != 0)
+            log_warning("%s: cannot mark its cgroup: %s", process->identity.name, log_why(errno));
+    }
     int directory = openat(base.directory, entry, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) {
         int saved = errno;

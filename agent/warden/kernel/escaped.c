@@ -1,9 +1,8 @@
 #include "agent/warden/kernel/escaped.h"
-#include "agent/warden/kernel/kernel_files.h"
 #include "agent/warden/kernel/process_tag.h"
 #include "agent/warden/warden_log.h"
+#include "lib/base/proc/proc.h"
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
@@ -17,7 +16,7 @@
 #define SWEEP_PASSES 3   /* a pass can miss a process that is forked meanwhile */
 #define CLEAR_PASSES 100 /* limited, because any user can keep starting processes with our tag */
 #define CLEAR_POLL_MS 1000
-#define START_FIELD 20 /* of /proc/PID/stat, counted from the name; in ticks of 10 ms */
+#define TICK_MS 10 /* the unit of times in /proc */
 
 /* From the lowest bit, a tag has the slot, the enum warden_fence, and the node's id. Slot 0 is for
  * the warden, the agent and their helpers. */
@@ -43,7 +42,7 @@ void escaped_open(const char *id)
 {
     node_id = strtoull(id, NULL, 16) % (1ULL << NODE_BITS) + (1ULL << NODE_BITS);
     process_tag_set(node_id << NODE_SHIFT);
-    own_children = open("/proc/thread-self/children", O_RDONLY | O_CLOEXEC);
+    own_children = proc_open_own_children();
     if (own_children < 0)
         log_warning("cannot track processes that leave their cgroup: %s", log_why(errno));
     else if (process_tag_get(getpid()) >> NODE_SHIFT != node_id)
@@ -53,9 +52,9 @@ void escaped_open(const char *id)
 
 uint64_t escaped_tag(const struct process *process)
 {
-    uint64_t fence = process->suspendable       ? WARDEN_FENCE_UNLESS_SUSPENDED
-                     : process->ends_with_lease ? WARDEN_FENCE_ALWAYS
-                                                : WARDEN_FENCE_NEVER;
+    uint64_t fence = WARDEN_FENCE_NEVER;
+    if (process->suspendable) fence = WARDEN_FENCE_UNLESS_SUSPENDED;
+    else if (process->ends_with_lease) fence = WARDEN_FENCE_ALWAYS;
     return node_id << NODE_SHIFT | fence << FENCE_SHIFT | process->identity.slot;
 }
 
@@ -79,12 +78,9 @@ static void add(pid_t pid)
 /* A process that is older than a child cannot descend from it. */
 static bool predates(pid_t pid, const struct process *process)
 {
-    char path[32], line[1024], ticks[24];
-    snprintf(path, sizeof path, "/proc/%d/stat", pid);
-    const char *at =
-        kernel_file_read(AT_FDCWD, path, line, sizeof line) ? strrchr(line, ')') : NULL;
-    return at != NULL && line_field(at, START_FIELD, ticks, sizeof ticks) &&
-           strtoull(ticks, NULL, 10) < process->started_ms / 10;
+    struct process_stat stat;
+    if (!proc_read_stat(pid, &stat)) return false;
+    return stat.start_ticks < process->started_ms / TICK_MS;
 }
 
 static void add_if_owned(const struct process *process, struct orphan orphan)
@@ -96,6 +92,14 @@ static void add_if_owned(const struct process *process, struct orphan orphan)
         add(orphan.pid);
 }
 
+static void record_if_orphan(pid_t pid, void *process)
+{
+    if (table_find_pid(pid) != NULL) return;
+    struct orphan orphan = {pid, slot_of(process_tag_get(pid))};
+    if (orphans.count < PROCESSES_MAX) orphans.list[orphans.count++] = orphan;
+    add_if_owned(process, orphan);
+}
+
 bool escaped_may_remain(const struct process *process)
 {
     found_count = 0;
@@ -105,32 +109,16 @@ bool escaped_may_remain(const struct process *process)
             add_if_owned(process, orphans.list[i]);
         return found_count > 0;
     }
-    struct lines words = {.file = own_children};
-    char word[16];
-    lseek(own_children, 0, SEEK_SET);
     orphans.count = 0;
-    while (lines_next_until(&words, ' ', word, sizeof word)) {
-        pid_t pid = atoi(word);
-        if (table_find_pid(pid) != NULL) continue;
-        struct orphan orphan = {pid, slot_of(process_tag_get(pid))};
-        if (orphans.count < PROCESSES_MAX) orphans.list[orphans.count++] = orphan;
-        add_if_owned(process, orphan);
-    }
+    proc_each_listed(own_children, record_if_orphan, (void *)process);
     orphans.is_valid = orphans.count < PROCESSES_MAX;
     return found_count > 0;
 }
 
-static bool add_children(int threads, const char *thread, void *data)
+static void add_child(pid_t pid, void *data)
 {
     (void)data;
-    struct lines words;
-    char path[NAME_MAX + 16], word[16];
-    snprintf(path, sizeof path, "%s/children", thread);
-    if (!lines_open(&words, threads, path)) return true;
-    while (lines_next_until(&words, ' ', word, sizeof word))
-        add(atoi(word));
-    lines_close(&words);
-    return true;
+    add(pid);
 }
 
 void escaped_each(const struct process *process, void (*visit)(pid_t pid))
@@ -139,9 +127,7 @@ void escaped_each(const struct process *process, void (*visit)(pid_t pid))
     escaped_may_remain(process); /* puts the orphans into `found` */
     if (process->state < PROCESS_EXITED) add(process->pid);
     for (size_t i = 0; i < found_count; i++) {
-        char path[32];
-        snprintf(path, sizeof path, "/proc/%d/task", found[i]);
-        kernel_tree_each_at(AT_FDCWD, path, add_children, NULL);
+        proc_each_child(found[i], add_child, NULL);
         enum cgroup_place place = cgroup_place_of(process, found[i]);
         if (place != CGROUP_OWN && place != CGROUP_OF_OTHER_CHILD) visit(found[i]);
     }
@@ -166,28 +152,27 @@ struct sweep {
     bool has_fenced; /* one of those processes must end with the lease */
 };
 
-static bool sweep_process(int at, const char *name, void *data)
+static void sweep_process(pid_t pid, void *data)
 {
-    (void)at;
     struct sweep *sweep = data;
-    pid_t pid = atoi(name);
-    uint64_t tag = pid > 0 ? process_tag_get(pid) : 0;
-    if (slot_of(tag) <= 0) return true;
+    uint64_t tag = process_tag_get(pid);
+    if (slot_of(tag) <= 0) return;
     enum warden_fence fence = (enum warden_fence)(tag % (1U << NODE_SHIFT) >> FENCE_SHIFT);
     int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
-    if (pidfd < 0) return true;
+    if (pidfd < 0) return;
     bool is_zombie = poll(&(struct pollfd){.fd = pidfd, .events = POLLIN}, 1, 0) == 1;
     /* The pid may have been reused before it was opened. */
-    if (is_zombie || process_tag_get(pid) != tag ||
-        (sweep->must_kill != NULL && !sweep->must_kill(fence, sweep->data)) ||
-        syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0) != 0) {
+    bool is_target = !is_zombie && process_tag_get(pid) == tag;
+    if (is_target && sweep->must_kill != NULL) is_target = sweep->must_kill(fence, sweep->data);
+    bool is_killed = false;
+    if (is_target) is_killed = syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0) == 0;
+    if (!is_killed) {
         close(pidfd);
-        return true;
+        return;
     }
     if (sweep->last >= 0) close(sweep->last);
     sweep->last = pidfd;
     sweep->has_fenced |= fence != WARDEN_FENCE_NEVER;
-    return true;
 }
 
 /* Returns whether it has killed a process. If so, the caller closes `last`. */
@@ -195,21 +180,24 @@ static bool sweep_once(struct sweep *sweep)
 {
     sweep->last = -1;
     sweep->has_fenced = false;
-    kernel_tree_each_at(AT_FDCWD, "/proc", sweep_process, sweep);
+    proc_each_process(sweep_process, sweep);
     return sweep->last >= 0;
 }
 
 void escaped_sweep(bool (*must_kill)(enum warden_fence fence, const void *data), const void *data)
 {
     struct sweep sweep = {.must_kill = must_kill, .data = data};
-    for (unsigned pass = 0; pass < SWEEP_PASSES && sweep_once(&sweep); pass++)
+    for (unsigned pass = 0; pass < SWEEP_PASSES; pass++) {
+        if (!sweep_once(&sweep)) break;
         close(sweep.last);
+    }
 }
 
 bool escaped_clear(int interrupt, cgroup_wait_hook *on_wait)
 {
     struct sweep sweep = {.must_kill = NULL};
-    for (unsigned pass = 0; pass < CLEAR_PASSES && sweep_once(&sweep); pass++) {
+    for (unsigned pass = 0; pass < CLEAR_PASSES; pass++) {
+        if (!sweep_once(&sweep)) break;
         if (pass == 0) log_warning("killing escaped processes that a previous warden left");
         struct pollfd polled[] = {{.fd = sweep.last, .events = POLLIN},
                                   {.fd = interrupt, .events = POLLIN}};

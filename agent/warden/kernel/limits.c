@@ -1,9 +1,9 @@
 #include "agent/warden/kernel/limits.h"
 #include "agent/warden/files.h"
 #include "agent/warden/kernel/cgroup.h"
-#include "agent/warden/kernel/kernel_files.h"
 #include "agent/warden/kernel/node_memory.h"
 #include "agent/warden/warden_log.h"
+#include "lib/base/proc/kernel_files.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -60,7 +60,8 @@ static void clear_former(const char *controller)
 {
     char former[BASE_SIZE];
     files_load_path(controller, former, sizeof former);
-    if (former[0] != '\0' && !kernel_tree_remove(AT_FDCWD, former))
+    if (former[0] == '\0') return;
+    if (!kernel_tree_remove(AT_FDCWD, former))
         log_warning("cannot remove %s: %s", former, log_why(errno));
 }
 
@@ -98,8 +99,10 @@ void limits_open(const char *id)
 void limits_close(void)
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
-        if (bases[i][0] != '\0' && !kernel_tree_remove(AT_FDCWD, bases[i]))
-            log_warning("cannot remove %s: %s", bases[i], log_why(errno));
+        if (bases[i][0] != '\0') {
+            if (!kernel_tree_remove(AT_FDCWD, bases[i]))
+                log_warning("cannot remove %s: %s", bases[i], log_why(errno));
+        }
         bases[i][0] = '\0';
         files_store_path(warden_resource_name(i), "");
     }

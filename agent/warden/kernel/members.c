@@ -1,7 +1,8 @@
 #include "agent/warden/kernel/members.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/escaped.h"
-#include "agent/warden/kernel/kernel_files.h"
+#include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/proc.h"
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -44,12 +45,9 @@ static void add_cgroup(int directory, unsigned depth)
     close(directory);
 }
 
-static bool visit_process(int at, const char *name, void *group)
+static void add_if_in_group(pid_t pid, void *group)
 {
-    (void)at;
-    pid_t pid = atoi(name);
-    if (pid > 0 && getpgid(pid) == *(const pid_t *)group) add(pid);
-    return true;
+    if (getpgid(pid) == *(const pid_t *)group) add(pid);
 }
 
 static void find(const struct process *process, unsigned depth)
@@ -62,7 +60,7 @@ static void find(const struct process *process, unsigned depth)
         return;
     }
     pid_t group = process->pid;
-    kernel_tree_each_at(AT_FDCWD, "/proc", visit_process, &group);
+    proc_each_process(add_if_in_group, &group);
 }
 
 void members_signal(const struct process *process, int number)
@@ -72,17 +70,6 @@ void members_signal(const struct process *process, int number)
         if (members[i] != process->pid) kill(members[i], number);
 }
 
-static void read_name(pid_t pid, char name[static 32])
-{
-    struct lines lines;
-    char path[32];
-    snprintf(path, sizeof path, "/proc/%d/comm", pid);
-    snprintf(name, 32, "a process");
-    if (!lines_open(&lines, AT_FDCWD, path)) return;
-    lines_next(&lines, name, 32);
-    lines_close(&lines);
-}
-
 unsigned members_name(const struct process *process, char *text, size_t size)
 {
     unsigned others = 0;
@@ -90,9 +77,11 @@ unsigned members_name(const struct process *process, char *text, size_t size)
     text[0] = '\0';
     find(process, 0);
     for (size_t i = 0; i < count; i++) {
-        char name[32];
-        if (members[i] == process->pid || others++ >= NAMED_MAX) continue;
-        read_name(members[i], name);
+        char name[PROC_NAME_SIZE];
+        if (members[i] == process->pid) continue;
+        others++;
+        if (others > NAMED_MAX) continue;
+        proc_read_name(members[i], name);
         int more = snprintf(text + used, size - used, "%s%s (pid %d)", used > 0 ? ", " : "", name,
                             members[i]);
         if (more > 0) used = used + (size_t)more < size ? used + (size_t)more : size - 1;

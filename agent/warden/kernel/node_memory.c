@@ -1,6 +1,7 @@
 #include "agent/warden/kernel/node_memory.h"
-#include "agent/warden/kernel/kernel_files.h"
-#include "agent/warden/kernel/own_cgroup.h"
+#include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/own_cgroup.h"
+#include "lib/base/proc/proc.h"
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,16 +14,12 @@ static uint64_t lesser(uint64_t first, uint64_t second)
     return first < second ? first : second;
 }
 
-/* Not sysinfo(2): some containers show their own size in this file only. */
+/* Not sysinfo(2): some containers show their own size only in /proc/meminfo. */
 static uint64_t read_ram(void)
 {
-    static const char key[] = "MemTotal:";
-    char text[64];
-    if (!kernel_file_read(AT_FDCWD, "/proc/meminfo", text, sizeof text) ||
-        strncmp(text, key, strlen(key)) != 0) {
-        return 0;
-    }
-    return strtoull(text + strlen(key), NULL, 10) * 1024;
+    uint64_t bytes = 0;
+    proc_read_memory("MemTotal:", &bytes);
+    return bytes;
 }
 
 /* The lowest value of `file` in our cgroup and in those above it; UINT64_MAX if none is set. */

@@ -1,11 +1,19 @@
 #include "agent/warden/kernel/notify_bind.h"
 #include <errno.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
+
+static bool bind_for_all_users(int descriptor, const struct sockaddr_un *address)
+{
+    if (setsockopt(descriptor, SOL_SOCKET, SO_PASSCRED, &(int){1}, sizeof(int)) != 0) return false;
+    if (bind(descriptor, (const struct sockaddr *)address, sizeof *address) != 0) return false;
+    return chmod(address->sun_path, 0666) == 0;
+}
 
 int notify_bind(const char *path)
 {
@@ -17,9 +25,7 @@ int notify_bind(const char *path)
     memcpy(address.sun_path, path, strlen(path) + 1);
     int descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (descriptor < 0) return -1;
-    if (setsockopt(descriptor, SOL_SOCKET, SO_PASSCRED, &(int){1}, sizeof(int)) != 0 ||
-        bind(descriptor, (struct sockaddr *)&address, sizeof address) != 0 ||
-        chmod(path, 0666) != 0) {
+    if (!bind_for_all_users(descriptor, &address)) {
         int saved = errno;
         close(descriptor);
         errno = saved;

@@ -1,8 +1,6 @@
 #include "agent/warden/kernel/process_tag.h"
-#include "agent/warden/kernel/kernel_files.h"
+#include "lib/base/proc/proc.h"
 #include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -20,9 +18,8 @@ uint64_t process_tag_get(pid_t pid)
         return limit.rlim_cur != RLIM_INFINITY ? limit.rlim_cur : 0;
     if (errno == ESRCH) return 0;
     /* For another user's process, prlimit needs CAP_SYS_RESOURCE. The slower file does not. */
-    char path[32], text[2048];
-    snprintf(path, sizeof path, "/proc/%d/limits", pid);
-    const char *at =
-        kernel_file_read(AT_FDCWD, path, text, sizeof text) ? strstr(text, label) : NULL;
+    char text[2048];
+    if (!proc_read(pid, "limits", text, sizeof text)) return 0;
+    const char *at = strstr(text, label);
     return at != NULL ? strtoull(at + strlen(label), NULL, 10) : 0;
 }

@@ -1,7 +1,7 @@
 /* process_tag.h — a number that a process passes on to all its descendants, whichever cgroup,
  * session or namespace they enter. It is stored as the soft RLIMIT_LOCKS, which Linux inherits but
  * has not enforced since 2.4.25. Any process can change its own tag, so a tag alone must not grant
- * anything. libc alone, no allocation, any thread. See docs/decisions/0058-escaped-processes.md. */
+ * anything. libc alone, no allocation, any thread. See docs/design/processes.md. */
 #ifndef BROOD_WARDEN_KERNEL_PROCESS_TAG_H
 #define BROOD_WARDEN_KERNEL_PROCESS_TAG_H
 

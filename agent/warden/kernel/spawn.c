@@ -41,7 +41,8 @@ void spawn_enter_cgroup_late(void)
 static void enter_cgroup(int cgroup)
 {
     int procs = openat(cgroup, "cgroup.procs", O_WRONLY | O_CLOEXEC);
-    if (procs < 0 || write(procs, "0", 1) != 1) _exit(EXIT_NOT_STARTED);
+    if (procs < 0) _exit(EXIT_NOT_STARTED);
+    if (write(procs, "0", 1) != 1) _exit(EXIT_NOT_STARTED);
     close(procs);
 }
 
@@ -111,9 +112,9 @@ static bool become_user(const struct warden_start *start)
     gid_t groups[WARDEN_GROUPS_MAX];
     for (uint32_t i = 0; i < start->group_count; i++)
         groups[i] = start->groups[i];
-    return setgroups(start->group_count, groups) == 0 &&
-           setresgid(start->gid, start->gid, start->gid) == 0 &&
-           setresuid(start->uid, start->uid, start->uid) == 0;
+    if (setgroups(start->group_count, groups) != 0) return false;
+    if (setresgid(start->gid, start->gid, start->gid) != 0) return false;
+    return setresuid(start->uid, start->uid, start->uid) == 0;
 }
 
 bool spawn_become(const struct warden_start *start, const char *directory, pid_t parent,
@@ -122,7 +123,8 @@ bool spawn_become(const struct warden_start *start, const char *directory, pid_t
     drop_priorities();
     umask((mode_t)start->umask);
     *step = WARDEN_STEP_LIMITS;
-    return set_open_files(start) && spawn_become_user(start, directory, parent, step);
+    if (!set_open_files(start)) return false;
+    return spawn_become_user(start, directory, parent, step);
 }
 
 bool spawn_become_user(const struct warden_start *start, const char *directory, pid_t parent,
@@ -234,19 +236,22 @@ static bool set_channel(int channel, int *outcome)
 static bool set_descriptors(const struct spawn *spawn, int *outcome)
 {
     const struct spawn_outcome copied = {.step = 0};
-    if (spawn->shared &&
-        (syscall(SYS_close_range, SPAWN_LOW_DESCRIPTORS, ~0U, CLOSE_RANGE_UNSHARE) != 0 ||
-         write(spawn->outcome, &copied, sizeof copied) != sizeof copied)) {
-        return false;
+    if (spawn->shared) {
+        if (syscall(SYS_close_range, SPAWN_LOW_DESCRIPTORS, ~0U, CLOSE_RANGE_UNSHARE) != 0)
+            return false;
+        if (write(spawn->outcome, &copied, sizeof copied) != sizeof copied) return false;
     }
-    if (dup2(spawn->input, STDIN_FILENO) < 0 || dup2(spawn->output, STDOUT_FILENO) < 0 ||
-        dup2(spawn->error, STDERR_FILENO) < 0) {
-        return false;
-    }
+    if (dup2(spawn->input, STDIN_FILENO) < 0) return false;
+    if (dup2(spawn->output, STDOUT_FILENO) < 0) return false;
+    if (dup2(spawn->error, STDERR_FILENO) < 0) return false;
     bool has_channel = spawn->channel >= 0;
-    if (has_channel && !set_channel(spawn->channel, outcome)) return false;
+    if (has_channel) {
+        if (!set_channel(spawn->channel, outcome)) return false;
+    }
     int place = WARDEN_CHANNEL_FD + (has_channel ? 1 : 0);
-    if (*outcome != place && dup3(*outcome, place, O_CLOEXEC) < 0) return false;
+    if (*outcome != place) {
+        if (dup3(*outcome, place, O_CLOEXEC) < 0) return false;
+    }
     *outcome = place;
     return syscall(SYS_close_range, place + 1, ~0U, 0) == 0;
 }

@@ -198,9 +198,12 @@ static bool parse_tag(struct parser *parser, const char *begin)
     if (!is_field) widen_to_line(parser, &begin, &end);
     add_text(parser, begin);
     parser->at = begin;
-    const char *wrong = is_field ? read_field(parser, tag) : read_structure(parser, tag);
+    const char *wrong;
+    if (is_field) wrong = read_field(parser, tag);
+    else wrong = read_structure(parser, tag);
     parser->at = end;
-    return wrong == NULL || refuse(parser, begin, wrong);
+    if (wrong == NULL) return true;
+    return refuse(parser, begin, wrong);
 }
 
 static bool parse(struct parser *parser, size_t size)
@@ -212,8 +215,8 @@ static bool parse(struct parser *parser, size_t size)
     for (const char *begin; (begin = strstr(parser->at, "{{")) != NULL;)
         if (!parse_tag(parser, begin)) return false;
     add_text(parser, end);
-    return parser->depth == 0 ||
-           refuse(parser, parser->open[parser->depth].tag, "the section is not closed");
+    if (parser->depth == 0) return true;
+    return refuse(parser, parser->open[parser->depth].tag, "the section is not closed");
 }
 
 struct text_template *template_new(const char *text, size_t size, GError **error)
@@ -384,5 +387,6 @@ enum template_outcome template_render(const struct text_template *parsed,
     struct renderer renderer = {source, text, notes, .looked_up = looked_up};
     render_part(&renderer, parsed->top->parts[PART_BODY], (struct scope){.service = NULL});
     if (renderer.too_many) return TEMPLATE_TOO_MANY;
-    return renderer.denied ? TEMPLATE_DENIED : renderer.waits ? TEMPLATE_WAITS : TEMPLATE_RENDERED;
+    if (renderer.denied) return TEMPLATE_DENIED;
+    return renderer.waits ? TEMPLATE_WAITS : TEMPLATE_RENDERED;
 }

@@ -1,5 +1,5 @@
 /* child_verdict.c — the verdict on a request to a child, or to all replicas of a service. */
-#include "controlplane/decide/verdict/judges.h"
+#include "controlplane/decide/verdict/evaluation.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
@@ -7,7 +7,7 @@
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
@@ -38,41 +38,41 @@ static bool is_in_bounded_phase(const struct child_record *child)
 }
 
 /* Records a finding that the child's state and reason explain. */
-static void find(struct judgement *judgement, const struct child_record *child,
+static void find(struct evaluation *evaluation, const struct child_record *child,
                  Brood__Verdict__Outcome outcome)
 {
-    if (outcome == OUTCOME(FAILED) && judgement->verdict->failed_child == NULL)
-        judgement->verdict->failed_child = g_strdup(child->name);
-    judgement->verdict->bounded |= outcome == OUTCOME(PENDING) && is_in_bounded_phase(child);
+    if (outcome == OUTCOME(FAILED) && evaluation->verdict->failed_child == NULL)
+        evaluation->verdict->failed_child = g_strdup(child->name);
+    evaluation->verdict->bounded |= outcome == OUTCOME(PENDING) && is_in_bounded_phase(child);
     if (child_waiting_for(child) == WAITING_FOR(DEPENDENTS) && child->want_down) {
-        judgement_find(judgement, outcome, 0,
-                       "%s is stopping: waiting for the children that depend on it", child->name);
+        evaluation_find(evaluation, outcome, 0,
+                        "%s is stopping: waiting for the children that depend on it", child->name);
         return;
     }
-    judgement_find(judgement, outcome, outcome == OUTCOME(UNPLACED) ? OUTCOME_GRACE_MS : 0,
-                   "%s is %s%s%s", child->name,
-                   json_enum_name(&brood__child_state__descriptor, (int)child->state),
-                   child->reason[0] != '\0' ? ": " : "", child->reason);
+    evaluation_find(evaluation, outcome, outcome == OUTCOME(UNPLACED) ? OUTCOME_GRACE_MS : 0,
+                    "%s is %s%s%s", child->name,
+                    json_enum_name(&brood__child_state__descriptor, (int)child->state),
+                    child->reason[0] != '\0' ? ": " : "", child->reason);
 }
 
-static void find_waiting(struct judgement *judgement, const struct child_record *child)
+static void find_waiting(struct evaluation *evaluation, const struct child_record *child)
 {
-    find(judgement, child, child_is_unplaced(child) ? OUTCOME(UNPLACED) : OUTCOME(PENDING));
+    find(evaluation, child, child_is_unplaced(child) ? OUTCOME(UNPLACED) : OUTCOME(PENDING));
 }
 
 /* ------------------------------------------------------------------ one child */
 
-static void judge_stopped(struct judgement *judgement, const struct child_record *child)
+static void evaluate_stopped(struct evaluation *evaluation, const struct child_record *child)
 {
     if (is_at_rest(child)) return;
     bool runs_on = !stays_down(child) && child->spec->restart == BROOD__RESTART_POLICY__PERMANENT &&
                    child->state == CHILD_STATE(RUNNING) && !child->want_down;
-    find(judgement, child, runs_on ? OUTCOME(CONFLICT) : OUTCOME(PENDING));
+    find(evaluation, child, runs_on ? OUTCOME(CONFLICT) : OUTCOME(PENDING));
 }
 
 /* For a child that is meant to run, and does not. */
-static void judge_absent(struct judgement *judgement, const struct child_record *child,
-                         enum goal goal)
+static void evaluate_absent(struct evaluation *evaluation, const struct child_record *child,
+                            enum goal goal)
 {
     /* It has used up its restart limit, or can start nowhere. A look-up or a move did not cause
      * that, and waits for the next attempt. */
@@ -80,19 +80,19 @@ static void judge_absent(struct judgement *judgement, const struct child_record 
                     goal != GOAL_READY && goal != GOAL_MOVED;
     bool is_in_turn = child->node != NULL || child->rare->turn != TURN(NONE);
     if (!is_in_turn && child->state == CHILD_STATE(COMPLETED)) {
-        if (goal == GOAL_READY && child->modify_index <= judgement->expected->since)
-            find(judgement, child, OUTCOME(CONFLICT));
+        if (goal == GOAL_READY && child->modify_index <= evaluation->expected->since)
+            find(evaluation, child, OUTCOME(CONFLICT));
     } else if (!is_in_turn && (is_at_rest(child) || gives_up)) {
-        find(judgement, child, OUTCOME(FAILED));
+        find(evaluation, child, OUTCOME(FAILED));
     } else {
-        find_waiting(judgement, child);
+        find_waiting(evaluation, child);
     }
 }
 
-void judge_surge_wait(struct judgement *judgement, const struct child_record *child,
-                      bool ends_by_itself)
+void evaluate_surge_wait(struct evaluation *evaluation, const struct child_record *child,
+                         bool ends_by_itself)
 {
-    const struct child_record *other = surge_counterpart(judgement->state, child);
+    const struct child_record *other = surge_counterpart(evaluation->state, child);
     g_autoptr(GString) wait = g_string_new(NULL);
     if (other == NULL) {
         g_string_printf(wait, "%s: %s", child->name, child->reason);
@@ -100,114 +100,118 @@ void judge_surge_wait(struct judgement *judgement, const struct child_record *ch
         g_autofree char *condition = child_condition(other);
         g_string_printf(wait, "%s is waiting for %s to become ready (%s is %s)", child->name,
                         other->name, other->name, condition);
-        judgement->verdict->bounded |= is_in_bounded_phase(other);
+        evaluation->verdict->bounded |= is_in_bounded_phase(other);
     }
-    bool is_stuck = child->assigned->move_unplaced || surge_is_stuck(judgement->state, other);
+    bool is_stuck = child->assigned->move_unplaced || surge_is_stuck(evaluation->state, other);
     if (is_stuck && !ends_by_itself)
-        judgement_find(judgement, OUTCOME(BLOCKED), OUTCOME_GRACE_MS, "the move is blocked: %s",
-                       wait->str);
-    else judgement_find(judgement, OUTCOME(PENDING), 0, "%s", wait->str);
+        evaluation_find(evaluation, OUTCOME(BLOCKED), OUTCOME_GRACE_MS, "the move is blocked: %s",
+                        wait->str);
+    else evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s", wait->str);
 }
 
-static void judge_reloaded(struct judgement *judgement, const struct child_record *child)
+static void evaluate_reloaded(struct evaluation *evaluation, const struct child_record *child)
 {
     if (child_is_reloading(child)) {
         /* The timeouts of its commands and of its readiness check limit the reload. */
-        judgement->verdict->bounded |=
+        evaluation->verdict->bounded |=
             child->assigned->reloading && child->state != CHILD_STATE(UNKNOWN);
-        judgement_find(judgement, OUTCOME(PENDING), 0, "%s: the reload is still pending",
-                       child->name);
+        evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s: the reload is still pending",
+                        child->name);
     } else if (child->assigned->reload_index == 0) {
-        judgement_find(judgement, OUTCOME(FAILED), 0, "%s: exited during the reload", child->name);
+        evaluation_find(evaluation, OUTCOME(FAILED), 0, "%s: exited during the reload",
+                        child->name);
     } else if (child_reload_error(child) != NULL) {
-        judgement_find(judgement, OUTCOME(FAILED), 0, "%s: %s", child->name,
-                       child_reload_error(child));
+        evaluation_find(evaluation, OUTCOME(FAILED), 0, "%s: %s", child->name,
+                        child_reload_error(child));
     } else if (child->state != CHILD_STATE(RUNNING)) {
-        find_waiting(judgement, child); /* a new process has taken the place of the reload */
+        find_waiting(evaluation, child); /* a new process has taken the place of the reload */
     }
 }
 
 /* Whether the awaited request has changed the config_version, and that reload has not succeeded. */
-static bool owes_reload(const struct judgement *judgement, const struct child_record *child)
+static bool owes_reload(const struct evaluation *evaluation, const struct child_record *child)
 {
     uint64_t index = child->assigned->reload_index;
-    if (index == 0 || index != judgement->expected->since) return false;
+    if (index == 0 || index != evaluation->expected->since) return false;
     return child_is_reloading(child) || child_reload_error(child) != NULL;
 }
 
-static void judge_running(struct judgement *judgement, const struct child_record *child,
-                          enum goal goal)
+static void evaluate_running(struct evaluation *evaluation, const struct child_record *child,
+                             enum goal goal)
 {
     if (child_is_asleep(child)) {
         bool has_failed = child->rare->worker_failure != NULL;
         if (goal == GOAL_READY)
-            find(judgement, child, has_failed ? OUTCOME(FAILED) : OUTCOME(CONFLICT));
+            find(evaluation, child, has_failed ? OUTCOME(FAILED) : OUTCOME(CONFLICT));
     } else if (stays_down(child) && goal == GOAL_MOVED && child_binding(child) != NULL) {
-        judge_stopped(judgement, child); /* its data is being copied; the move only chose a node */
+        evaluate_stopped(evaluation,
+                         child); /* its data is being copied; the move only chose a node */
     } else if (stays_down(child)) {
-        judgement_find(judgement, OUTCOME(CONFLICT), 0,
-                       "%s is %s; run 'brood start %s' to start it", child->name,
-                       child->node == NULL ? "stopped" : "being stopped", child->name);
+        evaluation_find(evaluation, OUTCOME(CONFLICT), 0,
+                        "%s is %s; run 'brood start %s' to start it", child->name,
+                        child->node == NULL ? "stopped" : "being stopped", child->name);
     } else if (child->spec->scheduled && goal != GOAL_MOVED) {
         return; /* its schedule is what runs */
     } else if (child->prefetch != NULL && goal != GOAL_READY) {
-        find(judgement, child, child->prefetch->error != NULL ? OUTCOME(FAILED) : OUTCOME(PENDING));
-    } else if (goal == GOAL_RUNNING && owes_reload(judgement, child)) {
-        judge_reloaded(judgement, child);
+        find(evaluation, child,
+             child->prefetch->error != NULL ? OUTCOME(FAILED) : OUTCOME(PENDING));
+    } else if (goal == GOAL_RUNNING && owes_reload(evaluation, child)) {
+        evaluate_reloaded(evaluation, child);
     } else if (child->state != CHILD_STATE(RUNNING)) {
-        judge_absent(judgement, child, goal);
+        evaluate_absent(evaluation, child, goal);
     } else if (goal == GOAL_RUNNING && child->assigned->restart_waits) {
-        judge_surge_wait(judgement, child, true);
+        evaluate_surge_wait(evaluation, child, true);
     } else if (goal == GOAL_RUNNING &&
-               child->assigned->restart_cancelled_index > judgement->expected->since) {
-        judgement_find(judgement, OUTCOME(FAILED), 0, "%s keeps running: %s", child->name,
-                       child->assigned->restart_cancelled_reason);
+               child->assigned->restart_cancelled_index > evaluation->expected->since) {
+        evaluation_find(evaluation, OUTCOME(FAILED), 0, "%s keeps running: %s", child->name,
+                        child->assigned->restart_cancelled_reason);
     } else if (goal == GOAL_MOVED && child_awaits_surge(child)) {
-        judge_surge_wait(judgement, child, false);
+        evaluate_surge_wait(evaluation, child, false);
     } else if (goal == GOAL_MOVED && child->assigned->move_waits) {
-        find(judgement, child, OUTCOME(PENDING));
-    } else if (!child->spec->has_readiness && !child->is_worker && !goal_is_of_deployment(goal)) {
-        judgement->processes += child_fencing_token(child);
-        judgement->started_steady_ms = MAX(judgement->started_steady_ms, child->started_steady_ms);
+        find(evaluation, child, OUTCOME(PENDING));
+    } else if (!child->spec->has_readiness && !child->is_worker && !goal_is_of_rollout(goal)) {
+        evaluation->processes += child_fencing_token(child);
+        evaluation->started_steady_ms =
+            MAX(evaluation->started_steady_ms, child->started_steady_ms);
     }
 }
 
-static void judge_run(struct judgement *judgement, const struct child_record *child)
+static void evaluate_run(struct evaluation *evaluation, const struct child_record *child)
 {
-    uint64_t number = judgement->expected->run;
+    uint64_t number = evaluation->expected->run;
     const Brood__Run *run = child_run(child, number);
     if (run == NULL) {
-        judgement_find(judgement, OUTCOME(NOT_FOUND), 0,
-                       "run %" G_GUINT64_FORMAT " of '%s' is not kept", number, child->name);
+        evaluation_find(evaluation, OUTCOME(NOT_FOUND), 0,
+                        "run %" G_GUINT64_FORMAT " of '%s' is not kept", number, child->name);
         return;
     }
-    if (run->has_epoch) MESSAGE_SET(judgement->verdict, epoch, run->epoch);
+    if (run->has_epoch) MESSAGE_SET(evaluation->verdict, epoch, run->epoch);
     if (run_is_open(run)) {
-        if (run->attempts == 0) find_waiting(judgement, child);
-        else find(judgement, child, OUTCOME(PENDING)); /* a retry waits for its node to return */
+        if (run->attempts == 0) find_waiting(evaluation, child);
+        else find(evaluation, child, OUTCOME(PENDING)); /* a retry waits for its node to return */
         return;
     }
     if (run->exit != NULL) {
         int signal = signal_from_name(run->exit->signal);
-        MESSAGE_SET(judgement->verdict, exit_status, signal != 0 ? 128 + signal : run->exit->code);
+        MESSAGE_SET(evaluation->verdict, exit_status, signal != 0 ? 128 + signal : run->exit->code);
     }
     if (run->state == RUN(SUCCEEDED)) return;
-    judgement_find(judgement, run->state == RUN(FAILED) ? OUTCOME(FAILED) : OUTCOME(CONFLICT), 0,
-                   "run %" G_GUINT64_FORMAT " of '%s' %s%s%s", number, child->name,
-                   json_enum_name(&brood__run__state__descriptor, (int)run->state),
-                   run->reason[0] != '\0' ? ": " : "", run->reason);
+    evaluation_find(evaluation, run->state == RUN(FAILED) ? OUTCOME(FAILED) : OUTCOME(CONFLICT), 0,
+                    "run %" G_GUINT64_FORMAT " of '%s' %s%s%s", number, child->name,
+                    json_enum_name(&brood__run__state__descriptor, (int)run->state),
+                    run->reason[0] != '\0' ? ": " : "", run->reason);
 }
 
-static void judge_completed(struct judgement *judgement, const struct child_record *child)
+static void evaluate_completed(struct evaluation *evaluation, const struct child_record *child)
 {
-    if (judgement->expected->run != 0) judge_run(judgement, child);
+    if (evaluation->expected->run != 0) evaluate_run(evaluation, child);
     else if (child->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
-        judgement_find(judgement, OUTCOME(CONFLICT), 0,
-                       "%s: a permanent child never completes; set 'restart' to 'temporary'",
-                       child->name);
-    else if (!is_at_rest(child)) find_waiting(judgement, child);
-    else if (child->state == CHILD_STATE(FAILED)) find(judgement, child, OUTCOME(FAILED));
-    else if (child->state != CHILD_STATE(COMPLETED)) find(judgement, child, OUTCOME(CONFLICT));
+        evaluation_find(evaluation, OUTCOME(CONFLICT), 0,
+                        "%s: a permanent child never completes; set 'restart' to 'temporary'",
+                        child->name);
+    else if (!is_at_rest(child)) find_waiting(evaluation, child);
+    else if (child->state == CHILD_STATE(FAILED)) find(evaluation, child, OUTCOME(FAILED));
+    else if (child->state != CHILD_STATE(COMPLETED)) find(evaluation, child, OUTCOME(CONFLICT));
 }
 
 static bool reports_kills(enum goal goal)
@@ -222,84 +226,86 @@ static const char *handoff_failure(const struct child_record *child)
     return child->rare->handoff_error != NULL ? child->rare->handoff_error : "its hand-off failed";
 }
 
-void judge_last_stop(struct judgement *judgement, const struct child_record *child)
+void evaluate_last_stop(struct evaluation *evaluation, const struct child_record *child)
 {
-    if (child->rare->killed_index > judgement->expected->since)
-        judgement_find(judgement, OUTCOME(KILLED), 0, "%s: %s", child->name,
-                       child->rare->killed_reason);
-    if (child->rare->state_lost_index <= judgement->expected->since) return;
-    if (judgement->verdict->outcome == OUTCOME(SUCCEEDED) ||
-        judgement->verdict->outcome == OUTCOME(KILLED))
-        judgement_find(judgement, OUTCOME(STATE_LOST), 0, "%s: %s", child->name,
-                       handoff_failure(child));
-    else if (judgement->verdict->outcome !=
+    if (child->rare->killed_index > evaluation->expected->since)
+        evaluation_find(evaluation, OUTCOME(KILLED), 0, "%s: %s", child->name,
+                        child->rare->killed_reason);
+    if (child->rare->state_lost_index <= evaluation->expected->since) return;
+    if (evaluation->verdict->outcome == OUTCOME(SUCCEEDED) ||
+        evaluation->verdict->outcome == OUTCOME(KILLED))
+        evaluation_find(evaluation, OUTCOME(STATE_LOST), 0, "%s: %s", child->name,
+                        handoff_failure(child));
+    else if (evaluation->verdict->outcome !=
              OUTCOME(PENDING)) /* the detail is about another child */
-        judgement_note(judgement, "%s: %s", child->name, handoff_failure(child));
+        evaluation_note(evaluation, "%s: %s", child->name, handoff_failure(child));
 }
 
-void judge_child(struct judgement *judgement, const struct child_record *child, enum goal goal)
+void evaluate_child(struct evaluation *evaluation, const struct child_record *child, enum goal goal)
 {
-    if (goal == GOAL_STOPPED) judge_stopped(judgement, child);
-    else if (goal == GOAL_COMPLETED) judge_completed(judgement, child);
-    else if (goal == GOAL_RELOADED) judge_reloaded(judgement, child);
-    else if (goal == GOAL_REMOVED) find(judgement, child, OUTCOME(PENDING));
-    else if (!goal_is_of_deployment(goal) || !(stays_down(child) || spec_is_job(child->spec)))
-        judge_running(judgement, child, goal);
-    if (reports_kills(goal)) judge_last_stop(judgement, child);
-    if (goal == GOAL_MOVED && child->rare->stayed_index > judgement->expected->since)
-        judgement_find(judgement, OUTCOME(CONFLICT), 0, "%s was not moved: %s", child->name,
-                       handoff_failure(child));
+    if (goal == GOAL_STOPPED) evaluate_stopped(evaluation, child);
+    else if (goal == GOAL_COMPLETED) evaluate_completed(evaluation, child);
+    else if (goal == GOAL_RELOADED) evaluate_reloaded(evaluation, child);
+    else if (goal == GOAL_REMOVED) find(evaluation, child, OUTCOME(PENDING));
+    else if (!goal_is_of_rollout(goal) || !(stays_down(child) || spec_is_job(child->spec)))
+        evaluate_running(evaluation, child, goal);
+    if (reports_kills(goal)) evaluate_last_stop(evaluation, child);
+    if (goal == GOAL_MOVED && child->rare->stayed_index > evaluation->expected->since)
+        evaluation_find(evaluation, OUTCOME(CONFLICT), 0, "%s was not moved: %s", child->name,
+                        handoff_failure(child));
 }
 
 /* ------------------------------------------------------------------ a name */
 
-static void judge_replica(const struct child_record *replica, struct judgement *judgement)
+static void evaluate_replica(const struct child_record *replica, struct evaluation *evaluation)
 {
-    const struct expectation *expected = judgement->expected;
-    /* Workers come and go, and only a deployment can tell whose failure is its own. */
+    const struct expectation *expected = evaluation->expected;
+    /* Workers come and go, and only a rollout can tell whose failure is its own. */
     bool is_concerned = !replica->removing && !replica->rare->surge &&
                         (!replica->is_worker || child_serves(replica));
     if (expected->goal == GOAL_STOPPED) is_concerned = true;
     if (expected->goal == GOAL_REMOVED) is_concerned = replica->create_index <= expected->since;
     if (expected->goal == GOAL_RELOADED) is_concerned = replica->assigned->reload_index != 0;
     if (is_concerned && access_child(expected->token, BROOD__RULE__RIGHT__READ, replica, NULL))
-        judge_child(judgement, replica, expected->goal);
+        evaluate_child(evaluation, replica, expected->goal);
 }
 
-static void judge_removal(struct judgement *judgement, const struct child_record *child)
+void evaluate_removal(struct evaluation *evaluation, const char *name)
 {
-    const struct expectation *expected = judgement->expected;
+    g_autoptr(child_scope) child = state_child_or_sleeper(evaluation->state, name);
+    const struct expectation *expected = evaluation->expected;
     if (child != NULL && child->create_index <= expected->since)
-        judge_child(judgement, child, GOAL_REMOVED);
-    EACH_CHILD (each, walk_replicas(judgement->state, expected->name, NULL))
-        judge_replica(each, judgement);
+        evaluate_child(evaluation, child, GOAL_REMOVED);
+    EACH_CHILD (each, walk_replicas(evaluation->state, name, NULL))
+        evaluate_replica(each, evaluation);
 }
 
 /* Workers that have stopped are asleep by now. Their keys say whether a stop went wrong. */
-static void judge_stopped_workers(struct judgement *judgement, const char *service)
+static void evaluate_stopped_workers(struct evaluation *evaluation, const char *service)
 {
-    EACH_KEY (key, walk_troubled_sleepers(judgement->state, service)) {
-        if (key->modify_index < judgement->expected->since ||
-            judgement->verdict->outcome == OUTCOME(STATE_LOST))
+    EACH_KEY (key, walk_failing_sleepers(evaluation->state, service)) {
+        if (key->modify_index < evaluation->expected->since ||
+            evaluation->verdict->outcome == OUTCOME(STATE_LOST))
             break;
-        g_autoptr(child_scope) worker = key_as_child(judgement->state, key);
-        judge_replica(worker, judgement);
+        g_autoptr(child_scope) worker = key_as_child(evaluation->state, key);
+        evaluate_replica(worker, evaluation);
     }
 }
 
-/* A deployment watches only the replicas that it changes, and there may have been none. */
-static void judge_service(struct judgement *judgement, const struct service_record *record)
+/* A rollout watches only the replicas that it changes, and there may have been none. */
+static void evaluate_service(struct evaluation *evaluation, const struct service_record *record)
 {
-    EACH_CHILD (child, walk_replicas(judgement->state, record->name, NULL))
-        judge_replica(child, judgement);
-    if (judgement->expected->goal == GOAL_STOPPED) judge_stopped_workers(judgement, record->name);
-    if (!goal_is_of_deployment(judgement->expected->goal)) return;
-    message_autofree Brood__Service *service = service_describe(judgement->state, record);
+    EACH_CHILD (child, walk_replicas(evaluation->state, record->name, NULL))
+        evaluate_replica(child, evaluation);
+    if (evaluation->expected->goal == GOAL_STOPPED)
+        evaluate_stopped_workers(evaluation, record->name);
+    if (!goal_is_of_rollout(evaluation->expected->goal)) return;
+    message_autofree Brood__Service *service = service_describe(evaluation->state, record);
     if (!service->mixed) return;
     g_autofree char *what = advice_describe_mixed_service(service);
     g_autofree char *advice = advice_for_mixed_service(service);
-    judgement_find(judgement, OUTCOME(ROLLOUT_FAILED), 0, "%s has %s; %s", record->name, what,
-                   advice);
+    evaluation_find(evaluation, OUTCOME(ROLLOUT_FAILED), 0, "%s has %s; %s", record->name, what,
+                    advice);
 }
 
 /* A newer spec does not affect the run of a job that has begun. */
@@ -310,21 +316,21 @@ static bool is_superseded(const struct expectation *expected, const struct child
            !(expected->goal == GOAL_COMPLETED && expected->run != 0 && spec_is_job(child->spec));
 }
 
-void judge_name(struct judgement *judgement)
+void evaluate_name(struct evaluation *evaluation)
 {
-    const struct expectation *expected = judgement->expected;
-    const struct service_record *service = state_service(judgement->state, expected->name);
-    g_autoptr(child_scope) child = state_child_or_sleeper(judgement->state, expected->name);
-    if (expected->goal == GOAL_REMOVED) judge_removal(judgement, child);
-    else if (service != NULL && expected->goal != GOAL_READY) judge_service(judgement, service);
+    const struct expectation *expected = evaluation->expected;
+    const struct service_record *service = state_service(evaluation->state, expected->name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(evaluation->state, expected->name);
+    if (expected->goal == GOAL_REMOVED) evaluate_removal(evaluation, expected->name);
+    else if (service != NULL && expected->goal != GOAL_READY) evaluate_service(evaluation, service);
     else if (child == NULL && expected->goal == GOAL_ROLLED_BACK)
         return; /* its creation was undone */
     else if (child == NULL ||
-             (child->create_index > expected->since && !goal_is_of_deployment(expected->goal)))
-        judgement_find(judgement, OUTCOME(NOT_FOUND), 0, "'%s' was removed, or does not exist",
-                       expected->name);
+             (child->create_index > expected->since && !goal_is_of_rollout(expected->goal)))
+        evaluation_find(evaluation, OUTCOME(NOT_FOUND), 0, "'%s' was removed, or does not exist",
+                        expected->name);
     else if (is_superseded(expected, child))
-        judgement_find(judgement, OUTCOME(SUPERSEDED), 0,
-                       "another request changed %s while this one was waiting", child->name);
-    else judge_child(judgement, child, expected->goal);
+        evaluation_find(evaluation, OUTCOME(SUPERSEDED), 0,
+                        "another request changed %s while this one was waiting", child->name);
+    else evaluate_child(evaluation, child, expected->goal);
 }

@@ -1,54 +1,54 @@
 /* cluster_verdict.c — the verdicts on adding or removing a server, and on a rebalance. */
-#include "controlplane/decide/verdict/judges.h"
+#include "controlplane/decide/verdict/evaluation.h"
 #include "raft_fsm/store/waiting_moves.h"
 
-static void find(struct judgement *judgement, Brood__Verdict__Outcome outcome, const char *what)
+static void find(struct evaluation *evaluation, Brood__Verdict__Outcome outcome, const char *what)
 {
-    judgement_find(judgement, outcome, 0, "server %" G_GUINT64_FORMAT " %s",
-                   judgement->expected->server, what);
+    evaluation_find(evaluation, outcome, 0, "server %" G_GUINT64_FORMAT " %s",
+                    evaluation->expected->server, what);
 }
 
 /* An unknown server is waited for, because it can join without having been announced. */
-void judge_server_joined(struct judgement *judgement)
+void evaluate_server_joined(struct evaluation *evaluation)
 {
-    uint64_t id = judgement->expected->server;
-    const Brood__ServerRecord *server = state_find_server(judgement->state, id);
-    if (state_server_was_removed(judgement->state, id))
-        find(judgement, OUTCOME(SUPERSEDED), "was removed, and ids cannot be reused");
-    else if (server == NULL) find(judgement, OUTCOME(PENDING), "is not a cluster member yet");
-    else if (server->leaving) find(judgement, OUTCOME(SUPERSEDED), "is being removed");
-    else if (server->awaited) find(judgement, OUTCOME(PENDING), "has not been started");
-    else if (!judgement->expected->server_votes)
-        find(judgement, OUTCOME(PENDING), "is not a voter yet");
-    else if (!judgement->expected->server_has_blobs)
-        find(judgement, OUTCOME(PENDING), "has not confirmed that it has copied all blobs");
+    uint64_t id = evaluation->expected->server;
+    const Brood__ServerRecord *server = state_find_server(evaluation->state, id);
+    if (state_server_was_removed(evaluation->state, id))
+        find(evaluation, OUTCOME(SUPERSEDED), "was removed, and ids cannot be reused");
+    else if (server == NULL) find(evaluation, OUTCOME(PENDING), "is not a cluster member yet");
+    else if (server->leaving) find(evaluation, OUTCOME(SUPERSEDED), "is being removed");
+    else if (server->awaited) find(evaluation, OUTCOME(PENDING), "has not been started");
+    else if (!evaluation->expected->server_votes)
+        find(evaluation, OUTCOME(PENDING), "is not a voter yet");
+    else if (!evaluation->expected->server_has_blobs)
+        find(evaluation, OUTCOME(PENDING), "has not confirmed that it has copied all blobs");
 }
 
-void judge_server_removed(struct judgement *judgement)
+void evaluate_server_removed(struct evaluation *evaluation)
 {
-    uint64_t id = judgement->expected->server;
-    const Brood__ServerRecord *server = state_find_server(judgement->state, id);
-    if (state_server_was_removed(judgement->state, id)) return;
-    if (server == NULL) find(judgement, OUTCOME(NOT_FOUND), "not found");
-    else if (server->leaving) find(judgement, OUTCOME(PENDING), "is still being removed");
-    else find(judgement, OUTCOME(CONFLICT), "is not being removed");
+    uint64_t id = evaluation->expected->server;
+    const Brood__ServerRecord *server = state_find_server(evaluation->state, id);
+    if (state_server_was_removed(evaluation->state, id)) return;
+    if (server == NULL) find(evaluation, OUTCOME(NOT_FOUND), "not found");
+    else if (server->leaving) find(evaluation, OUTCOME(PENDING), "is still being removed");
+    else find(evaluation, OUTCOME(CONFLICT), "is not being removed");
 }
 
-void judge_rebalance(struct judgement *judgement)
+void evaluate_rebalance(struct evaluation *evaluation)
 {
-    if (state_rebalance_index(judgement->state) != 0) {
-        judgement_find(judgement, OUTCOME(PENDING), 0, "the rebalance is in progress");
-        judgement->verdict->bounded = true; /* each move has a time limit */
+    if (state_rebalance_index(evaluation->state) != 0) {
+        evaluation_find(evaluation, OUTCOME(PENDING), 0, "the rebalance is in progress");
+        evaluation->verdict->bounded = true; /* each move has a time limit */
         return;
     }
     /* A rebalance ends without the moves that have waited too long. A drain reports its own. */
-    EACH_CHILD (child, walk_waiting_moves(judgement->state)) {
+    EACH_CHILD (child, walk_waiting_moves(evaluation->state)) {
         const struct node_record *node =
-            child->node != NULL ? state_node(judgement->state, child->node) : NULL;
+            child->node != NULL ? state_node(evaluation->state, child->node) : NULL;
         if (node == NULL || node->draining) continue;
-        judgement_find(judgement, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
-                       "the rebalance has ended, but %s is still waiting to move: %s", child->name,
-                       child->reason);
+        evaluation_find(evaluation, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
+                        "the rebalance has ended, but %s is still waiting to move: %s", child->name,
+                        child->reason);
         break;
     }
 }

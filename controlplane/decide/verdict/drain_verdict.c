@@ -1,13 +1,13 @@
 /* drain_verdict.c — the verdict on a drain. Only `pending`, `blocked` and `superseded` leave
  * children on the node. */
+#include "controlplane/decide/lease_planner.h"
 #include "controlplane/decide/scheduler.h"
-#include "controlplane/decide/terms_planner.h"
-#include "controlplane/decide/verdict/judges.h"
+#include "controlplane/decide/verdict/evaluation.h"
 #include "lib/base/message.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/waiting_moves.h"
@@ -22,12 +22,12 @@ static bool is_on_its_way(const struct child_record *child)
 }
 
 /* Returns whether the child stays down until its node is uncordoned, and notes that. */
-static bool note_if_bound(struct judgement *judgement, const struct child_record *child)
+static bool record_if_bound(struct evaluation *evaluation, const struct child_record *child)
 {
     const Brood__DataLocation *binding = child_binding(child);
     if (binding == NULL || binding->rebind || !child_wants_to_run(child)) return false;
-    judgement_note(judgement, "%s is bound to its data on %s: it is stopped instead of moved",
-                   child->name, binding->node);
+    evaluation_note(evaluation, "%s is bound to its data on %s: it is stopped instead of moved",
+                    child->name, binding->node);
     return true;
 }
 
@@ -70,100 +70,104 @@ static char *describe_wait(const struct state *state, const struct child_record 
                            peer->name, peer->name, condition);
 }
 
-static void judge_remaining(struct judgement *judgement, const struct node_record *node)
+static void evaluate_remaining(struct evaluation *evaluation, const struct node_record *node)
 {
-    g_autoptr(GPtrArray) children = state_assigned(judgement->state, node->name, 0);
+    g_autoptr(GPtrArray) children = state_assigned(evaluation->state, node->name, 0);
     g_autoptr(GHashTable) peers = g_hash_table_new(g_str_hash, g_str_equal);
     bool moves = false, waits = false, awaits_sleep = false;
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = children->pdata[i];
         /* One child stands for all that wait for the same peer, or for a node. */
         char *peer = child->assigned->move_unplaced ? (char *)"" : child->assigned->move_waits_for;
-        note_if_bound(judgement, child);
+        record_if_bound(evaluation, child);
         moves = moves || is_on_its_way(child);
         awaits_sleep = awaits_sleep || child_is_left_to_sleep(child);
         if (child->assigned->move_after != NULL) { /* the outcome is that of its dependent */
-            judgement_note(judgement, "%s is waiting for %s, which depends on it", child->name,
-                           child->assigned->move_after);
+            evaluation_note(evaluation, "%s is waiting for %s, which depends on it", child->name,
+                            child->assigned->move_after);
             continue;
         }
         if (child_awaits_surge(child) && child_serves(child)) {
-            judgement_note(judgement, "%s: %s", child->name, child->reason);
-            judge_surge_wait(judgement, child, node->drain_until_ms != 0);
+            evaluation_note(evaluation, "%s: %s", child->name, child->reason);
+            evaluate_surge_wait(evaluation, child, node->drain_until_ms != 0);
             waits = true;
             continue;
         }
-        if (!child->assigned->move_waits || (peer != NULL && !g_hash_table_add(peers, peer)))
-            continue;
+        if (!child->assigned->move_waits) continue;
+        if (peer != NULL) {
+            bool is_new = g_hash_table_add(peers, peer);
+            if (!is_new) continue;
+        }
         bool is_stuck;
-        g_autofree char *wait = describe_wait(judgement->state, child, &is_stuck);
-        judgement_note(judgement, "%s", wait);
+        g_autofree char *wait = describe_wait(evaluation->state, child, &is_stuck);
+        evaluation_note(evaluation, "%s", wait);
         waits = true;
         if (!is_stuck || (node->drain_until_ms != 0 && !child_is_member(child)))
-            judgement_find(judgement, OUTCOME(PENDING), 0, "%s", wait);
+            evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s", wait);
         else
-            judgement_find(judgement, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
-                           "the drain is blocked: %s", wait);
+            evaluation_find(evaluation, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
+                            "the drain is blocked: %s", wait);
     }
     if (moves || !waits)
-        judgement_find(judgement, OUTCOME(PENDING), 0, "children still on %s: %u", node->name,
-                       children->len);
-    judgement->verdict->bounded |= awaits_sleep || node->drain_until_ms > judgement->steady_ms;
+        evaluation_find(evaluation, OUTCOME(PENDING), 0, "children still on %s: %u", node->name,
+                        children->len);
+    evaluation->verdict->bounded |= awaits_sleep || node->drain_until_ms > evaluation->steady_ms;
 }
 
 /* ------------------------------------------------------------------ the node is empty */
 
 /* A child that is already starting elsewhere is not waited for. */
-static void judge_evicted(const struct child_record *child, struct judgement *judgement)
+static void evaluate_evicted(const struct child_record *child, struct evaluation *evaluation)
 {
-    uint64_t since = judgement->expected->since;
-    if (g_strcmp0(child->previous_node, judgement->expected->name) != 0) return;
-    judge_last_stop(judgement, child);
+    uint64_t since = evaluation->expected->since;
+    if (g_strcmp0(child->previous_node, evaluation->expected->name) != 0) return;
+    evaluate_last_stop(evaluation, child);
     if (child->node != NULL) return;
     if (spec_is_job(child->spec)) {
         if (child->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED &&
             child->modify_index > since && !child->spec->scheduled)
-            judgement_find(judgement, OUTCOME(JOB_INTERRUPTED), 0,
-                           "the drain stopped the running job %s", child->name);
+            evaluation_find(evaluation, OUTCOME(JOB_INTERRUPTED), 0,
+                            "the drain stopped the running job %s", child->name);
     } else if (child_waiting_for(child) == WAITING_FOR(PLACEMENT)) {
-        note_if_bound(judgement, child);
-        judgement_find(judgement, OUTCOME(PENDING), 0, "%s has not been placed yet", child->name);
-    } else if (note_if_bound(judgement, child) || child_is_unplaced(child)) {
-        judgement_note(judgement, "%s is not running on any node: %s", child->name, child->reason);
-        judgement_find(judgement, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
-                       "%s is empty, but %s is not running on any node", child->previous_node,
-                       child->name);
+        record_if_bound(evaluation, child);
+        evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s has not been placed yet", child->name);
+    } else if (record_if_bound(evaluation, child) || child_is_unplaced(child)) {
+        evaluation_note(evaluation, "%s is not running on any node: %s", child->name,
+                        child->reason);
+        evaluation_find(evaluation, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
+                        "%s is empty, but %s is not running on any node", child->previous_node,
+                        child->name);
     }
 }
 
-/* Judges the stops of the children that judge_evicted does not see: those that run well again, and
- * those that have also left their next node, as an idle worker does. */
-static void review_stop(struct judgement *judgement, const struct event *event)
+/* Evaluates the stops of the children that evaluate_evicted does not see: those that run well
+ * again, and those that have also left their next node, as an idle worker does. */
+static void review_stop(struct evaluation *evaluation, const struct event *event)
 {
-    const struct state *state = judgement->state;
-    const char *node = judgement->expected->name;
+    const struct state *state = evaluation->state;
+    const char *node = evaluation->expected->name;
     bool has_failed =
         g_str_equal(event->type, "handoff_failed") || g_str_equal(event->type, "killed");
     if (!has_failed || g_strcmp0(event->node, node) != 0) return;
     g_autoptr(child_scope) child = state_child_or_sleeper(state, event->name);
     if (child != NULL && (child_is_asleep(child) || g_strcmp0(child->previous_node, node) != 0 ||
                           !child_is_unconverged(child, state_steady_ms(state))))
-        judge_last_stop(judgement, child);
+        evaluate_last_stop(evaluation, child);
 }
 
 /* A child with a shared directory has found a node only when it runs there, and may try several. */
-static void review_data_search(struct judgement *judgement, const struct event *event)
+static void review_data_search(struct evaluation *evaluation, const struct event *event)
 {
-    const char *node = judgement->expected->name;
+    const char *node = evaluation->expected->name;
     if (event->topic != BROOD__EVENT__TOPIC__CHILD || g_strcmp0(event->node, node) != 0) return;
-    const struct child_record *child = state_child(judgement->state, event->name);
+    const struct child_record *child = state_child(evaluation->state, event->name);
     if (child == NULL || !child->spec->has_shared || !child_wants_to_run(child)) return;
     if (child_awaits_data(child))
-        judgement_find(judgement, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
-                       "%s is empty, but %s cannot start: %s", node, child->name, child->reason);
+        evaluation_find(evaluation, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
+                        "%s is empty, but %s cannot start: %s", node, child->name, child->reason);
     else if (is_on_its_way(child) || child_waiting_for(child) == WAITING_FOR(PLACEMENT))
-        judgement_find(judgement, OUTCOME(PENDING), 0, "%s has not started on another node yet",
-                       child->name);
+        evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s has not started on another node yet",
+                        child->name);
 }
 
 /* Every child has to be examined only if the events no longer cover the whole drain. */
@@ -174,48 +178,48 @@ static struct record_walk walk_evicted(const struct state *state, uint64_t since
 }
 
 /* A job that was retried or has expired no longer shows that it was interrupted. */
-static void review_events(struct judgement *judgement, bool is_empty)
+static void review_events(struct evaluation *evaluation, bool is_empty)
 {
-    const struct expectation *expected = judgement->expected;
-    const struct events *ring = state_events(judgement->state);
+    const struct expectation *expected = evaluation->expected;
+    const struct events *ring = state_events(evaluation->state);
     uint64_t at = events_after(ring, MAX(expected->since, 1) - 1);
     for (; at < events_end_position(ring); at++) {
         const struct event *event = events_at(ring, at);
         if (is_empty) {
-            review_stop(judgement, event);
-            review_data_search(judgement, event);
+            review_stop(evaluation, event);
+            review_data_search(evaluation, event);
         }
         if (event->topic != BROOD__EVENT__TOPIC__NODE || strcmp(event->name, expected->name) != 0)
             continue;
         bool interrupts = strcmp(event->type, "job_interrupted") == 0;
         if (interrupts || strcmp(event->type, "budget_overridden") == 0)
-            judgement_note(judgement, "%s: %s", event->name, event->reason);
+            evaluation_note(evaluation, "%s: %s", event->name, event->reason);
         if (interrupts && is_empty)
-            judgement_find(judgement, OUTCOME(JOB_INTERRUPTED), 0,
-                           "the drain stopped a running job");
+            evaluation_find(evaluation, OUTCOME(JOB_INTERRUPTED), 0,
+                            "the drain stopped a running job");
     }
 }
 
-void judge_drain(struct judgement *judgement)
+void evaluate_drain(struct evaluation *evaluation)
 {
-    const char *name = judgement->expected->name;
-    const struct node_record *node = state_node(judgement->state, name);
+    const char *name = evaluation->expected->name;
+    const struct node_record *node = state_node(evaluation->state, name);
     if (node == NULL) {
-        judgement_find(judgement, OUTCOME(NOT_FOUND), 0, "node '%s' not found", name);
+        evaluation_find(evaluation, OUTCOME(NOT_FOUND), 0, "node '%s' not found", name);
     } else if (!node->draining && !node_is_gone(node)) {
-        judgement_find(judgement, OUTCOME(SUPERSEDED), 0, "the drain of %s was cancelled", name);
+        evaluation_find(evaluation, OUTCOME(SUPERSEDED), 0, "the drain of %s was cancelled", name);
     } else {
-        bool is_empty = state_node_child_count(judgement->state, name) == 0;
-        g_autofree char *data = claims_describe_node(judgement->state, name);
-        if (data != NULL) judgement_note(judgement, "%s", data);
-        review_events(judgement, is_empty);
+        bool is_empty = state_node_child_count(evaluation->state, name) == 0;
+        g_autofree char *data = claims_describe_node(evaluation->state, name);
+        if (data != NULL) evaluation_note(evaluation, "%s", data);
+        review_events(evaluation, is_empty);
         if (is_empty)
-            EACH_CHILD (child, walk_evicted(judgement->state, judgement->expected->since))
-                judge_evicted(child, judgement);
-        else judge_remaining(judgement, node);
-        if (is_empty && !node_is_gone(node) && terms_await_handover(judgement->state, name))
-            judgement_find(judgement, OUTCOME(PENDING), 0,
-                           "%s is empty, but not every node has applied the new set of witnesses",
-                           name);
+            EACH_CHILD (child, walk_evicted(evaluation->state, evaluation->expected->since))
+                evaluate_evicted(child, evaluation);
+        else evaluate_remaining(evaluation, node);
+        if (is_empty && !node_is_gone(node) && parameters_await_handover(evaluation->state, name))
+            evaluation_find(evaluation, OUTCOME(PENDING), 0,
+                            "%s is empty, but not every node has applied the new set of witnesses",
+                            name);
     }
 }

@@ -1,6 +1,6 @@
 /* stop_verdict.c — reports the stops that went wrong since a request. It reads events, because
  * nothing else remains of a removed child, and a restarted one shows only its new process. */
-#include "controlplane/decide/verdict/judges.h"
+#include "controlplane/decide/verdict/evaluation.h"
 #include "lib/model/manifest/replica.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/events.h"
@@ -20,33 +20,38 @@ static bool is_about_workload(const struct state *state, const struct event *eve
     return replica_index(name, event->name) >= 0 || g_strcmp0(rest + 1, event->node) == 0;
 }
 
-static bool is_about_request(const struct judgement *judgement, const struct event *event)
+static bool is_about_request(const struct evaluation *evaluation, const struct event *event)
 {
-    const struct expectation *expected = judgement->expected;
+    const struct expectation *expected = evaluation->expected;
+    if (expected->removed != NULL) {
+        EACH_POINTER (const char, name, expected->removed)
+            if (is_about_workload(evaluation->state, event, name)) return true;
+        return false;
+    }
     switch (expected->goal) {
     case GOAL_DRAINED: return g_strcmp0(event->node, expected->name) == 0;
     case GOAL_SUPERVISOR_REMOVED: return g_strcmp0(event->supervisor, expected->name) == 0;
-    default: return is_about_workload(judgement->state, event, expected->name);
+    default: return is_about_workload(evaluation->state, event, expected->name);
     }
 }
 
-void judge_stop_events(struct judgement *judgement)
+void evaluate_stop_events(struct evaluation *evaluation)
 {
-    const struct expectation *expected = judgement->expected;
+    const struct expectation *expected = evaluation->expected;
     bool is_removal = expected->goal == GOAL_REMOVED || expected->goal == GOAL_SUPERVISOR_REMOVED;
     bool stops_children = is_removal || expected->goal == GOAL_RUNNING ||
                           expected->goal == GOAL_MOVED || expected->goal == GOAL_STOPPED ||
                           expected->goal == GOAL_DRAINED;
-    if (!stops_children || expected->name == NULL) return;
-    const struct events *ring = state_events(judgement->state);
+    if (!stops_children || (expected->name == NULL && expected->removed == NULL)) return;
+    const struct events *ring = state_events(evaluation->state);
     for (uint64_t at = events_after(ring, expected->since); at < events_end_position(ring); at++) {
         const struct event *event = events_at(ring, at);
         bool was_killed = is_removal && g_str_equal(event->type, "killed");
         if (!was_killed && !g_str_equal(event->type, "stop_failed")) continue;
-        if (!is_about_request(judgement, event)) continue;
-        if (!access_event(judgement->state, expected->token, event)) continue;
+        if (!is_about_request(evaluation, event)) continue;
+        if (!access_event(evaluation->state, expected->token, event)) continue;
         if (was_killed)
-            judgement_find(judgement, OUTCOME(KILLED), 0, "%s: %s", event->name, event->reason);
-        else judgement_warn(judgement, STOP_FAILURE_FORMAT, event->name, event->reason);
+            evaluation_find(evaluation, OUTCOME(KILLED), 0, "%s: %s", event->name, event->reason);
+        else evaluation_warn(evaluation, STOP_FAILURE_FORMAT, event->name, event->reason);
     }
 }

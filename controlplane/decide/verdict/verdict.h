@@ -7,13 +7,14 @@
 #define BROOD_CONTROLPLANE_DECIDE_VERDICT_VERDICT_H
 
 #include "lib/model/outcome.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 
 /* What a request waits for. The pointers are borrowed. */
 struct expectation {
     enum goal goal;
     const char *name;      /* a child or service; for some goals a node or supervisor; or NULL */
-    uint64_t deployment;   /* that must succeed first; 0: none */
+    GPtrArray *removed;    /* char *: instead of `name`, for a removal of several; or NULL */
+    uint64_t rollout;      /* that must succeed first; 0: none */
     uint64_t since;        /* the index of the write */
     uint64_t revision;     /* that the write gave the child; 0: any */
     uint64_t run;          /* that the write began or joined; 0: the newest */
@@ -35,13 +36,12 @@ struct observation {
 
 /* Returns the verdict, for message_free, and updates `seen`. `now_ms` is monotonic, and `steady_ms`
  * is the steady time. Cost: O(children concerned); for a drained node, O(all children). */
-Brood__Verdict *verdict_judge(const struct state *state, const struct expectation *expected,
-                              struct observation *seen, uint64_t now_ms, uint64_t steady_ms);
+Brood__Verdict *verdict_evaluate(const struct state *state, const struct expectation *expected,
+                                 struct observation *seen, uint64_t now_ms, uint64_t steady_ms);
 
-/* The outcome of a deployment for whoever began it. Cost: O(its entries). */
-Brood__Verdict__Outcome deployment_outcome(const struct state *state,
-                                           const struct deployment *deployment);
+/* The outcome of a rollout for whoever began it. Cost: O(its entries). */
+Brood__Verdict__Outcome rollout_outcome(const struct state *state, const struct rollout *rollout);
 /* Its state for people, such as "rolling back". Static. */
-const char *deployment_status_text(const Brood__Deployment *head, Brood__Verdict__Outcome outcome);
+const char *rollout_status_text(const Brood__Rollout *head, Brood__Verdict__Outcome outcome);
 
 #endif

@@ -34,8 +34,9 @@ void blob_probe_send(struct blob_probe *probe, struct request *request,
 {
     if (probe->call != NULL) return;
     /* A server whose state is behind does not know what it lacks, hence min_index. */
-    g_autofree char *path = g_strdup_printf(
-        "/v1/blobs?stale&missing&limit=1000&min_index=%" G_GUINT64_FORMAT, request->shown_index);
+    g_autofree char *path =
+        g_strdup_printf("/v1/blobs?stale&missing&limit=1000&min_index=%" G_GUINT64_FORMAT,
+                        request->response.shown_index);
     const struct call_request call = {.method = "GET",
                                       .server = server->http,
                                       .path = path,

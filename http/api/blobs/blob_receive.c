@@ -4,6 +4,7 @@
 #include "http/api/blobs/blob_transfer.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include "lib/client/summed_file.h"
 #include "lib/model/limits.h"
@@ -30,7 +31,7 @@ static void drop_part(struct upload *upload)
     g_clear_pointer(&upload->file, summed_file_close);
     if (upload->part != NULL) unlink(upload->part);
     g_clear_pointer(&upload->part, g_free);
-    blob_store_release(upload->transfer.store, upload->reserved);
+    blob_store_unreserve(upload->transfer.store, upload->reserved);
     upload->reserved = 0;
 }
 
@@ -42,14 +43,17 @@ static void upload_clear(void *data)
     g_byte_array_unref(upload->writing);
 }
 
-static void keep(struct upload *upload, GError **error)
+static void commit_upload(struct upload *upload, GError **error)
 {
     struct transfer *transfer = &upload->transfer;
     const char *sum = summed_file_sum(upload->file);
-    if (strcmp(sum, transfer->sum) != 0)
+    if (strcmp(sum, transfer->sum) != 0) {
         fault_set(&transfer->fault, FAULT_INVALID, "/sha256",
                   "checksum mismatch: the SHA-256 of the body is %s", sum);
-    else if (!upload->dry_run && summed_file_sync(upload->file, error))
+        return;
+    }
+    if (upload->dry_run) return;
+    if (summed_file_sync(upload->file, error))
         blob_store_commit(transfer->store, upload->part, sum, upload->size, error);
 }
 
@@ -69,7 +73,7 @@ static void write_buffer(void *data)
         summed_file_append(upload->file, bytes->data + at, MIN(bytes->len - at, BLOB_PIECE_BYTES),
                            &error);
     }
-    if (error == NULL && upload->is_last) keep(upload, &error);
+    if (error == NULL && upload->is_last) commit_upload(upload, &error);
     if (error != NULL)
         fault_set(&upload->transfer.fault, FAULT_UNAVAILABLE, "", "%s", error->message);
     if (error != NULL || upload->is_last) drop_part(upload);
@@ -81,7 +85,7 @@ static void advance(struct request *request)
 {
     struct upload *upload = request->data;
     if (!upload->ended && upload->filling->len < BUFFER_BYTES) return;
-    if (request->pending != NULL) {
+    if (request->wait.operation != NULL) {
         request_suspend(request); /* until the disk has caught up */
         return;
     }
@@ -102,7 +106,7 @@ static void on_written(struct request *request, struct operation *operation)
     } else if (upload->transfer.fault.code != FAULT_NONE) {
         response_fault(request, &upload->transfer.fault);
     } else {
-        request->stored_bytes = upload->size;
+        request->upload.stored_bytes = upload->size;
         request_clear_data(request);
         request_dispatch(request);
     }
@@ -131,13 +135,14 @@ bool blobs_receive(struct request *request, struct fault *fault)
     if (size == 0) return true;
     struct upload *upload =
         transfer_begin(request, BLOB_RECEIVE, request->arguments[0], sizeof *upload, fault);
-    if (upload == NULL || !target_flag(&request->target, "dry_run", &upload->dry_run, fault) ||
-        !blob_store_reserve(upload->transfer.store, upload->transfer.sum, size, fault))
+    if (upload == NULL) return false;
+    if (!target_flag(&request->target, "dry_run", &upload->dry_run, fault)) return false;
+    if (!blob_store_reserve(upload->transfer.store, upload->transfer.sum, size, fault))
         return false;
     upload->size = upload->reserved = size;
     upload->filling = g_byte_array_new();
     upload->writing = g_byte_array_new();
     upload->transfer.clear = upload_clear;
-    request->sink = receive_chunk;
+    request->upload.sink = receive_chunk;
     return true;
 }

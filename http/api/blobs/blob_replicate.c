@@ -5,6 +5,9 @@
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
+#include "http/request_input.h"
+#include "http/request_wait.h"
+#include "http/request_write.h"
 #include "http/response.h"
 #include "lib/client/call.h"
 #include "lib/model/limits.h"
@@ -34,7 +37,7 @@ struct replication {
 
 /* ------------------------------------------------------------------ on each server */
 
-static void obtain(void *data)
+static void fetch_blob(void *data)
 {
     struct replication *replication = data;
     replication->copy.sum = replication->transfer.sum;
@@ -62,11 +65,14 @@ static void respond_to_leader(struct request *request, struct operation *operati
 void blobs_copy(struct request *request)
 {
     struct replication *replication = replication_begin(request);
-    if (replication != NULL && request_check_empty(request) &&
-        request_number(request, "size_bytes", 0, LIMIT_ARTIFACT_BYTES, &replication->copy.size) &&
-        request_number(request, "from", 0, INT64_MAX, &replication->copy.from) &&
-        request_number(request, "asked_index", 0, LIMIT_REVISION, &replication->copy.asked_index))
-        transfer_step(request, obtain, respond_to_leader);
+    if (replication == NULL) return;
+    if (!request_check_empty(request)) return;
+    if (!request_number(request, "size_bytes", 0, LIMIT_ARTIFACT_BYTES, &replication->copy.size))
+        return;
+    if (!request_number(request, "from", 0, INT64_MAX, &replication->copy.from)) return;
+    if (!request_number(request, "asked_index", 0, LIMIT_INDEX, &replication->copy.asked_index))
+        return;
+    transfer_step(request, fetch_blob, respond_to_leader);
 }
 
 /* ------------------------------------------------------------------ on the leader */
@@ -129,9 +135,9 @@ static void on_peer_copy(struct call_response *response, void *data)
                   "--majority' or ?majority to require only a majority of the servers",
                   peer->id);
     } else if (response->status != MHD_HTTP_NO_CONTENT) {
-        enum fault_code code = response->status == MHD_HTTP_NOT_FOUND  ? FAULT_NOT_FOUND
-                               : response->status == MHD_HTTP_CONFLICT ? FAULT_LIMIT
-                                                                       : FAULT_UNAVAILABLE;
+        enum fault_code code = FAULT_UNAVAILABLE;
+        if (response->status == MHD_HTTP_NOT_FOUND) code = FAULT_NOT_FOUND;
+        else if (response->status == MHD_HTTP_CONFLICT) code = FAULT_LIMIT;
         fault_set(&fault, code, "", "cannot copy the blob to server %" G_GUINT64_FORMAT ": %s",
                   peer->id, response->error != NULL ? response->error : "invalid response");
     }
@@ -183,8 +189,8 @@ static void request_copies(struct request *request)
                               server); /* only queued: it is sent after the lock is released */
     }
     request_read_unlock(request);
-    request->cancel = cancel_calls;
-    transfer_step(request, obtain, on_own_copy);
+    request->wait.cancel = cancel_calls;
+    transfer_step(request, fetch_blob, on_own_copy);
     watch_peers(request, WAKE_TIME);
 }
 
@@ -198,11 +204,12 @@ static uint64_t number_header(const struct request *request, const char *name, u
 void blobs_put(struct request *request)
 {
     struct replication *replication = replication_begin(request);
-    if (replication == NULL || !request_flag(request, "majority", &replication->majority)) return;
+    if (replication == NULL) return;
+    if (!request_flag(request, "majority", &replication->majority)) return;
     struct blob_copy *copy = &replication->copy;
     /* Mere hints: each server checks the file that it gets. */
-    copy->size =
-        number_header(request, FORWARD_STORED_HEADER, LIMIT_ARTIFACT_BYTES, request->stored_bytes);
+    copy->size = number_header(request, FORWARD_STORED_HEADER, LIMIT_ARTIFACT_BYTES,
+                               request->upload.stored_bytes);
     copy->from = number_header(request, "X-Brood-Forwarded", INT64_MAX,
                                request->thread->server->options.server_id);
     replication->has_body = copy->size > 0;
@@ -212,7 +219,7 @@ void blobs_put(struct request *request)
         replication->majority = true; /* the others find it in the state, and copy it */
     }
     request_read_unlock(request);
-    copy->asked_index = request->shown_index;
+    copy->asked_index = request->response.shown_index;
     if (copy->size == 0)
         response_problem(request, FAULT_NOT_FOUND, "",
                          "blob %s not found; send its content in the request body",

@@ -3,6 +3,7 @@
 #include "http/api/blobs/blob_transfer.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
+#include "http/request_input.h"
 #include "http/response.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -49,7 +50,7 @@ static ssize_t read_content(void *data, uint64_t position, char *out, size_t siz
     struct stream *stream = request->data;
     uint64_t at = stream->start + position;
     if (request->disconnected || request->thread->closing) return MHD_CONTENT_READER_END_WITH_ERROR;
-    if (request->pending != NULL) return 0;
+    if (request->wait.operation != NULL) return 0;
     if (stream->piece_size < 0) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (stream->piece_size > 0 && stream->piece_at == at) {
         size_t size = MIN(size_max, (size_t)stream->piece_size);
@@ -96,7 +97,7 @@ static void on_opened(struct request *request, struct operation *operation)
         MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_RANGE, range);
     }
     response_add_headers(request, response);
-    request->streaming = !request->head;
+    request->response.streaming = !request->head;
     request_respond(request, stream->start > 0 ? MHD_HTTP_PARTIAL_CONTENT : MHD_HTTP_OK, response);
 }
 

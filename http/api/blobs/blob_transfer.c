@@ -1,5 +1,6 @@
 #include "http/api/blobs/blob_transfer.h"
 #include "http/http_thread.h"
+#include "http/request_wait.h"
 
 static void transfer_free(void *data)
 {
@@ -23,9 +24,8 @@ void *transfer_begin(struct request *request, enum blob_transfer kind, const cha
     struct blob_store *store = request->thread->server->blobs;
     bool named = request->caller.record != NULL || request->certificate.role != TLS_NOBODY;
     g_autofree char *caller = g_strdup(named ? request->caller.name : request->caller.from);
-    if (!sha256_check(sum, "/sha256", fault) ||
-        !blob_store_begin_transfer(store, kind, caller, fault))
-        return NULL;
+    if (!sha256_check(sum, "/sha256", fault)) return NULL;
+    if (!blob_store_begin_transfer(store, kind, caller, fault)) return NULL;
     struct transfer *transfer = g_malloc0(size);
     transfer->store = store;
     transfer->kind = kind;

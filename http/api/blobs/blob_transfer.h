@@ -5,6 +5,7 @@
 
 #include "controlplane/blobs/blob_store.h"
 #include "http/request.h"
+#include "http/request_wait.h"
 #include "lib/model/spec/artifact.h"
 
 /* The first member of a handler's own struct. */
@@ -27,7 +28,7 @@ struct transfer {
 void *transfer_begin(struct request *request, enum blob_transfer kind, const char *sum, size_t size,
                      struct fault *fault);
 /* Calls `step(request->data)` in another thread, and then `finished` in this one, unless the
- * request has ended. One at a time: request->pending is set meanwhile. */
+ * request has ended. One at a time: request->wait.operation is set meanwhile. */
 void transfer_step(struct request *request, void (*step)(void *transfer),
                    operation_finished finished);
 

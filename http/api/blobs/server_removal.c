@@ -1,6 +1,7 @@
 #include "http/api/blobs/server_removal.h"
 #include "http/api/blobs/blob_probe.h"
 #include "http/http_thread.h"
+#include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/blobs.h"
@@ -115,6 +116,6 @@ void blobs_check_server_removal(struct request *request, uint64_t id,
             request_missing(request, server); /* sent after the lock is released */
     }
     request_read_unlock(request);
-    request->cancel = clear_probes;
+    request->wait.cancel = clear_probes;
     request->waited = true;
 }

@@ -14,9 +14,12 @@ bool directory_has_files(int parent, const char *path)
         return false;
     }
     bool found = false;
-    for (const struct dirent *entry; !found && (entry = readdir(entries)) != NULL;)
+    while (!found) {
+        const struct dirent *entry = readdir(entries);
+        if (entry == NULL) break;
         found = strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
                 strcmp(entry->d_name, "lost+found") != 0;
+    }
     closedir(entries);
     return found;
 }

@@ -12,27 +12,39 @@
 static int remove_tree(int parent, const char *name, unsigned depth)
 {
     if (unlinkat(parent, name, 0) == 0) return 0;
-    if (errno == EISDIR && unlinkat(parent, name, AT_REMOVEDIR) == 0) return 0;
+    if (errno == EISDIR) {
+        if (unlinkat(parent, name, AT_REMOVEDIR) == 0) return 0;
+    }
     if (errno != ENOTEMPTY || depth == DEPTH_MAX) return errno;
-    int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), cause = 0;
-    DIR *entries = fd >= 0 ? fdopendir(fd) : NULL;
-    if (entries == NULL) return errno;
+    int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) return errno;
+    int cause = 0;
+    DIR *entries = fdopendir(fd);
+    if (entries == NULL) {
+        cause = errno;
+        close(fd);
+        return cause;
+    }
     for (const struct dirent *entry; (entry = readdir(entries)) != NULL;) {
         if (g_str_equal(entry->d_name, ".") || g_str_equal(entry->d_name, "..")) continue;
         int result = remove_tree(fd, entry->d_name, depth + 1);
         if (cause == 0 && result != ENOENT) cause = result;
     }
     closedir(entries);
-    return cause != 0 || unlinkat(parent, name, AT_REMOVEDIR) == 0 ? cause : errno;
+    if (cause != 0) return cause;
+    if (unlinkat(parent, name, AT_REMOVEDIR) != 0) return errno;
+    return 0;
 }
 
 bool folder_remove_at(int parent, const char *name)
 {
-    return (errno = remove_tree(parent, name, 0)) == 0 || errno == ENOENT;
+    errno = remove_tree(parent, name, 0);
+    return errno == 0 || errno == ENOENT;
 }
 
 bool folder_remove(const char *path, GError **error)
 {
     if (faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT) return true;
-    return folder_remove_at(AT_FDCWD, path) || fail_errno(error, "remove", path);
+    if (!folder_remove_at(AT_FDCWD, path)) return fail_errno(error, "remove", path);
+    return true;
 }

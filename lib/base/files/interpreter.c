@@ -15,7 +15,8 @@ static int open_plain_file(const char *path)
     if (place < 0) return -1;
     g_autofree char *same = g_strdup_printf("/proc/self/fd/%d", place);
     bool plain = fstat(place, &status) == 0 && S_ISREG(status.st_mode) && status.st_size > 0;
-    int file = plain ? open(same, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
+    int file = -1;
+    if (plain) file = open(same, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     close(place);
     return file;
 }

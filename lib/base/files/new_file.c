@@ -50,15 +50,18 @@ bool new_file_write(struct new_file *file, const void *bytes, size_t size, GErro
         file->dirty = 0;
     }
     file->dirty += size;
-    return new_file_write_all(file->descriptor, bytes, size) ||
-           fail_errno(error, "write", file->path);
+    if (!new_file_write_all(file->descriptor, bytes, size))
+        return fail_errno(error, "write", file->path);
+    return true;
 }
 
 bool new_file_set_access(struct new_file *file, const struct stat *access, GError **error)
 {
-    return (fchown(file->descriptor, access->st_uid, access->st_gid) == 0 &&
-            fchmod(file->descriptor, access->st_mode & 0777) == 0) ||
-           fail_errno(error, "set the owner and mode of", file->path);
+    if (fchown(file->descriptor, access->st_uid, access->st_gid) != 0)
+        return fail_errno(error, "set the owner of", file->path);
+    if (fchmod(file->descriptor, access->st_mode & 0777) != 0)
+        return fail_errno(error, "set the mode of", file->path);
+    return true;
 }
 
 GMappedFile *new_file_map(struct new_file *file, GError **error)
@@ -75,19 +78,27 @@ bool new_file_sync_folder(const char *folder, GError **error)
 {
     int descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (descriptor < 0) return fail_errno(error, "open", folder);
-    bool done = fsync(descriptor) == 0 || fail_errno(error, "sync directory", folder);
+    bool done = fsync(descriptor) == 0;
+    if (!done) fail_errno(error, "sync directory", folder);
     close(descriptor);
     return done;
+}
+
+static bool sync_and_rename(struct new_file *file, GError **error)
+{
+    if (fsync(file->descriptor) != 0) return fail_errno(error, "sync", file->path);
+    if (rename(file->part, file->path) != 0) return fail_errno(error, "create", file->path);
+    g_clear_pointer(&file->part, g_free); /* there is nothing to remove any more */
+    return true;
 }
 
 bool new_file_keep(struct new_file *file, GError **error)
 {
     g_autofree char *folder = g_path_get_dirname(file->path);
-    bool kept = fsync(file->descriptor) == 0 || fail_errno(error, "sync", file->path);
-    if (kept && rename(file->part, file->path) != 0) kept = fail_errno(error, "create", file->path);
-    if (kept) g_clear_pointer(&file->part, g_free); /* there is nothing to remove any more */
+    bool kept = sync_and_rename(file, error);
     new_file_drop(file);
-    return kept && new_file_sync_folder(folder, error);
+    if (!kept) return false;
+    return new_file_sync_folder(folder, error);
 }
 
 void new_file_drop(struct new_file *file)

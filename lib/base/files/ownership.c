@@ -50,16 +50,16 @@ struct walk {
     int error;         /* the first, or 0 */
 };
 
-static void note_error(struct walk *walk, int error)
+static void record_error(struct walk *walk, int error)
 {
     if (walk->error == 0 && error != ENOENT) walk->error = error;
 }
 
-static bool examine(struct walk *walk, int file, struct statx *status)
+static bool read_status(struct walk *walk, int file, struct statx *status)
 {
     if (statx(file, "", AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW, STATX_BASIC_STATS, status) == 0)
         return true;
-    note_error(walk, errno);
+    record_error(walk, errno);
     return false;
 }
 
@@ -67,7 +67,7 @@ static void give(struct walk *walk, int file)
 {
     if (fchownat(file, "", walk->wanted->uid, walk->wanted->gid,
                  AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) != 0)
-        note_error(walk, errno);
+        record_error(walk, errno);
 }
 
 static bool may_change(const struct statx *directory, const struct statx *entry)
@@ -101,10 +101,10 @@ static void give_entry(struct walk *walk, int directory, const struct statx *abo
     struct statx status;
     int file = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (file < 0) {
-        note_error(walk, errno);
+        record_error(walk, errno);
         return;
     }
-    if (examine(walk, file, &status) && may_change(above, &status)) {
+    if (read_status(walk, file, &status) && may_change(above, &status)) {
         if (S_ISDIR(status.stx_mode)) give_directory(walk, file, &status, depth + 1);
         else if (has_all_links(walk, &status)) give(walk, file);
     }
@@ -115,12 +115,15 @@ static void give_entry(struct walk *walk, int directory, const struct statx *abo
  * and the new user cannot write to it. */
 static void give_directory(struct walk *walk, int place, const struct statx *status, unsigned depth)
 {
-    errno = ELOOP;
-    int directory =
-        depth <= DEPTH_MAX ? openat(place, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-    DIR *entries = directory >= 0 ? fdopendir(directory) : NULL;
+    if (depth > DEPTH_MAX) {
+        record_error(walk, ELOOP);
+        return;
+    }
+    int directory = openat(place, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *entries = NULL;
+    if (directory >= 0) entries = fdopendir(directory);
     if (entries == NULL) {
-        note_error(walk, errno);
+        record_error(walk, errno);
         if (directory >= 0) close(directory);
         return;
     }
@@ -142,7 +145,7 @@ static int give_tree(int directory, const struct ownership *wanted)
     struct walk walk = {.wanted = wanted, .links = links};
     struct statx status;
     note_write(directory, wanted, false);
-    if (examine(&walk, directory, &status)) give_directory(&walk, directory, &status, 0);
+    if (read_status(&walk, directory, &status)) give_directory(&walk, directory, &status, 0);
     note_write(directory, wanted, true);
     return walk.error;
 }
@@ -165,9 +168,9 @@ bool ownership_differs(int directory, const struct ownership *wanted)
 bool ownership_change(int directory, const struct ownership *wanted)
 {
     struct note note;
-    int earlier =
-        note_read(directory, &note) && !note.is_done ? give_tree(directory, &note.given) : 0;
-    int error = ownership_differs(directory, wanted) ? give_tree(directory, wanted) : 0;
+    int earlier = 0, error = 0;
+    if (note_read(directory, &note) && !note.is_done) earlier = give_tree(directory, &note.given);
+    if (ownership_differs(directory, wanted)) error = give_tree(directory, wanted);
     errno = earlier != 0 ? earlier : error;
     return errno == 0;
 }

@@ -12,17 +12,26 @@ char *small_file_read(const char *path, GError **error)
     return g_file_get_contents(path, &text, NULL, error) ? g_strstrip(text) : NULL;
 }
 
+static bool write_and_close(int fd, const void *bytes, size_t size)
+{
+    errno = ENOSPC; /* what a short write means */
+    if (write(fd, bytes, size) == (ssize_t)size) return close(fd) == 0;
+    int cause = errno;
+    close(fd);
+    errno = cause;
+    return false;
+}
+
 bool small_file_replace(const char *path, const void *bytes, size_t size, GError **error)
 {
     g_autofree char *new_path = g_strconcat(path, ".new", NULL);
     int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0) return fail_errno(error, "create", new_path);
-    errno = ENOSPC; /* what a short write means */
-    bool written = write(fd, bytes, size) == (ssize_t)size || fail_errno(error, "write", new_path);
-    if (close(fd) != 0 && written) written = fail_errno(error, "write", new_path);
-    if (written && rename(new_path, path) != 0) written = fail_errno(error, "replace", path);
-    if (!written) unlink(new_path); /* on a full disk each byte counts */
-    return written;
+    if (!write_and_close(fd, bytes, size)) fail_errno(error, "write", new_path);
+    else if (rename(new_path, path) != 0) fail_errno(error, "replace", path);
+    else return true;
+    unlink(new_path); /* on a full disk each byte counts */
+    return false;
 }
 
 bool small_file_is_public(const char *path)

@@ -17,17 +17,17 @@
 
 /* Also the limit of one write, so that lines of processes that share a pipe do not mix. */
 #define LINE_BYTES PIPE_BUF
-#define RELEASE_BYTES 65536 /* a multiple of every page size */
+#define RECLAIM_BYTES 65536 /* a multiple of every page size */
 #define BATCH_US 1000       /* between passes of the writer, so that many lines share a wake-up */
 
 /* A ring of lines. It has no lock, because signal handlers log too. A producer reserves space by
  * advancing `reserved`, and stores the line's first byte last. Free space is all zeros, so the
  * writer knows a complete line by its first byte. Positions only grow:
- * released <= written <= reserved. */
+ * reclaimed <= written <= reserved. */
 static struct {
     char *ring; /* NULL: not started */
     struct log_format format;
-    _Atomic uint64_t reserved, written, released;
+    _Atomic uint64_t reserved, written, reclaimed;
     _Atomic uint64_t dropped;          /* lines, since the last report */
     _Atomic uint64_t writing_since_ms; /* 0: the writer is not in a write */
     _Atomic uint64_t passes;           /* that the writer has completed */
@@ -84,11 +84,11 @@ static size_t read_batch(uint64_t end, char batch[LINE_BYTES], unsigned *lines)
 }
 
 /* Zeroes what has been written and returns its pages, so that an empty queue uses little memory. */
-static void release_written(void)
+static void reclaim_written(void)
 {
-    for (; queue.written - queue.released >= RELEASE_BYTES; queue.released += RELEASE_BYTES) {
-        char *block = ring_at(queue.released);
-        if (madvise(block, RELEASE_BYTES, MADV_DONTNEED) != 0) memset(block, 0, RELEASE_BYTES);
+    for (; queue.written - queue.reclaimed >= RECLAIM_BYTES; queue.reclaimed += RECLAIM_BYTES) {
+        char *block = ring_at(queue.reclaimed);
+        if (madvise(block, RECLAIM_BYTES, MADV_DONTNEED) != 0) memset(block, 0, RECLAIM_BYTES);
     }
 }
 
@@ -101,11 +101,12 @@ static void write_pass(void)
     for (size_t size; (size = read_batch(end, batch, &lines)) > 0;) {
         if (!write_all(batch, size)) queue.dropped += lines;
         queue.written += size;
-        release_written();
+        reclaim_written();
     }
-    if (dropped > 0 &&
-        write_all(batch, log_format_dropped(&queue.format, dropped, batch, sizeof batch)))
-        queue.dropped -= dropped;
+    if (dropped > 0) {
+        size_t size = log_format_dropped(&queue.format, dropped, batch, sizeof batch);
+        if (write_all(batch, size)) queue.dropped -= dropped;
+    }
     queue.passes++;
 }
 
@@ -125,7 +126,7 @@ static bool enqueue(const char *line, size_t size, uint64_t capacity)
 {
     uint64_t start = queue.reserved;
     do {
-        if (start + size > queue.released + capacity) return false;
+        if (start + size > queue.reclaimed + capacity) return false;
     } while (!atomic_compare_exchange_weak(&queue.reserved, &start, start + size));
     for (size_t i = 1; i < size; i++)
         *ring_at(start + i) = line[i];
@@ -178,6 +179,14 @@ void log_flush(void)
 
 /* ---- sources of lines */
 
+static enum log_level level_of_flags(GLogLevelFlags flags)
+{
+    if (flags & (G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL)) return LOG_LEVEL_ERROR;
+    if (flags & G_LOG_LEVEL_WARNING) return LOG_LEVEL_WARNING;
+    if (flags & G_LOG_LEVEL_MESSAGE) return LOG_LEVEL_INFO;
+    return LOG_LEVEL_DEBUG;
+}
+
 static GLogWriterOutput on_glib_message(GLogLevelFlags flags, const GLogField *fields, gsize count,
                                         void *data)
 {
@@ -190,11 +199,7 @@ static GLogWriterOutput on_glib_message(GLogLevelFlags flags, const GLogField *f
     }
     if (message == NULL || g_log_writer_default_would_drop(flags, domain))
         return G_LOG_WRITER_HANDLED;
-    enum log_level level = flags & (G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL) ? LOG_LEVEL_ERROR
-                           : flags & G_LOG_LEVEL_WARNING                      ? LOG_LEVEL_WARNING
-                           : flags & G_LOG_LEVEL_MESSAGE                      ? LOG_LEVEL_INFO
-                                                                              : LOG_LEVEL_DEBUG;
-    log_write(level, message->value,
+    log_write(level_of_flags(flags), message->value,
               message->length < 0 ? strlen(message->value) : (size_t)message->length);
     return G_LOG_WRITER_HANDLED;
 }

@@ -26,14 +26,14 @@ static struct ring {
     atomic_char tails[TRACE_LINES][TRACE_LINE_SIZE - HEAD_SIZE];
 } rings[TRACE_TOPICS];
 
-static atomic_char *character(struct ring *ring, unsigned long number, size_t column)
+static atomic_char *character_at(struct ring *ring, unsigned long number, size_t column)
 {
     size_t row = number % TRACE_LINES;
     return column < HEAD_SIZE ? &ring->slots[row].head[column]
                               : &ring->tails[row][column - HEAD_SIZE];
 }
 
-void trace_note(enum trace_topic topic, const char *format, ...)
+void trace_record(enum trace_topic topic, const char *format, ...)
 {
     static const char *const names[] = {
         [TRACE_SERVER] = "server", [TRACE_LEASE] = "lease", [TRACE_CHILD] = "child"};
@@ -52,7 +52,8 @@ void trace_note(enum trace_topic topic, const char *format, ...)
     struct slot *slot = &rings[topic].slots[number % TRACE_LINES];
     slot->number = 0;
     for (size_t i = 0, size = strlen(line) + 1; i < size; i++)
-        atomic_store_explicit(character(&rings[topic], number, i), line[i], memory_order_release);
+        atomic_store_explicit(character_at(&rings[topic], number, i), line[i],
+                              memory_order_release);
     atomic_store_explicit(&slot->number, number, memory_order_release);
     errno = saved;
 }
@@ -63,8 +64,10 @@ static size_t read_slot(struct ring *ring, unsigned long number, char line[TRACE
     const struct slot *slot = &ring->slots[number % TRACE_LINES];
     if (slot->number != number) return 0;
     size_t size = 0;
-    while (size < TRACE_LINE_SIZE - 1 && (line[size] = *character(ring, number, size)) != '\0')
-        size++;
+    for (; size < TRACE_LINE_SIZE - 1; size++) {
+        line[size] = *character_at(ring, number, size);
+        if (line[size] == '\0') break;
+    }
     line[size] = '\n';
     return slot->number == number ? size + 1 : 0;
 }
@@ -77,7 +80,8 @@ void trace_read(trace_sink *sink, void *data)
             char line[TRACE_LINE_SIZE];
             unsigned long number = last - age;
             size_t size = read_slot(&rings[topic], number, line);
-            if (size > 0 && !sink(line, size, data)) return;
+            if (size == 0) continue;
+            if (!sink(line, size, data)) return;
         }
     }
 }

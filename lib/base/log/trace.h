@@ -15,7 +15,7 @@ enum trace_topic { TRACE_SERVER, TRACE_LEASE, TRACE_CHILD, TRACE_TOPICS };
 
 /* Adds the line "SECONDS-SINCE-1970 TOPIC TEXT". Only names, states and numbers belong there: no
  * command, no environment, nothing that a child has written. Keeps errno. */
-void trace_note(enum trace_topic topic, const char *format, ...)
+void trace_record(enum trace_topic topic, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Receives one line with its newline. Returns false to stop the iteration. */

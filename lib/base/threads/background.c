@@ -18,8 +18,9 @@ sigset_t background_block_signals(void)
 GThread *background_thread_start(const char *name, GThreadFunc run, void *data, GError **error)
 {
     sigset_t before = background_block_signals();
-    GThread *thread =
-        error != NULL ? g_thread_try_new(name, run, data, error) : g_thread_new(name, run, data);
+    GThread *thread;
+    if (error != NULL) thread = g_thread_try_new(name, run, data, error);
+    else thread = g_thread_new(name, run, data);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return thread;
 }
@@ -39,8 +40,8 @@ static bool pause_until_due(struct periodic *periodic)
 {
     gint64 end_us = g_get_monotonic_time() + periodic->pause_ms * G_TIME_SPAN_MILLISECOND;
     g_mutex_lock(&periodic->mutex);
-    while (!periodic->triggered && !periodic->stopping &&
-           g_cond_wait_until(&periodic->changed, &periodic->mutex, end_us)) {}
+    while (!periodic->triggered && !periodic->stopping)
+        if (!g_cond_wait_until(&periodic->changed, &periodic->mutex, end_us)) break;
     periodic->triggered = false;
     bool stopping = periodic->stopping;
     g_mutex_unlock(&periodic->mutex);

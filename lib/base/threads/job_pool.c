@@ -93,7 +93,10 @@ void job_pool_submit(struct job_pool *pool, void (*run)(void *data),
     g_assert(pool->loop != NULL || done == NULL);
     struct job *job = g_new(struct job, 1);
     *job = (struct job){run, done, data};
-    if (pool->loop != NULL && pool->undelivered++ == 0) uv_ref((uv_handle_t *)&pool->wake);
+    if (pool->loop != NULL) {
+        if (pool->undelivered == 0) uv_ref((uv_handle_t *)&pool->wake);
+        pool->undelivered++;
+    }
     g_atomic_rc_box_acquire(pool);
     g_mutex_lock(&pool->mutex);
     pool->running++;

@@ -1,7 +1,7 @@
 /* child_token.h — the token that a spec's `api` gives to a child. Pure; any thread.
  *
  * Its id is "child/NAME/EPOCH/DIGEST", where DIGEST identifies the rights. Its secret is the id, a
- * tilde, and the node's Ed25519 signature of the id. See docs/decisions/0086-child-tokens.md. */
+ * tilde, and the node's Ed25519 signature of the id. See docs/design/security.md#tokens. */
 #ifndef BROOD_MODEL_AUTH_CHILD_TOKEN_H
 #define BROOD_MODEL_AUTH_CHILD_TOKEN_H
 

@@ -50,8 +50,11 @@ bool join_token_parse(const char *text, struct join_token *token, struct fault *
         return fault_set(fault, FAULT_INVALID, "",
                          "this is not a join token, which begins with '" JOIN_TOKEN_PREFIX
                          "'; create one with 'brood token join'");
-    return (strlen(stripped) <= JOIN_TOKEN_MAX_BYTES && decode(stripped, token)) ||
-           fault_set(fault, FAULT_INVALID, "", "the join token is incomplete or damaged");
+    if (strlen(stripped) > JOIN_TOKEN_MAX_BYTES)
+        return fault_set(fault, FAULT_INVALID, "", "the join token is damaged: it is too long");
+    if (!decode(stripped, token))
+        return fault_set(fault, FAULT_INVALID, "", "the join token is incomplete or damaged");
+    return true;
 }
 
 void join_token_clear(struct join_token *token)

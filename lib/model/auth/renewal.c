@@ -11,6 +11,7 @@ static int64_t issue_time_of(struct validity validity)
 
 bool renewal_is_due(struct validity validity, const char *holder, int64_t now_s)
 {
+    if (now_s < validity.from_s) return true;
     int64_t issued_s = issue_time_of(validity), span_s = validity.until_s - issued_s;
     int64_t spread_s = (int64_t)(hash_pair(holder, "renewal") % (uint64_t)(span_s / 6 + 1));
     return now_s - issued_s >= span_s / 3 + spread_s;

@@ -13,7 +13,8 @@ struct validity {
 };
 
 /* Returns true from a point between a third and a half of the certificate's lifetime. The point
- * depends on the name `holder`, so that machines that joined together do not renew together. */
+ * depends on the name `holder`, so that machines that joined together do not renew together.
+ * Also returns true if the certificate is not valid yet. */
 bool renewal_is_due(struct validity validity, const char *holder, int64_t now_s);
 
 /* Returns true after two thirds of the lifetime, when the renewal has evidently failed. */

@@ -1,5 +1,5 @@
 /* secret_sealing.h — seals and opens the secrets of a spec with AES-256-SIV (RFC 5297). Pure; any
- * thread. Equal values of a variable give equal bytes: see docs/decisions/0020-secrets-and-dns.md.
+ * thread. Equal values of a variable give equal bytes: see docs/design/security.md#secrets.
  */
 #ifndef BROOD_MODEL_AUTH_SECRET_SEALING_H
 #define BROOD_MODEL_AUTH_SECRET_SEALING_H
@@ -14,7 +14,13 @@ struct secret_keys;
 struct secret_keys *secret_keys_new(const char *text, struct fault *fault);
 /* Accepts NULL. */
 void secret_keys_free(struct secret_keys *keys);
-/* The text from which the keys were read, for a server that joins. Borrowed. */
+/* Makes `keys` behave as `next` from now on, and takes ownership of `next`. Other threads may use
+ * `keys` meanwhile, and what they have borrowed stays valid. One caller at a time. */
+void secret_keys_replace(struct secret_keys *keys, struct secret_keys *next);
+/* The key with this id (may be NULL) as it is written in the file, or NULL. Borrowed. */
+const char *secret_keys_line(const struct secret_keys *keys, const char *id);
+/* The text from which the keys were read, without the final newline, for a server that joins.
+ * Borrowed. */
 const char *secret_keys_text(const struct secret_keys *keys);
 /* The ids of the keys in the order of the file, for g_strfreev. Empty if `keys` is NULL. */
 char **secret_keys_ids(const struct secret_keys *keys);
@@ -29,5 +35,9 @@ bool secret_keys_open_entry(const struct secret_keys *keys, Brood__SecretEntry *
 /* Seals a stored secret, plain or sealed, with the first key. False, and it is unchanged, if it is
  * damaged or its key is not among `keys`. */
 bool secret_keys_reseal(const struct secret_keys *keys, Brood__SecretEntry *entry);
+
+/* Replaces the allocated string `*secret` with a hexadecimal digest of it and the key `id`. Does
+ * nothing if either is NULL. If `keys` (may be NULL) lacks the key, clears it and returns false. */
+bool secret_keys_mix(const struct secret_keys *keys, const char *id, char **secret);
 
 #endif

@@ -1,7 +1,19 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/base/message.h"
 #include <glib.h>
+#include <stdlib.h>
 #include <string.h>
+
+const char *secret_name(const Brood__SecretEntry *entry)
+{
+    return entry->value->name != NULL ? entry->value->name : entry->key;
+}
+
+bool secret_has_same_value(const Brood__Secret *a, const Brood__Secret *b)
+{
+    return g_strcmp0(a->sealed_with, b->sealed_with) == 0 && a->value.len == b->value.len &&
+           (a->value.len == 0 || memcmp(a->value.data, b->value.data, a->value.len) == 0);
+}
 
 bool secret_is_plain(const Brood__Secret *secret)
 {
@@ -26,6 +38,14 @@ void secret_set_value(Brood__Secret *secret, void *bytes, size_t size)
     g_free(secret->value.data);
     secret->has_value = bytes != NULL;
     secret->value = (ProtobufCBinaryData){.len = size, .data = bytes};
+}
+
+void secret_copy_value(Brood__Secret *to, const Brood__Secret *from)
+{
+    secret_set_value(to, g_memdup2(from->value.data, from->value.len), from->value.len);
+    to->has_value = from->has_value; /* it may be empty */
+    g_free(to->sealed_with);
+    to->sealed_with = g_strdup(from->sealed_with);
 }
 
 char *secret_digest(const Brood__SecretEntry *entry)
@@ -68,6 +88,42 @@ void secrets_swap(Brood__ChildSpec *a, Brood__ChildSpec *b)
     MESSAGE_BORROW(a, secrets, b);
     b->secrets = entries;
     b->n_secrets = count;
+}
+
+void secrets_keep_names(Brood__ChildSpec *spec)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < spec->n_secrets; i++) {
+        Brood__SecretEntry *entry = spec->secrets[i];
+        if (!entry->value->set) {
+            message_free(entry);
+            continue;
+        }
+        Brood__Secret *name = message_new(&brood__secret__descriptor);
+        if (strcmp(secret_name(entry), entry->key) != 0) name->name = g_strdup(secret_name(entry));
+        message_free(entry->value);
+        entry->value = name;
+        spec->secrets[kept++] = entry;
+    }
+    spec->n_secrets = kept;
+}
+
+/* json_sort_entries would make the runner depend on the JSON library. */
+static int compare_variables(const void *a, const void *b)
+{
+    const Brood__SecretEntry *const *left = a, *const *right = b;
+    return strcmp((*left)->key, (*right)->key);
+}
+
+void secrets_add_unmentioned(Brood__ChildSpec *spec, const Brood__ChildSpec *source)
+{
+    spec->secrets =
+        g_renew(Brood__SecretEntry *, spec->secrets, spec->n_secrets + source->n_secrets);
+    EACH_REPEATED (const Brood__SecretEntry, entry, source, secrets)
+        if (secrets_find(spec, entry->key) == NULL)
+            spec->secrets[spec->n_secrets++] = message_copy(&entry->base);
+    if (spec->n_secrets > 1)
+        qsort(spec->secrets, spec->n_secrets, sizeof(Brood__SecretEntry *), compare_variables);
 }
 
 bool secrets_any_plain(Brood__ChildSpec *const *specs, size_t count)

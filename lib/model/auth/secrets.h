@@ -1,7 +1,7 @@
-/* secrets.h — the secrets of a spec: what a write keeps, sets and removes. Pure; any thread.
+/* secrets.h — the secrets of a spec. Pure; any thread.
  *
- * In a request an entry has a value (set it), is not `set` (remove it), or neither (keep it). In a
- * stored spec each has a value, sealed or plain, and `set_at`. On a node each is plain, or lacks
+ * In a request, an entry has a value, is not `set` (the spec does not use it), or only names a
+ * secret of the application. A stored spec has only names. On a node each entry is plain, or lacks
  * its value because a key was missing. See docs/guides/secrets.md. */
 #ifndef BROOD_MODEL_AUTH_SECRETS_H
 #define BROOD_MODEL_AUTH_SECRETS_H
@@ -12,6 +12,10 @@
 
 #define SECRET_TAG_BYTES 16 /* what sealing adds to a value */
 
+/* The name of the application's secret to which the entry of a spec refers. Borrowed. */
+const char *secret_name(const Brood__SecretEntry *entry);
+/* Compares two values in their stored form. Sealing is deterministic, so this needs no key. */
+bool secret_has_same_value(const Brood__Secret *a, const Brood__Secret *b);
 bool secret_is_plain(const Brood__Secret *secret);
 /* Bytes of the plain value, also of a sealed one. */
 size_t secret_size(const Brood__Secret *secret);
@@ -19,7 +23,9 @@ size_t secret_size(const Brood__Secret *secret);
 char *secret_text(const Brood__Secret *secret);
 /* Takes ownership of `bytes`; NULL drops the value. */
 void secret_set_value(Brood__Secret *secret, void *bytes, size_t size);
-/* Identifies a stored secret by its variable, its key and its stored bytes: a SHA-256 in hex, for
+/* Copies the value, sealed or plain. */
+void secret_copy_value(Brood__Secret *to, const Brood__Secret *from);
+/* Identifies a stored secret by its name, its key and its stored bytes: a SHA-256 in hex, for
  * g_free. */
 char *secret_digest(const Brood__SecretEntry *entry);
 
@@ -31,22 +37,10 @@ const Brood__SecretEntry *secrets_find_missing(const Brood__ChildSpec *spec);
 void secrets_drop_values(Brood__ChildSpec *spec);
 void secrets_swap(Brood__ChildSpec *a, Brood__ChildSpec *b);
 
-/* Turns the canonical `spec` of a request into the one to store. Secrets of `stored` (NULL: a new
- * child) stay unless it removes or changes them; new values are dated `at_ms`. Fails if one that is
- * to be kept does not exist, or if the result is not a valid spec. After a failure `spec` may only
- * be freed. */
-bool secrets_merge(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
-                   struct fault *fault);
-/* The same for a plan whose reader may not learn anything about the stored values: neither success
- * nor the differences from `stored` depend on their content or size. A value that is given for an
- * existing secret counts as unchanged. The result must not be stored. */
-bool secrets_merge_blindly(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
-                           struct fault *fault);
-
-/* Applies the secret changes between `from` and `to` to `spec`. All three are stored specs. A
- * secret is left out if `spec` has a plain variable of its name. */
-void secrets_follow(Brood__ChildSpec *spec, const Brood__ChildSpec *from,
-                    const Brood__ChildSpec *to);
+/* Turns the secrets of a request into their stored form, and drops those that are not `set`. */
+void secrets_keep_names(Brood__ChildSpec *spec);
+/* Adds copies of the secrets of `source` whose variables `spec` does not mention. */
+void secrets_add_unmentioned(Brood__ChildSpec *spec, const Brood__ChildSpec *source);
 
 /* Whether one of the specs has a value that is not sealed. */
 bool secrets_any_plain(Brood__ChildSpec *const *specs, size_t count);

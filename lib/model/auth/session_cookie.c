@@ -15,8 +15,8 @@ static bool cipher_open(const char *key, gnutls_aead_cipher_hd_t *cipher)
 {
     uint8_t digest[32];
     const gnutls_datum_t bytes = {digest, sizeof digest};
-    return gnutls_hash_fast(GNUTLS_DIG_SHA256, key, strlen(key), digest) == 0 &&
-           gnutls_aead_cipher_init(cipher, GNUTLS_CIPHER_AES_256_GCM, &bytes) == 0;
+    if (gnutls_hash_fast(GNUTLS_DIG_SHA256, key, strlen(key), digest) != 0) return false;
+    return gnutls_aead_cipher_init(cipher, GNUTLS_CIPHER_AES_256_GCM, &bytes) == 0;
 }
 
 char *session_cookie_name(const char *key)
@@ -43,7 +43,8 @@ static char *decrypt_text(const char *key, const char *value)
     gsize sealed_size = 0;
     g_autofree uint8_t *sealed = g_base64_decode(value, &sealed_size);
     gnutls_aead_cipher_hd_t cipher;
-    if (sealed_size < TAG_BYTES || !cipher_open(key, &cipher)) return NULL;
+    if (sealed_size < TAG_BYTES) return NULL;
+    if (!cipher_open(key, &cipher)) return NULL;
     size_t size = sealed_size;
     g_autofree char *text = g_malloc(size);
     int code = gnutls_aead_cipher_decrypt(cipher, nonce, sizeof nonce, NULL, 0, TAG_BYTES, sealed,

@@ -1,5 +1,5 @@
 /* session_cookie.h — the cookie of a browser's session: a token, encrypted with a key that only the
- * page has. See docs/decisions/0079-browser-sessions.md. Pure functions; any thread. The caller
+ * page has. See docs/design/security.md#browser-sessions. Pure functions; any thread. The caller
  * frees each result with g_free. */
 #ifndef BROOD_MODEL_AUTH_SESSION_COOKIE_H
 #define BROOD_MODEL_AUTH_SESSION_COOKIE_H

@@ -39,11 +39,20 @@ ProtobufCMessage *json_decode(const ProtobufCMessageDescriptor *type, const cJSO
 ProtobufCMessage *json_decode_text(const ProtobufCMessageDescriptor *type, const char *text,
                                    size_t size, struct fault *fault);
 
-/* The same for JSON from an agent, a server or a file, which may be of a later release: unknown
+/* The same for JSON from an agent, a server or a file, which may be of a later version: unknown
  * fields and enum values are ignored. Input from users is decoded strictly, so that they notice a
  * typo. */
 ProtobufCMessage *json_decode_tolerant(const ProtobufCMessageDescriptor *type, const char *text,
                                        size_t size, struct fault *fault);
+
+/* The value of an enum in a response that this version does not know. */
+#define JSON_ENUM_UNKNOWN (-1)
+
+/* Decodes a server's response for a client that only displays it. Unknown fields are ignored. An
+ * enum with an unknown value becomes JSON_ENUM_UNKNOWN, even if it is required, so that it is not
+ * mistaken for the default; its has_ flag stays false. A uint64 above 2^53 is approximated. */
+void *json_decode_response(const ProtobufCMessageDescriptor *type, const cJSON *object,
+                           struct fault *fault);
 
 /* The whole message as a JSON object, fields in the schema's order: one that is not set shows its
  * default, or null where it has none; repeated fields show [] or {}. The caller deletes it. Never

@@ -57,6 +57,16 @@ static bool decode_integer(const cJSON *item, const struct json_path *path, doub
     return true;
 }
 
+static bool decode_uint64(const cJSON *item, const struct json_path *path, uint64_t *value,
+                          struct fault *fault)
+{
+    double max = path->is_response ? (double)UINT64_MAX : JSON_INTEGER_MAX;
+    double number = 0;
+    if (!decode_integer(item, path, 0, max, &number, fault)) return false;
+    *value = number < (double)UINT64_MAX ? (uint64_t)number : UINT64_MAX;
+    return true;
+}
+
 static bool decode_time(const cJSON *item, const struct json_path *path, uint64_t *value,
                         struct fault *fault)
 {
@@ -121,26 +131,30 @@ static bool decode_port(const cJSON *item, const struct json_path *path, void *m
     return true;
 }
 
-/* Accepts the value, null, or the object that a response shows. The error does not quote the
+/* Accepts the value, null, or an object that may contain the value. The error does not quote the
  * item. */
 static bool decode_secret(const cJSON *item, const struct json_path *path, Brood__Secret **secret,
                           struct fault *fault)
 {
+    static const char *const besides[] = {"value", NULL};
     const ProtobufCMessageDescriptor *type = &brood__secret__descriptor;
-    if (cJSON_IsString(item)) {
+    const char *value = cJSON_IsString(item) ? item->valuestring : json_string(item, "value");
+    if (cJSON_IsString(item) || cJSON_IsNull(item)) {
         *secret = message_new(type);
-        secret_set_value(*secret, g_strdup(item->valuestring), strlen(item->valuestring));
-    } else if (cJSON_IsNull(item)) {
-        *secret = message_new(type);
-        MESSAGE_SET(*secret, set, false);
     } else {
-        *secret = (Brood__Secret *)json_decode_besides(type, item, path, NULL, NULL);
+        const char *const *skipped = value != NULL ? besides : NULL;
+        *secret = (Brood__Secret *)json_decode_besides(type, item, path, skipped, NULL);
     }
-    return *secret != NULL ||
-           json_path_refuse(
-               path, fault,
-               "a secret must be a string; use null to remove the secret, or {\"set\": true} to "
-               "keep its stored value");
+    if (*secret == NULL)
+        return json_path_refuse(path, fault,
+                                "a secret must be a string; use {\"set\": true} for its stored "
+                                "value, or {\"name\": NAME} for that of another secret");
+    if (cJSON_IsNull(item)) MESSAGE_SET(*secret, set, false);
+    if (value == NULL) return true;
+    /* A value in JSON is always plain, whatever the client claims. */
+    g_clear_pointer(&(*secret)->sealed_with, g_free);
+    secret_set_value(*secret, g_strdup(value), strlen(value));
+    return true;
 }
 
 /* Reads one value into `member`, which is of the field's type. On failure it is left as it was. */
@@ -166,9 +180,7 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
         return true;
     case PROTOBUF_C_TYPE_UINT64:
         if (json_field_is_time(field)) return decode_time(item, path, member, fault);
-        if (!decode_integer(item, path, 0, JSON_INTEGER_MAX, &number, fault)) return false;
-        *(uint64_t *)member = (uint64_t)number;
-        return true;
+        return decode_uint64(item, path, member, fault);
     case PROTOBUF_C_TYPE_DOUBLE:
         if (!cJSON_IsNumber(item)) return refuse_kind(path, fault, "a number", item);
         number = item->valuedouble;
@@ -275,8 +287,8 @@ static bool decode_field(const ProtobufCFieldDescriptor *field, const cJSON *ite
                          struct fault *fault)
 {
     if (field->label == PROTOBUF_C_LABEL_REPEATED) {
-        return json_field_is_map(field) ? decode_map(field, item, path, message, fault)
-                                        : decode_repeated(field, item, path, message, fault);
+        if (json_field_is_map(field)) return decode_map(field, item, path, message, fault);
+        return decode_repeated(field, item, path, message, fault);
     }
     if (!decode_value(field, item, path, (char *)message + field->offset, fault)) return false;
     bool by_pointer =
@@ -311,12 +323,11 @@ static const ProtobufCFieldDescriptor *find_field(const ProtobufCMessageDescript
     return field != NULL && !json_field_hidden(field) ? field : NULL;
 }
 
-/* An unknown field, or an unknown value of an enum. */
-static bool is_of_later_release(const ProtobufCFieldDescriptor *field, const cJSON *item)
+static bool is_unknown_enum(const ProtobufCFieldDescriptor *field, const cJSON *item)
 {
-    return field == NULL ||
-           (field->type == PROTOBUF_C_TYPE_ENUM && field->label == PROTOBUF_C_LABEL_OPTIONAL &&
-            cJSON_IsString(item) && json_enum_value(field->descriptor, item->valuestring) < 0);
+    if (field->type != PROTOBUF_C_TYPE_ENUM || field->label == PROTOBUF_C_LABEL_REPEATED)
+        return false;
+    return cJSON_IsString(item) && json_enum_value(field->descriptor, item->valuestring) < 0;
 }
 
 static bool decode_fields(const cJSON *object, const struct json_path *path,
@@ -330,7 +341,7 @@ static bool decode_fields(const cJSON *object, const struct json_path *path,
     for (const cJSON *item = object->child; item != NULL; item = item->next) {
         if (besides != NULL && g_strv_contains(besides, item->string)) continue;
         const ProtobufCFieldDescriptor *field = find_field(type, item->string, guess);
-        if (path->tolerant && is_of_later_release(field, item)) continue;
+        if (field == NULL && path->tolerant) continue;
         if (field == NULL) return refuse_unknown(type, path, item->string, besides, fault);
         struct json_path step = json_path_key(path, field->name);
         unsigned position = (unsigned)(field - type->fields);
@@ -339,6 +350,10 @@ static bool decode_fields(const cJSON *object, const struct json_path *path,
         if (seen & (UINT64_C(1) << position))
             return json_path_refuse(&step, fault, "duplicate key '%s'", field->name);
         seen |= UINT64_C(1) << position;
+        if (path->tolerant && is_unknown_enum(field, item)) {
+            if (path->is_response) JSON_MEMBER(int, message, field->offset) = JSON_ENUM_UNKNOWN;
+            if (path->is_response || field->label == PROTOBUF_C_LABEL_OPTIONAL) continue;
+        }
         if (!decode_field(field, item, &step, message, fault)) return false;
     }
     for (unsigned i = 0; i < type->n_fields; i++) {
@@ -360,12 +375,20 @@ ProtobufCMessage *json_decode_besides(const ProtobufCMessageDescriptor *type, co
         return NULL;
     }
     message_autofree ProtobufCMessage *message = message_new(type);
-    return decode_fields(object, path, besides, message, fault) ? g_steal_pointer(&message) : NULL;
+    if (!decode_fields(object, path, besides, message, fault)) return NULL;
+    return g_steal_pointer(&message);
 }
 
 ProtobufCMessage *json_decode(const ProtobufCMessageDescriptor *type, const cJSON *object,
                               const char *at, struct fault *fault)
 {
     struct json_path start = json_path_start(at);
+    return json_decode_besides(type, object, &start, NULL, fault);
+}
+
+void *json_decode_response(const ProtobufCMessageDescriptor *type, const cJSON *object,
+                           struct fault *fault)
+{
+    struct json_path start = {.key = "", .tolerant = true, .is_response = true};
     return json_decode_besides(type, object, &start, NULL, fault);
 }

@@ -21,14 +21,14 @@ static void text_grow(struct text *text, size_t more)
     size_t capacity = text->capacity * 2;
     while (capacity < text->size + more)
         capacity *= 2;
-    text->data = text->capacity == FIRST_CAPACITY
-                     ? memcpy(g_malloc(capacity), text->data, text->size)
-                     : g_realloc(text->data, capacity);
+    if (text->capacity == FIRST_CAPACITY)
+        text->data = memcpy(g_malloc(capacity), text->data, text->size);
+    else text->data = g_realloc(text->data, capacity);
     text->capacity = capacity;
 }
 
 /* The end of the text, with room for `size` more bytes. */
-static inline char *text_room(struct text *text, size_t size)
+static inline char *text_capacity(struct text *text, size_t size)
 {
     if (text->capacity - text->size < size) text_grow(text, size);
     return text->data + text->size;
@@ -36,7 +36,7 @@ static inline char *text_room(struct text *text, size_t size)
 
 static inline void text_put(struct text *text, const char *bytes, size_t size)
 {
-    memcpy(text_room(text, size), bytes, size);
+    memcpy(text_capacity(text, size), bytes, size);
     text->size += size;
 }
 
@@ -50,7 +50,7 @@ static inline void text_put_char(struct text *text, char c)
 
 static void put_unsigned(struct text *text, uint64_t value)
 {
-    char *end = text_room(text, DECIMAL_SIZE);
+    char *end = text_capacity(text, DECIMAL_SIZE);
     text->size += (size_t)(decimal_put(end, value) - end);
 }
 
@@ -253,11 +253,17 @@ static inline bool is_absent_value(const ProtobufCFieldDescriptor *field,
            field->label == PROTOBUF_C_LABEL_OPTIONAL && !is_set(field, message);
 }
 
-/* protobuf-c marks an unset string by a pointer to its default. A secret is just {"set": true}. */
+/* A secret in a spec is {"set": true}, with its name if that differs from the variable's. */
+static bool is_shown_of_secret(const ProtobufCFieldDescriptor *field, const Brood__Secret *secret)
+{
+    if (field->offset == offsetof(Brood__Secret, name)) return secret->name != NULL;
+    return field->offset == offsetof(Brood__Secret, set);
+}
+
+/* protobuf-c marks an unset string by a pointer to its default. */
 static bool is_given(const ProtobufCFieldDescriptor *field, const ProtobufCMessage *message)
 {
-    if (message->descriptor == &brood__secret__descriptor)
-        return field->offset == offsetof(Brood__Secret, set);
+    if (message->descriptor == &brood__secret__descriptor) return true;
     return is_set(field, message) &&
            (field->type != PROTOBUF_C_TYPE_STRING ||
             JSON_CONST_MEMBER(void *, message, field->offset) != field->default_value);
@@ -303,7 +309,7 @@ static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
 static void put_key(struct text *text, char before, const char *name)
 {
     size_t size = strlen(name);
-    char *end = text_room(text, size + 4);
+    char *end = text_capacity(text, size + 4);
     text->size += size + 4;
     end[0] = before;
     end[1] = end[size + 2] = '"';
@@ -327,11 +333,13 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
     }
     bool omits_unset = text->form == FORM_FOR_AGENT && text->size > 0;
     bool summarises = text->form == FORM_SUMMARY && type == &brood__child_spec__descriptor;
+    bool is_reference = text->form != FORM_FOR_AGENT && type == &brood__secret__descriptor;
     char before = '{';
     EACH_IN (const ProtobufCFieldDescriptor, field, type->fields, type->n_fields) {
+        if (is_reference && !is_shown_of_secret(field, (const Brood__Secret *)message)) continue;
         if (summarises && !is_in_summary(field, (const Brood__ChildSpec *)message)) continue;
         if (json_field_hidden(field) || is_absent_value(field, message)) continue;
-        /* Defaults are written out: those of an agent of another release may differ. */
+        /* Defaults are written out: those of an agent of another version may differ. */
         if (omits_unset && field->default_value == NULL && !is_set(field, message)) continue;
         if (text->form == FORM_SET_FIELDS && !is_given(field, message)) continue;
         put_key(text, before, field->name);
@@ -349,7 +357,8 @@ static char *encode(const ProtobufCMessage *message, enum form form, size_t *siz
     put_message(&text, message);
     text_put_char(&text, '\0');
     if (size != NULL) *size = text.size - 1;
-    return text.data == first ? g_memdup2(first, text.size) : g_realloc(text.data, text.size);
+    if (text.data == first) return g_memdup2(first, text.size);
+    return g_realloc(text.data, text.size);
 }
 
 char *json_encode_text(const ProtobufCMessage *message, size_t *size)

@@ -166,24 +166,32 @@ static bool scan_take(struct scan *scan, char c)
     return true;
 }
 
+static bool scan_literal(struct scan *scan, const char *word)
+{
+    for (; *word != '\0'; word++) {
+        if (scan_peek(scan) != *word) return scan_refuse(scan, "expected a value");
+        scan->position++;
+    }
+    return true;
+}
+
 static bool scan_scalar(struct scan *scan)
 {
     char c = scan_peek(scan);
     if (c == '"') return scan_string(scan);
     if (c == '-' || g_ascii_isdigit(c)) return scan_number(scan);
-    for (const char *word = c == 't'   ? "true"
-                            : c == 'f' ? "false"
-                                       : "null";
-         *word != '\0'; word++, scan->position++)
-        if (scan_peek(scan) != *word) return scan_refuse(scan, "expected a value");
-    return true;
+    if (c == 't') return scan_literal(scan, "true");
+    if (c == 'f') return scan_literal(scan, "false");
+    return scan_literal(scan, "null");
 }
 
 static bool scan_key(struct scan *scan)
 {
     scan->position = skip_white_space(scan->text, scan->position, scan->size);
     if (scan_peek(scan) != '"') return scan_refuse(scan, "expected a key");
-    return scan_string(scan) && (scan_take(scan, ':') || scan_refuse(scan, "expected ':'"));
+    if (!scan_string(scan)) return false;
+    if (!scan_take(scan, ':')) return scan_refuse(scan, "expected ':'");
+    return true;
 }
 
 static bool scan_document(const char *text, size_t size, bool opaque, struct fault *fault)
@@ -193,21 +201,31 @@ static bool scan_document(const char *text, size_t size, bool opaque, struct fau
     g_autofree char *closers = g_malloc(depth_max + 1); /* a stack of the brackets that are due */
     size_t depth = 0;
     for (;;) {
-        if (depth > 0 && closers[depth - 1] == '}' && !scan_key(&scan)) return false;
-        char closer = scan_take(&scan, '{') ? '}' : scan_take(&scan, '[') ? ']' : '\0';
-        if (closer == '\0' && !scan_scalar(&scan)) return false;
-        if (closer != '\0' && depth == depth_max) return scan_refuse(&scan, "nested too deeply");
-        if (closer != '\0' && !scan_take(&scan, closer)) {
-            closers[depth++] = closer;
-            continue;
+        if (depth > 0 && closers[depth - 1] == '}') {
+            if (!scan_key(&scan)) return false;
         }
-        while (depth > 0 && scan_take(&scan, closers[depth - 1]))
+        char closer = '\0';
+        if (scan_take(&scan, '{')) closer = '}';
+        else if (scan_take(&scan, '[')) closer = ']';
+        else if (!scan_scalar(&scan)) return false;
+        if (closer != '\0') {
+            if (depth == depth_max) return scan_refuse(&scan, "nested too deeply");
+            bool is_empty = scan_take(&scan, closer);
+            if (!is_empty) {
+                closers[depth++] = closer;
+                continue;
+            }
+        }
+        while (depth > 0) {
+            if (!scan_take(&scan, closers[depth - 1])) break;
             depth--;
+        }
         if (depth == 0) break;
         if (!scan_take(&scan, ',')) return scan_refuse(&scan, "expected ',' or a closing bracket");
     }
     scan.position = skip_white_space(text, scan.position, size);
-    return scan.position == size || scan_refuse(&scan, "unexpected data after the document");
+    if (scan.position != size) return scan_refuse(&scan, "unexpected data after the document");
+    return true;
 }
 
 bool json_check(const char *text, size_t size, struct fault *fault)
@@ -229,7 +247,8 @@ cJSON *json_parse(const char *text, size_t size, struct fault *fault)
         return NULL;
     }
     struct json_path start = json_path_start("");
-    return walk(tree, &start, fault) ? g_steal_pointer(&tree) : NULL;
+    if (!walk(tree, &start, fault)) return NULL;
+    return g_steal_pointer(&tree);
 }
 
 static void skip_to_value(struct scan *scan, int *line)
@@ -239,22 +258,25 @@ static void skip_to_value(struct scan *scan, int *line)
 }
 
 /* Walks the tree and its text, which is valid, side by side. */
-static void note_source(struct scan *scan, cJSON *value, int *line)
+static void record_source(struct scan *scan, cJSON *value, int *line)
 {
     skip_to_value(scan, line);
-    if (value->string != NULL && scan_string(scan)) skip_to_value(scan, line);
+    if (value->string != NULL) {
+        scan_string(scan);
+        skip_to_value(scan, line);
+    }
     size_t start = scan->position;
     if (cJSON_IsObject(value) || cJSON_IsArray(value)) scan->position++;
     else scan_scalar(scan);
     json_set_source(value, *line, scan->text + start, scan->position - start);
     JSON_EACH (item, value)
-        note_source(scan, item, line);
+        record_source(scan, item, line);
 }
 
 cJSON *json_parse_source(const char *text, size_t size, int first_line, struct fault *fault)
 {
     cJSON *tree = json_parse(text, size, fault);
-    if (tree != NULL) note_source(&(struct scan){.text = text, .size = size}, tree, &first_line);
+    if (tree != NULL) record_source(&(struct scan){.text = text, .size = size}, tree, &first_line);
     return tree;
 }
 
@@ -262,9 +284,12 @@ static ProtobufCMessage *decode_text(const ProtobufCMessageDescriptor *type, con
                                      size_t size, bool tolerant, struct fault *fault)
 {
     bool is_empty = skip_white_space(text, 0, size) == size;
-    g_autoptr(cJSON) tree = is_empty ? cJSON_CreateObject() : json_parse(text, size, fault);
+    g_autoptr(cJSON) tree = NULL;
+    if (is_empty) tree = cJSON_CreateObject();
+    else tree = json_parse(text, size, fault);
     struct json_path start = {.key = "", .tolerant = tolerant};
-    return tree != NULL ? json_decode_besides(type, tree, &start, NULL, fault) : NULL;
+    if (tree == NULL) return NULL;
+    return json_decode_besides(type, tree, &start, NULL, fault);
 }
 
 ProtobufCMessage *json_decode_text(const ProtobufCMessageDescriptor *type, const char *text,

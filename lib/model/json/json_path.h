@@ -11,7 +11,8 @@ struct json_path {
     const struct json_path *parent; /* NULL: the beginning, whose `key` is itself a JSON Pointer */
     const char *key;                /* NULL: `index` counts */
     size_t index;
-    bool tolerant; /* unknown fields are ignored: see json_decode_tolerant */
+    bool tolerant;    /* unknown fields are ignored: see json_decode_tolerant */
+    bool is_response; /* see json_decode_response */
 };
 
 static inline struct json_path json_path_start(const char *at)
@@ -20,11 +21,17 @@ static inline struct json_path json_path_start(const char *at)
 }
 static inline struct json_path json_path_key(const struct json_path *parent, const char *key)
 {
-    return (struct json_path){.parent = parent, .key = key, .tolerant = parent->tolerant};
+    return (struct json_path){.parent = parent,
+                              .key = key,
+                              .tolerant = parent->tolerant,
+                              .is_response = parent->is_response};
 }
 static inline struct json_path json_path_index(const struct json_path *parent, size_t index)
 {
-    return (struct json_path){.parent = parent, .index = index, .tolerant = parent->tolerant};
+    return (struct json_path){.parent = parent,
+                              .index = index,
+                              .tolerant = parent->tolerant,
+                              .is_response = parent->is_response};
 }
 
 /* Writes the JSON Pointer, with ~ and / in keys escaped; truncated if it does not fit. */

@@ -75,7 +75,8 @@ bool json_text_member(struct json_text object, const char *key, struct json_text
 {
     size_t key_size = strlen(key);
     size_t at = skip_blanks(object, 0);
-    if (at == object.size || object.text[at++] != '{') return false;
+    if (at == object.size || object.text[at] != '{') return false;
+    at++;
     while (at < object.size) {
         at = skip_blanks(object, at);
         if (at >= object.size || object.text[at] != '"') return false;

@@ -42,9 +42,9 @@ static bool parse_integer(const char *text, double *value)
     } else if (*digits == '-' || *digits == '+') {
         digits += 1;
     }
-    const char *allowed = base == 8    ? "01234567"
-                          : base == 16 ? "0123456789abcdefABCDEF"
-                                       : "0123456789";
+    const char *allowed = "0123456789";
+    if (base == 8) allowed = "01234567";
+    else if (base == 16) allowed = "0123456789abcdefABCDEF";
     if (*digits == '\0' || strspn(digits, allowed) != strlen(digits)) return false;
     if (base != 10) *value = (double)g_ascii_strtoull(digits, NULL, (guint)base);
     else *value = g_ascii_strtod(text, NULL);
@@ -163,12 +163,13 @@ static cJSON *node_read(struct reader *reader, int index, unsigned depth)
     const yaml_node_t *node = yaml_document_get_node(reader->document, index);
     if (depth > DEPTH_MAX) return refuse(reader, node, "nested too deeply");
     /* libyaml gives an untagged node the default tag of its kind. */
-    const char *plain_tag = node->type == YAML_SCALAR_NODE     ? YAML_STR_TAG
-                            : node->type == YAML_SEQUENCE_NODE ? YAML_SEQ_TAG
-                                                               : YAML_MAP_TAG;
+    const char *plain_tag = YAML_MAP_TAG;
+    if (node->type == YAML_SCALAR_NODE) plain_tag = YAML_STR_TAG;
+    else if (node->type == YAML_SEQUENCE_NODE) plain_tag = YAML_SEQ_TAG;
     if (node->tag == NULL || strcmp((const char *)node->tag, plain_tag) != 0)
         return refuse(reader, node, "tags are not supported");
-    if (++reader->nodes > reader->size / 2 + NODES_MAX || reader->bytes > reader->size + BYTES_MAX)
+    reader->nodes++;
+    if (reader->nodes > reader->size / 2 + NODES_MAX || reader->bytes > reader->size + BYTES_MAX)
         return refuse(reader, node, "the document is too large after expanding aliases");
     switch (node->type) {
     case YAML_SCALAR_NODE: return with_source(reader, node, scalar_read(reader, node));
@@ -197,17 +198,25 @@ static bool check_tokens(const char *text, const struct reader *reader)
     int depth = 0, anchors = 0, aliases = 0;
     if (!yaml_parser_initialize(&parser)) g_error("cannot start the YAML parser: out of memory");
     yaml_parser_set_input_string(&parser, (const unsigned char *)text, reader->size);
-    while (wrong == NULL && yaml_parser_scan(&parser, &token) && token.type != YAML_NO_TOKEN) {
+    while (wrong == NULL) {
+        if (!yaml_parser_scan(&parser, &token)) break;
         yaml_token_type_t type = token.type;
-        depth += type == YAML_FLOW_SEQUENCE_START_TOKEN || type == YAML_FLOW_MAPPING_START_TOKEN ||
-                 type == YAML_BLOCK_SEQUENCE_START_TOKEN || type == YAML_BLOCK_MAPPING_START_TOKEN;
-        depth -= depth > 0 && (type == YAML_FLOW_SEQUENCE_END_TOKEN ||
-                               type == YAML_FLOW_MAPPING_END_TOKEN || type == YAML_BLOCK_END_TOKEN);
+        if (type == YAML_NO_TOKEN) break;
+        switch (type) {
+        case YAML_FLOW_SEQUENCE_START_TOKEN:
+        case YAML_FLOW_MAPPING_START_TOKEN:
+        case YAML_BLOCK_SEQUENCE_START_TOKEN:
+        case YAML_BLOCK_MAPPING_START_TOKEN: depth++; break;
+        case YAML_FLOW_SEQUENCE_END_TOKEN:
+        case YAML_FLOW_MAPPING_END_TOKEN:
+        case YAML_BLOCK_END_TOKEN: depth = MAX(depth - 1, 0); break;
+        case YAML_ANCHOR_TOKEN: anchors++; break;
+        case YAML_ALIAS_TOKEN: aliases++; break;
+        default: break;
+        }
         if (depth > DEPTH_MAX) wrong = "nested too deeply";
-        if (type == YAML_ANCHOR_TOKEN && ++anchors > ANCHORS_MAX)
-            wrong = "more than " G_STRINGIFY(ANCHORS_MAX) " anchors";
-        if (type == YAML_ALIAS_TOKEN && ++aliases > ALIASES_MAX)
-            wrong = "more than " G_STRINGIFY(ALIASES_MAX) " aliases";
+        if (anchors > ANCHORS_MAX) wrong = "more than " G_STRINGIFY(ANCHORS_MAX) " anchors";
+        if (aliases > ALIASES_MAX) wrong = "more than " G_STRINGIFY(ALIASES_MAX) " aliases";
         if (type == YAML_TAG_DIRECTIVE_TOKEN || (type == YAML_TAG_TOKEN && reader->plain != NULL))
             wrong = "tags are not supported";
         if (wrong != NULL)
@@ -239,8 +248,9 @@ static cJSON *parse(const char *text, size_t size, struct reader reader)
     for (yaml_document_t document; yaml_parser_load(&parser, &document);) {
         reader.document = &document;
         bool is_end = yaml_document_get_root_node(&document) == NULL;
-        bool good = is_end || is_empty(&document) ||
-                    cJSON_AddItemToArray(documents, node_read(&reader, 1, 0));
+        bool good = true;
+        if (!is_end && !is_empty(&document))
+            good = cJSON_AddItemToArray(documents, node_read(&reader, 1, 0));
         yaml_document_delete(&document);
         if (!good) return NULL;
         if (is_end) return g_steal_pointer(&documents);

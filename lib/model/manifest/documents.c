@@ -78,8 +78,9 @@ static bool add_list(cJSON *manifests, cJSON *list, GError **error)
 {
     while (cJSON_IsObject(list->child))
         if (!manifests_add(manifests, cJSON_DetachItemFromArray(list, 0), error)) return false;
-    return list->child == NULL ||
-           error_set(error, ERROR_INVALID, "every list item must be an object");
+    if (list->child != NULL)
+        return error_set(error, ERROR_INVALID, "every list item must be an object");
+    return true;
 }
 
 bool manifests_add(cJSON *manifests, cJSON *document, GError **error)
@@ -96,7 +97,8 @@ bool manifests_add(cJSON *manifests, cJSON *document, GError **error)
         return add_list(manifests, children, error);
     /* A Compose file gets more useful errors as a manifest than as a child. */
     bool is_child = children == NULL && json_member(content, "services") == NULL;
-    cJSON *list = is_child ? loose_children(manifests) : manifests;
+    cJSON *list = manifests;
+    if (is_child) list = loose_children(manifests);
     return cJSON_AddItemToArray(list, g_steal_pointer(&content));
 }
 
@@ -133,9 +135,10 @@ static cJSON *find_manifest(const cJSON *manifests, const char *supervisor, cons
 static bool is_same_setting(const cJSON *a, const cJSON *b)
 {
     unsigned count = 0;
-    JSON_EACH (item, a)
-        if (item->child != NULL || ++count > brood__update_policy__descriptor.n_fields)
-            return false;
+    JSON_EACH (item, a) {
+        count++;
+        if (item->child != NULL || count > brood__update_policy__descriptor.n_fields) return false;
+    }
     return cJSON_Compare(a, b, true);
 }
 
@@ -223,10 +226,12 @@ static cJSON *parse_yaml(const char *text, size_t size, bool may_gather, GError 
     if (documents == NULL) return NULL;
     if (cJSON_GetArraySize(documents) == 1 && cJSON_IsObject(documents->child))
         return cJSON_DetachItemFromArray(documents, 0);
-    if (!may_gather || documents->child == NULL ||
-        count_objects(documents) > GATHERED_OBJECTS_MAX) {
-        error_set(error, ERROR_INVALID, "expected %s",
-                  may_gather ? "1 to " G_STRINGIFY(GATHERED_OBJECTS_MAX) " objects" : "one object");
+    if (!may_gather) {
+        error_set(error, ERROR_INVALID, "expected one object");
+        return NULL;
+    }
+    if (documents->child == NULL || count_objects(documents) > GATHERED_OBJECTS_MAX) {
+        error_set(error, ERROR_INVALID, "expected 1 to %d objects", GATHERED_OBJECTS_MAX);
         return NULL;
     }
     cJSON *manifests = cJSON_AddArrayToObject(body, "manifests");
@@ -235,37 +240,40 @@ static cJSON *parse_yaml(const char *text, size_t size, bool may_gather, GError 
     return g_steal_pointer(&body);
 }
 
-static bool fill_defaults(cJSON *body, GArray *mistakes)
+static bool fill_defaults(cJSON *body, GArray *diagnostics)
 {
     g_autoptr(cJSON) vars = cJSON_CreateObject();
     struct fault fault;
     JSON_EACH (manifest, json_member(body, "manifests")) {
         if (manifest_vars_declare(vars, manifest, &fault)) continue;
-        mistakes_add(mistakes, manifest, &fault);
+        diagnostics_add(diagnostics, manifest, &fault);
         return false;
     }
-    bool good = manifest_vars_declare(vars, body, &fault) && manifest_vars_set(vars, NULL, &fault);
-    if (good) manifest_vars_fill(vars, body, mistakes);
-    else mistakes_add(mistakes, body, &fault);
+    bool good = manifest_vars_declare(vars, body, &fault);
+    if (good) good = manifest_vars_set(vars, NULL, &fault);
+    if (good) manifest_vars_fill(vars, body, diagnostics);
+    else diagnostics_add(diagnostics, body, &fault);
     return good;
 }
 
 cJSON *document_read(const char *text, size_t size, bool is_yaml, const struct reader_shape *shape,
-                     GArray *mistakes)
+                     GArray *diagnostics)
 {
     struct fault fault;
     g_autoptr(GError) error = NULL;
-    g_autoptr(cJSON) body = is_yaml ? parse_yaml(text, size, shape == NULL, &error)
-                                    : json_parse_source(text, size, 1, &fault);
+    g_autoptr(cJSON) body = NULL;
+    if (is_yaml) body = parse_yaml(text, size, shape == NULL, &error);
+    else body = json_parse_source(text, size, 1, &fault);
     if (body != NULL) {
-        if (is_yaml && !fill_defaults(body, mistakes)) return NULL;
-        reader_convert(body, shape ?: document_shape(body), mistakes);
+        if (is_yaml) {
+            if (!fill_defaults(body, diagnostics)) return NULL;
+        }
+        reader_convert(body, shape ?: document_shape(body), diagnostics);
         bool is_gathered = json_line(body) == 0;
-        if (!is_gathered || mistakes->len > 0 ||
-            manifests_join(json_member(body, "manifests"), &error))
-            return g_steal_pointer(&body);
+        if (!is_gathered || diagnostics->len > 0) return g_steal_pointer(&body);
+        if (manifests_join(json_member(body, "manifests"), &error)) return g_steal_pointer(&body);
     }
     if (error != NULL) fault_set(&fault, FAULT_INVALID, "", "invalid YAML: %s", error->message);
-    mistakes_add(mistakes, NULL, &fault);
+    diagnostics_add(diagnostics, NULL, &fault);
     return NULL;
 }

@@ -18,11 +18,11 @@ bool manifests_add(cJSON *manifests, cJSON *document, GError **error);
  * with different values of `update` stay apart. Returns false if they contradict each other. */
 bool manifests_join(cJSON *manifests, GError **error);
 
-/* Reads the body of a request, and returns it in wire form, for mistakes_find and cJSON_Delete.
- * Returns NULL if it cannot be parsed. Errors are added to `mistakes`. YAML means what it means in
- * a file, with the defaults of its variables; JSON has no variables. If `shape` is NULL, it follows
- * from the body, and several YAML documents become a list of manifests. */
+/* Reads the body of a request, and returns it in wire form, for diagnostics_find and cJSON_Delete.
+ * Returns NULL if it cannot be parsed. Errors are added to `diagnostics`. YAML means what it means
+ * in a file, with the defaults of its variables; JSON has no variables. If `shape` is NULL, it
+ * follows from the body, and several YAML documents become a list of manifests. */
 cJSON *document_read(const char *text, size_t size, bool is_yaml, const struct reader_shape *shape,
-                     GArray *mistakes);
+                     GArray *diagnostics);
 
 #endif

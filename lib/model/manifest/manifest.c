@@ -33,7 +33,7 @@ struct reading {
 };
 
 /* A manifest accepts every field of its messages, except the name. */
-static bool is_of(const ProtobufCMessageDescriptor *part, const char *key)
+static bool accepts_field(const ProtobufCMessageDescriptor *part, const char *key)
 {
     return strcmp(key, "name") != 0 &&
            protobuf_c_message_descriptor_get_field_by_name(part, key) != NULL;
@@ -44,7 +44,7 @@ static cJSON *members_of(const ProtobufCMessageDescriptor *part, const cJSON *ob
 {
     cJSON *members = cJSON_CreateObject();
     for (cJSON *item = object->child; item != NULL; item = item->next)
-        if (is_of(part, item->string) && !cJSON_IsNull(item))
+        if (accepts_field(part, item->string) && !cJSON_IsNull(item))
             cJSON_AddItemReferenceToObject(members, item->string, item);
     return members;
 }
@@ -62,8 +62,8 @@ static bool check_keys(const cJSON *object, const struct json_path *path, struct
                                 json_kind(object));
     for (const cJSON *item = object->child; item != NULL; item = item->next)
         if (!g_strv_contains(reader_manifest.others, item->string) &&
-            !is_of(reader_manifest.messages[0], item->string) &&
-            !is_of(reader_manifest.messages[1], item->string))
+            !accepts_field(reader_manifest.messages[0], item->string) &&
+            !accepts_field(reader_manifest.messages[1], item->string))
             return json_path_refuse_key(path, item->string, fault,
                                         "unknown field '%.64s' in the manifest", item->string);
     return true;
@@ -102,9 +102,11 @@ static bool require_cluster(const struct reading *reading, const char *name)
     if (name == NULL) return true;
     if (!name_check(name, "/cluster", reading->fault)) return false;
     if (release->cluster == NULL) release->cluster = g_strdup(name);
-    return strcmp(release->cluster, name) == 0 ||
-           fault_set(reading->fault, FAULT_INVALID, "/cluster",
-                     "another manifest of the release is for the cluster '%s'", release->cluster);
+    if (strcmp(release->cluster, name) != 0)
+        return fault_set(reading->fault, FAULT_INVALID, "/cluster",
+                         "another manifest of the release is for the cluster '%s'",
+                         release->cluster);
+    return true;
 }
 
 static bool read_release(struct reading *reading, const cJSON *object)
@@ -120,7 +122,8 @@ static bool read_release(struct reading *reading, const cJSON *object)
     reading->update = own->update = update_policy_merge(common->update, update);
     reading->part->owner = g_strdup(own->owner != NULL ? own->owner : common->owner);
     MESSAGE_SET(reading->part, allow_empty, (own->has_allow_empty ? own : common)->allow_empty);
-    return release_check(own, reading->fault) && require_cluster(reading, own->cluster);
+    if (!release_check(own, reading->fault)) return false;
+    return require_cluster(reading, own->cluster);
 }
 
 static void add_description(void *from, void *to)
@@ -161,16 +164,17 @@ static bool read_flags(struct reading *reading, const cJSON *object)
     struct fault *fault = reading->fault;
     bool prune = reading->all_prune;
     reading->adopt = reading->all_adopt;
-    if (!read_flag(object, "prune", &prune, fault) ||
-        !read_flag(object, "adopt", &reading->adopt, fault))
-        return false;
+    if (!read_flag(object, "prune", &prune, fault)) return false;
+    if (!read_flag(object, "adopt", &reading->adopt, fault)) return false;
     MESSAGE_SET(reading->part, prune, prune);
     if (prune && reading->part->supervisor == NULL && reading->part->owner == NULL) {
         reading->part->owner = g_strdup(common_owner(member(object, "children")));
-        return reading->part->owner != NULL ||
-               fault_set(fault, FAULT_INVALID, "/prune",
-                         "'prune' requires 'supervisor' or 'owner', to select the children that it "
-                         "may delete");
+        if (reading->part->owner == NULL)
+            return fault_set(
+                fault, FAULT_INVALID, "/prune",
+                "'prune' requires 'supervisor' or 'owner', to select the children that it "
+                "may delete");
+        return true;
     }
     return true;
 }
@@ -187,15 +191,18 @@ static bool read_count(const cJSON *object, const struct json_path *path,
             return json_path_refuse_key(path, "retain_ms", fault,
                                         "'retain_ms' cannot be used with 'count: on_demand': set "
                                         "'on_demand.expire_ms' to delete unused keys");
-        return spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
-               json_path_refuse_key(path, "restart", fault,
-                                    "'restart' cannot be changed with 'count: on_demand': a worker "
-                                    "restarts after a failure, and sleeps after a successful exit");
+        if (spec->restart != BROOD__RESTART_POLICY__PERMANENT)
+            return json_path_refuse_key(
+                path, "restart", fault,
+                "'restart' cannot be changed with 'count: on_demand': a worker "
+                "restarts after a failure, and sleeps after a successful exit");
+        return true;
     }
     if (item == NULL) {
-        return spec->service == NULL ||
-               json_path_refuse_key(path, "service", fault,
-                                    "'service' is read-only; use 'count' to create a service");
+        if (spec->service != NULL)
+            return json_path_refuse_key(path, "service", fault,
+                                        "'service' is read-only; use 'count' to create a service");
+        return true;
     }
     entry->is_service = true;
     if (g_strcmp0(cJSON_GetStringValue(item), COUNT_PER_NODE_TEXT) == 0) {
@@ -204,9 +211,11 @@ static bool read_count(const cJSON *object, const struct json_path *path,
             return json_path_refuse_key(
                 path, "placement", fault,
                 "'count: per_node' and 'same_node_as' cannot be used together");
-        return spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
-               json_path_refuse_key(path, "restart", fault,
-                                    "a per-node service must be permanent (restart: permanent)");
+        if (spec->restart != BROOD__RESTART_POLICY__PERMANENT)
+            return json_path_refuse_key(
+                path, "restart", fault,
+                "a per-node service must be permanent (restart: permanent)");
+        return true;
     }
     double number = cJSON_IsNumber(item) ? item->valuedouble : -1;
     if (!(number >= 0 && number <= LIMIT_MANIFEST_CHILDREN) || number != (double)(size_t)number) {
@@ -281,10 +290,11 @@ static bool check_service_name(const struct manifest_entry *entry, const struct 
                                     "the name of a per-node service must not exceed %d characters",
                                     PER_NODE_NAME_SIZE);
     g_autofree char *last = entry_longest_name(entry);
-    return name_is_valid(last) ||
-           json_path_refuse_key(path, "name", fault,
-                                "the replica name '%s' exceeds the limit of %d characters", last,
-                                LIMIT_NAME_SIZE);
+    if (!name_is_valid(last))
+        return json_path_refuse_key(path, "name", fault,
+                                    "the replica name '%s' exceeds the limit of %d characters",
+                                    last, LIMIT_NAME_SIZE);
+    return true;
 }
 
 static bool exposes_fixed_port(const Brood__ChildSpec *spec)
@@ -310,11 +320,10 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     if (!read_count(object, &path, spec, &entry, fault)) return false;
     g_free(spec->service);
     spec->service = entry.is_service ? g_strdup(spec->name) : NULL;
-    if (!join_supervisor(spec, object, reading->part, &path, fault) ||
-        !join_owner(spec, reading->part->owner, &path, fault) || !spec_check(spec, at, fault) ||
-        !check_service_name(&entry, &path, fault)) {
-        return false;
-    }
+    if (!join_supervisor(spec, object, reading->part, &path, fault)) return false;
+    if (!join_owner(spec, reading->part->owner, &path, fault)) return false;
+    if (!spec_check(spec, at, fault)) return false;
+    if (!check_service_name(&entry, &path, fault)) return false;
     /* spec_check cannot know whether the replicas of a service have keys. */
     if (entry.is_service && !expansion_check(spec, entry.count == COUNT_ON_DEMAND, &path, fault))
         return false;
@@ -402,12 +411,14 @@ static bool read_part(struct reading *reading, const cJSON *object)
     struct manifest *made = reading->manifest;
     struct json_path path = json_path_start("");
     made->parts = g_renew(Brood__ApplyManifest__Part *, made->parts, made->part_count + 1);
-    reading->part = made->parts[made->part_count++] =
-        message_new(&brood__apply_manifest__part__descriptor);
-    return check_keys(object, &path, reading->fault) &&
-           read_supervisor(object, reading->part, reading->fault) && share_settings(reading) &&
-           read_release(reading, object) && read_flags(reading, object) &&
-           read_children(reading, object);
+    reading->part = message_new(&brood__apply_manifest__part__descriptor);
+    made->parts[made->part_count++] = reading->part;
+    if (!check_keys(object, &path, reading->fault)) return false;
+    if (!read_supervisor(object, reading->part, reading->fault)) return false;
+    if (!share_settings(reading)) return false;
+    if (!read_release(reading, object)) return false;
+    if (!read_flags(reading, object)) return false;
+    return read_children(reading, object);
 }
 
 static bool read_list(struct reading *reading, const cJSON *object)
@@ -419,10 +430,10 @@ static bool read_list(struct reading *reading, const cJSON *object)
     if (common == NULL) return false;
     g_ptr_array_add(reading->releases, common);
     reading->common = common;
-    if (!release_check(common, fault) || !require_cluster(reading, common->cluster) ||
-        !read_flag(object, "prune", &reading->all_prune, fault) ||
-        !read_flag(object, "adopt", &reading->all_adopt, fault))
-        return false;
+    if (!release_check(common, fault)) return false;
+    if (!require_cluster(reading, common->cluster)) return false;
+    if (!read_flag(object, "prune", &reading->all_prune, fault)) return false;
+    if (!read_flag(object, "adopt", &reading->all_adopt, fault)) return false;
     const cJSON *list = member(object, "manifests");
     if (!cJSON_IsArray(list) || list->child == NULL || cJSON_GetArraySize(list) > LIMIT_SUPERVISORS)
         return fault_set(fault, FAULT_INVALID, "/manifests",
@@ -462,10 +473,12 @@ bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, s
                               .releases = releases,
                               .common = made.release,
                               .fault = fault};
-    bool ok =
-        (made.is_list ? read_list(&reading, object) : read_part(&reading, object)) &&
-        check_replica_names(&reading) &&
-        manifest_read_rules(&made, (void *)reading.entries->data, reading.entries->len, fault);
+    bool ok;
+    if (made.is_list) ok = read_list(&reading, object);
+    else ok = read_part(&reading, object);
+    if (ok) ok = check_replica_names(&reading);
+    if (ok)
+        ok = manifest_read_rules(&made, (void *)reading.entries->data, reading.entries->len, fault);
     if (!ok) manifest_locate_fault(&made, fault);
     g_ptr_array_foreach(releases, add_description, made.release);
     g_hash_table_destroy(reading.names);

@@ -1,7 +1,7 @@
 #include "lib/model/manifest/manifest_reader.h"
 #include "lib/model/human.h"
 #include "lib/model/json/json_internal.h"
-#include "lib/model/manifest/foreign_terms.h"
+#include "lib/model/manifest/foreign_fields.h"
 #include "lib/model/nearest.h"
 #include "lib/model/spec/signals.h"
 
@@ -18,7 +18,7 @@ const struct reader_shape reader_entry = {
 
 struct reader {
     const cJSON *tree;
-    GArray *mistakes;
+    GArray *diagnostics;
     struct fault fault;
 };
 
@@ -28,7 +28,7 @@ struct reader {
 
 static bool record_fault(struct reader *reader)
 {
-    mistakes_add(reader->mistakes, reader->tree, &reader->fault);
+    diagnostics_add(reader->diagnostics, reader->tree, &reader->fault);
     return false;
 }
 
@@ -105,7 +105,7 @@ static char *list_fields(const ProtobufCMessageDescriptor *type)
 static char *refuse_field(struct reader *reader, const struct reader_shape *shape, cJSON *item,
                           const struct json_path *at)
 {
-    const struct foreign_term *term = foreign_term_find(shape->messages[0]->short_name, at->key);
+    const struct foreign_field *term = foreign_field_find(shape->messages[0]->short_name, at->key);
     if (term != NULL && term->ours != NULL && !is_known(shape, term->ours)) term = NULL;
     char *meant = term != NULL ? g_strdup(term->ours) : guess_field(shape, at->key);
     if (term != NULL && term->advice != NULL) {
@@ -161,7 +161,7 @@ static void correct_enum(struct reader *reader, const ProtobufCEnumDescriptor *t
     struct nearest nearest = {.word = lower};
     for (unsigned i = 0; i < type->n_values; i++)
         nearest_consider(&nearest, json_enum_name(type, type->values[i].value));
-    const struct foreign_term *term = foreign_term_find(type->short_name, text);
+    const struct foreign_field *term = foreign_field_find(type->short_name, text);
     const char *meant = term != NULL ? term->ours : nearest.known;
     if (meant == NULL || json_enum_value(type, meant) < 0)
         return; /* the decoder lists the values */
@@ -182,13 +182,32 @@ static void convert_value(struct reader *reader, const ProtobufCFieldDescriptor 
         if (signal_from_name(signal) != 0) replace_string(&value->valuestring, signal);
     } else if (field->descriptor == &brood__secret__descriptor) {
         /* `true` is more likely an attempt to keep the stored value than a password. */
-        if (cJSON_IsNumber(value)) convert_text(value);
+        cJSON *text = json_member(value, "value") ?: value;
+        if (cJSON_IsNumber(text)) convert_text(text);
     } else if (field->descriptor == &brood__schedule__descriptor && cJSON_IsString(value)) {
         json_set_type(value, cJSON_Object);
         cJSON_AddStringToObject(value, "cron", value->valuestring);
     } else if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
         convert_object(reader, &(struct reader_shape){.messages = {field->descriptor}}, value, at);
     }
+}
+
+/* Converts `secrets: [NAME]` to {NAME: {}}. The errors quote nothing, because a value may have been
+ * written in place of a name. */
+static bool convert_secret_names(struct reader *reader, cJSON *list, const struct json_path *at)
+{
+    JSON_EACH (item, list) {
+        if (cJSON_IsInvalid(item)) return false; /* it has been reported */
+        if (!cJSON_IsString(item) || strchr(item->valuestring, '=') != NULL)
+            return REFUSE(reader, at,
+                          "a list can contain only names; for values, write {NAME: VALUE}");
+    }
+    JSON_EACH (item, list) {
+        replace_string(&item->string, item->valuestring);
+        json_set_type(item, cJSON_Object);
+    }
+    json_set_type(list, cJSON_Object);
+    return true;
 }
 
 /* `key` is the field's name, with or without its unit. Returns false if `value` is unusable. */
@@ -204,6 +223,8 @@ static bool convert_field(struct reader *reader, const ProtobufCFieldDescriptor 
         convert_value(reader, field, value, at);
         return true;
     }
+    if (field->descriptor == &brood__secret_entry__descriptor && cJSON_IsArray(value))
+        return convert_secret_names(reader, value, at);
     bool is_map = json_field_is_map(field);
     if (is_map && !cJSON_IsObject(value))
         return REFUSE(reader, at, "must be an object, not %s: write {NAME: VALUE}",
@@ -224,11 +245,12 @@ static void convert_other(struct reader *reader, const char *key, cJSON *value,
     if (strcmp(key, "supervisor") == 0) convert_text(value);
     if (strcmp(key, "update") == 0)
         convert_value(reader, find_field(&reader_manifest, key), value, at);
-    const struct reader_shape *shape = strcmp(key, "children") == 0    ? &reader_entry
-                                       : strcmp(key, "manifests") == 0 ? &reader_manifest
-                                                                       : NULL;
+    const struct reader_shape *shape = NULL;
+    if (strcmp(key, "children") == 0) shape = &reader_entry;
+    else if (strcmp(key, "manifests") == 0) shape = &reader_manifest;
+    if (shape == NULL || !cJSON_IsArray(value)) return;
     size_t index = 0;
-    JSON_EACH (item, shape != NULL && cJSON_IsArray(value) ? value : NULL) {
+    JSON_EACH (item, value) {
         struct json_path step = json_path_index(at, index++);
         convert_object(reader, shape, item, &step);
     }
@@ -271,8 +293,8 @@ static void convert_object(struct reader *reader, const struct reader_shape *sha
 {
     if (!cJSON_IsObject(object)) return;
     reader_drop_extensions(object);
-    for (cJSON *item = object->child, *next; item != NULL && reader->mistakes->len < MISTAKES_MAX;
-         item = next) {
+    for (cJSON *item = object->child, *next;
+         item != NULL && reader->diagnostics->len < DIAGNOSTICS_MAX; item = next) {
         struct json_path step = json_path_key(at, item->string);
         next = item->next;
         if (!convert_member(reader, shape, object, item, &step))
@@ -280,8 +302,8 @@ static void convert_object(struct reader *reader, const struct reader_shape *sha
     }
 }
 
-void reader_convert(cJSON *tree, const struct reader_shape *shape, GArray *mistakes)
+void reader_convert(cJSON *tree, const struct reader_shape *shape, GArray *diagnostics)
 {
     struct json_path root = json_path_start("");
-    convert_object(&(struct reader){.tree = tree, .mistakes = mistakes}, shape, tree, &root);
+    convert_object(&(struct reader){.tree = tree, .diagnostics = diagnostics}, shape, tree, &root);
 }

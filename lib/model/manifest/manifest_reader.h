@@ -9,7 +9,7 @@
 #ifndef BROOD_MODEL_MANIFEST_MANIFEST_READER_H
 #define BROOD_MODEL_MANIFEST_MANIFEST_READER_H
 
-#include "lib/model/manifest/mistakes.h"
+#include "lib/model/manifest/diagnostics.h"
 #include <protobuf-c/protobuf-c.h>
 
 /* The fields of one kind of object. Both lists end with NULL. */
@@ -19,10 +19,10 @@ struct reader_shape {
 };
 extern const struct reader_shape reader_manifests, reader_manifest, reader_entry;
 
-/* Converts `tree` in place, and adds unknown fields and values, and invalid units, to `mistakes`.
- * If it is clear what was meant, the tree is corrected, so that the value is validated too. All
- * other errors are left for the decoder. The wire form is not changed. */
-void reader_convert(cJSON *tree, const struct reader_shape *shape, GArray *mistakes);
+/* Converts `tree` in place, and adds unknown fields and values, and invalid units, to
+ * `diagnostics`. If it is clear what was meant, the tree is corrected, so that the value is
+ * validated too. All other errors are left for the decoder. The wire form is not changed. */
+void reader_convert(cJSON *tree, const struct reader_shape *shape, GArray *diagnostics);
 
 /* Removes the members of `object` whose names begin with "x-". */
 void reader_drop_extensions(cJSON *object);

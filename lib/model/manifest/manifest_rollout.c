@@ -49,9 +49,8 @@ bool release_check(const Brood__Release *release, struct fault *fault)
 {
     const Brood__UpdatePolicy *update = release->update;
     struct json_path at = json_path_start("");
-    if (!owner_check(release->owner, "", fault) ||
-        !field_rules_check(release_rules, &release->base, &at, fault))
-        return false;
+    if (!owner_check(release->owner, "", fault)) return false;
+    if (!field_rules_check(release_rules, &release->base, &at, fault)) return false;
     if (update != NULL && update->canary > 0 &&
         update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__CONTINUE)
         return fault_set(fault, FAULT_INVALID, "/update/canary",
@@ -289,9 +288,10 @@ static bool read_entry(struct reading *reading, size_t position)
     if (reading->entries[position].is_service)
         MESSAGE_SET(rule_of(reading, position), count, reading->entries[position].count);
     if (reading->entries[position].adopt) MESSAGE_SET(rule_of(reading, position), adopt, true);
-    return read_update(reading, position) && read_start_first(reading, position, &entry) &&
-           read_keep_count(reading, position, &entry) &&
-           read_initial_state(reading, position, &entry);
+    if (!read_update(reading, position)) return false;
+    if (!read_start_first(reading, position, &entry)) return false;
+    if (!read_keep_count(reading, position, &entry)) return false;
+    return read_initial_state(reading, position, &entry);
 }
 
 bool manifest_read_rules(struct manifest *manifest, const struct manifest_entry *entries,

@@ -26,12 +26,13 @@ static cJSON *default_of(const cJSON *value)
 static bool declare_one(cJSON *vars, const char *name, const cJSON *value,
                         const struct json_path *at, struct fault *fault)
 {
-    if (name == NULL || *name == '\0' || name[strspn(name, NAME_LETTERS)] != '\0' ||
-        g_str_has_prefix(name, "BROOD_")) {
+    if (name == NULL || *name == '\0')
+        return json_path_refuse(at, fault, "a variable name must be a non-empty string");
+    if (name[strspn(name, NAME_LETTERS)] != '\0')
         return json_path_refuse(at, fault,
-                                "a variable name must contain only letters, digits and '_', and "
-                                "must not begin with BROOD_");
-    }
+                                "a variable name must contain only letters, digits and '_'");
+    if (g_str_has_prefix(name, "BROOD_"))
+        return json_path_refuse(at, fault, "a variable name must not begin with BROOD_");
     g_autoptr(cJSON) initial = default_of(value);
     const cJSON *known = json_member(vars, name);
     if (initial == NULL)
@@ -39,8 +40,10 @@ static bool declare_one(cJSON *vars, const char *name, const cJSON *value,
     if (known == NULL && cJSON_GetArraySize(vars) == VARS_MAX)
         return json_path_refuse(at, fault, "more than %d variables are declared", VARS_MAX);
     if (known == NULL) return cJSON_AddItemToObject(vars, name, g_steal_pointer(&initial));
-    return cJSON_Compare(known, initial, true) ||
-           json_path_refuse(at, fault, "'%s' is declared elsewhere with a different default", name);
+    if (!cJSON_Compare(known, initial, true))
+        return json_path_refuse(at, fault, "'%s' is declared elsewhere with a different default",
+                                name);
+    return true;
 }
 
 static bool declare_all(cJSON *vars, cJSON *object, const struct json_path *parent,
@@ -154,7 +157,7 @@ static const ProtobufCMessageDescriptor *scope_of(const cJSON *value,
 
 struct filling {
     const cJSON *vars, *manifest;
-    GArray *mistakes;
+    GArray *diagnostics;
     size_t added_bytes, references;
     struct fault *fault;
 };
@@ -165,21 +168,24 @@ static bool names_secrets(const struct json_path *at)
     return at != NULL && at->key != NULL && g_str_has_prefix(at->key, "secret");
 }
 
+static const char *advice_for_undefined(const char *name)
+{
+    if (g_str_has_prefix(name, "BROOD_"))
+        return "brood does not set it for this field; write $${ for a literal ${";
+    if (strstr(name, ":-") != NULL)
+        return "write ${NAME} and declare its default as 'vars: {NAME: DEFAULT}', or "
+               "write $${ instead of ${ to leave it for a shell to expand";
+    return "declare it under 'vars', or write $${ instead of ${ to leave it for a shell to expand";
+}
+
 static bool refuse_unfilled(const struct filling *filling, const char *name,
                             const struct json_path *at)
 {
     /* In a secret, the name may be part of a password. */
     if (names_secrets(at) || names_secrets(at->parent)) name = "...";
     g_autofree char *hint = suggestion(filling->vars, name);
-    const char *why = g_str_has_prefix(name, "BROOD_")
-                          ? "brood does not set it for this field; write $${ for a literal ${"
-                      : strstr(name, ":-") != NULL
-                          ? "write ${NAME} and declare its default as 'vars: {NAME: DEFAULT}', or "
-                            "write $${ instead of ${ to leave it for a shell to expand"
-                          : "declare it under 'vars', or write $${ instead of ${ to leave it for a "
-                            "shell to expand";
-    return json_path_refuse(at, filling->fault, "undefined variable ${%.64s}: %s%s", name, why,
-                            hint);
+    return json_path_refuse(at, filling->fault, "undefined variable ${%.64s}: %s%s", name,
+                            advice_for_undefined(name), hint);
 }
 
 static bool fill_string(struct filling *filling, cJSON *string, bool in_spec,
@@ -267,10 +273,10 @@ static void fill_keys(struct filling *filling, cJSON *object, const struct json_
     JSON_EACH (member, object)
         if (!key_has_reference(member)) g_tree_insert(taken, member->string, member);
     JSON_EACH (member, object) {
-        if (filling->mistakes->len == MISTAKES_MAX) return;
+        if (filling->diagnostics->len == DIAGNOSTICS_MAX) return;
         if (!key_has_reference(member)) continue;
         if (fill_key(filling, member, taken, at)) continue;
-        mistakes_add(filling->mistakes, filling->manifest, filling->fault);
+        diagnostics_add(filling->diagnostics, filling->manifest, filling->fault);
         json_set_type(member, cJSON_Invalid);
     }
 }
@@ -279,14 +285,14 @@ static void fill_keys(struct filling *filling, cJSON *object, const struct json_
 static void fill_value(struct filling *filling, cJSON *value, bool in_secrets,
                        const ProtobufCMessageDescriptor *scope, const struct json_path *at)
 {
-    if (filling->mistakes->len == MISTAKES_MAX) return;
+    if (filling->diagnostics->len == DIAGNOSTICS_MAX) return;
     /* An extension of a manifest or entry is filled in where an alias uses it. */
     if (at->parent == NULL || at->key == NULL) reader_drop_extensions(value);
     if (cJSON_IsObject(value)) fill_keys(filling, value, at);
     scope = scope_of(value, scope);
     if (cJSON_IsString(value) && strstr(value->valuestring, "${") != NULL) {
         if (!fill_string(filling, value, scope != NULL, at)) {
-            mistakes_add(filling->mistakes, filling->manifest, filling->fault);
+            diagnostics_add(filling->diagnostics, filling->manifest, filling->fault);
             json_set_type(value, cJSON_Invalid);
         } else if (!in_secrets) {
             unquote(value);
@@ -294,17 +300,18 @@ static void fill_value(struct filling *filling, cJSON *value, bool in_secrets,
     }
     size_t position = 0;
     JSON_EACH (item, value) {
-        struct json_path inner = cJSON_IsObject(value) ? json_path_key(at, item->string)
-                                                       : json_path_index(at, position++);
+        struct json_path inner =
+            cJSON_IsObject(value) ? json_path_key(at, item->string) : json_path_index(at, position);
         fill_value(filling, item, in_secrets || g_strcmp0(at->key, "secrets") == 0, scope, &inner);
+        position++;
     }
 }
 
-void manifest_vars_fill(const cJSON *vars, cJSON *manifest, GArray *mistakes)
+void manifest_vars_fill(const cJSON *vars, cJSON *manifest, GArray *diagnostics)
 {
     struct fault fault;
     struct filling filling = {
-        .vars = vars, .manifest = manifest, .mistakes = mistakes, .fault = &fault};
+        .vars = vars, .manifest = manifest, .diagnostics = diagnostics, .fault = &fault};
     struct json_path root = json_path_start("");
     fill_value(&filling, manifest, false, NULL, &root);
 }

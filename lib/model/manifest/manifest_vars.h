@@ -5,7 +5,7 @@
 #ifndef BROOD_MODEL_MANIFEST_MANIFEST_VARS_H
 #define BROOD_MODEL_MANIFEST_MANIFEST_VARS_H
 
-#include "lib/model/manifest/mistakes.h"
+#include "lib/model/manifest/diagnostics.h"
 
 /* Moves the declarations ("vars") of a manifest and of its children into the object `vars`: name →
  * its default as a string, or null. */
@@ -21,9 +21,9 @@ bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *faul
 
 /* Fills in all keys and strings of a manifest or spec. A resulting value is treated like an
  * unquoted scalar, which reader_convert turns into text where the schema has text. Each ${…} that
- * neither `vars` nor the agent fills in is added to `mistakes`, as is a key that becomes equal to
- * another. */
-void manifest_vars_fill(const cJSON *vars, cJSON *manifest, GArray *mistakes);
+ * neither `vars` nor the agent fills in is added to `diagnostics`, as is a key that becomes equal
+ * to another. */
+void manifest_vars_fill(const cJSON *vars, cJSON *manifest, GArray *diagnostics);
 
 /* Changes a spec, a manifest or a list of them so that manifest_vars_fill restores the original. */
 void manifest_vars_escape(cJSON *document);

@@ -45,7 +45,8 @@ static void convert(cJSON *object, const ProtobufCMessageDescriptor *type)
         if (!cJSON_IsNumber(item) || item->valuedouble < 0) continue;
         json_set_type(item, cJSON_String);
         g_free(item->valuestring);
-        item->valuestring = (is_duration ? duration_text : bytes_text)((uint64_t)item->valuedouble);
+        uint64_t number = (uint64_t)item->valuedouble;
+        item->valuestring = is_duration ? duration_text(number) : bytes_text(number);
         *strrchr(item->string, '_') = '\0';
     }
 }

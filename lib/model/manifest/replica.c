@@ -33,15 +33,19 @@ char *replica_name_on_node(const char *service, const char *node)
 
 bool worker_key_check(const char *key, struct fault *fault)
 {
+    if (key[0] == '\0' || strlen(key) > KEY_BYTES_MAX)
+        return fault_set(fault, FAULT_INVALID, "/key", "a key must have 1 to %d bytes",
+                         KEY_BYTES_MAX);
     /* HTTP clients remove the segments "." and ".." from a path. */
-    bool is_valid = key[0] != '\0' && strlen(key) <= KEY_BYTES_MAX && strcmp(key, ".") != 0 &&
-                    strcmp(key, "..") != 0 && g_utf8_validate(key, -1, NULL);
-    for (const char *at = key; is_valid && *at != '\0'; at = g_utf8_next_char(at))
-        is_valid = !g_unichar_iscntrl(g_utf8_get_char(at));
-    return is_valid || fault_set(fault, FAULT_INVALID, "/key",
-                                 "a key must have 1 to %d bytes of UTF-8 without control "
-                                 "characters, and must not be '.' or '..'",
-                                 KEY_BYTES_MAX);
+    if (strcmp(key, ".") == 0 || strcmp(key, "..") == 0)
+        return fault_set(fault, FAULT_INVALID, "/key", "a key must not be '.' or '..'");
+    if (!g_utf8_validate(key, -1, NULL))
+        return fault_set(fault, FAULT_INVALID, "/key", "a key must be valid UTF-8");
+    for (const char *at = key; *at != '\0'; at = g_utf8_next_char(at))
+        if (g_unichar_iscntrl(g_utf8_get_char(at)))
+            return fault_set(fault, FAULT_INVALID, "/key",
+                             "a key must not contain control characters");
+    return true;
 }
 
 /* Keys come from an application's users, who must not be able to occupy the name of another key. */

@@ -158,12 +158,16 @@ static bool parse_item(struct parser *parser, uint64_t *values)
         last = first;
         is_single = !skip(parser, '-');
         bool ends_on_sunday = g_ascii_strncasecmp(parser->at, "sun", 3) == 0;
-        if (!is_single && !read_value(parser, &last)) return refuse_syntax(parser);
+        if (!is_single) {
+            if (!read_value(parser, &last)) return refuse_syntax(parser);
+        }
         if (ends_on_sunday && first > 0) last = 7;
     }
     bool has_step = skip(parser, '/');
-    if ((has_step && !read_number(parser, &step)) || *parser->at != '\0')
-        return refuse_syntax(parser);
+    if (has_step) {
+        if (!read_number(parser, &step)) return refuse_syntax(parser);
+    }
+    if (*parser->at != '\0') return refuse_syntax(parser);
 
     if (step == 0) return refuse(parser, "has a step of 0");
     if (step > field->last - field->first + 1)
@@ -243,11 +247,13 @@ static bool check_days(const struct cron *cron, char *const words[CRON_FIELDS], 
 
 bool cron_parse(const char *text, struct cron *cron, const char *pointer, struct fault *fault)
 {
+    if (strlen(text) > MAX_LENGTH)
+        return fault_set(fault, FAULT_INVALID, pointer,
+                         "a cron expression must have at most %d characters", MAX_LENGTH);
     for (const char *at = text; *at != '\0'; at++)
-        if (at - text == MAX_LENGTH || !(g_ascii_isprint(*at) || *at == '\t'))
+        if (!g_ascii_isprint(*at) && *at != '\t')
             return fault_set(fault, FAULT_INVALID, pointer,
-                             "a cron expression must be one line of at most %d ASCII characters",
-                             MAX_LENGTH);
+                             "a cron expression must be one line of ASCII characters");
     g_autofree char *copy = g_strstrip(g_strdup(text));
     if (copy[0] == '@') return parse_nickname(copy, cron, pointer, fault);
 

@@ -29,15 +29,19 @@ bool sha256_check(const char *text, const char *field, struct fault *fault)
 
 static bool check_url(const char *url, const struct json_path *at, struct fault *fault)
 {
-    bool good = g_str_has_prefix(url, "http://") || g_str_has_prefix(url, "https://");
-    for (const char *c = url; good && *c != '\0'; c++)
-        good = g_ascii_isgraph(*c) && c - url < LIMIT_URL_BYTES;
-    g_autoptr(GUri) uri = good ? g_uri_parse(url, G_URI_FLAGS_ENCODED, NULL) : NULL;
+    if (!g_str_has_prefix(url, "http://") && !g_str_has_prefix(url, "https://"))
+        return json_path_refuse_key(at, "url", fault, "'url' must begin with http:// or https://");
+    if (strlen(url) > LIMIT_URL_BYTES)
+        return json_path_refuse_key(at, "url", fault, "'url' must have at most %d characters",
+                                    LIMIT_URL_BYTES);
+    for (const char *c = url; *c != '\0'; c++)
+        if (!g_ascii_isgraph(*c))
+            return json_path_refuse_key(
+                at, "url", fault, "'url' must have only printable ASCII characters and no spaces");
+    g_autoptr(GUri) uri = g_uri_parse(url, G_URI_FLAGS_ENCODED, NULL);
     if (uri == NULL || g_uri_get_host(uri) == NULL || g_uri_get_host(uri)[0] == '\0') {
         return json_path_refuse_key(at, "url", fault,
-                                    "'url' must be http://HOST/PATH or https://HOST/PATH, with at "
-                                    "most %d ASCII characters and no spaces",
-                                    LIMIT_URL_BYTES);
+                                    "'url' must be http://HOST/PATH or https://HOST/PATH");
     }
     if (g_uri_get_userinfo(uri) == NULL) return true;
     return json_path_refuse_key(
@@ -63,18 +67,17 @@ static bool check_text(const Brood__Artifact *artifact, const struct json_path *
 static bool check_source(const Brood__Artifact *artifact, const struct json_path *at,
                          struct fault *fault)
 {
-    if (!check_sum(artifact->blob, json_path_key(at, "blob"), fault) ||
-        !check_sum(artifact->sha256, json_path_key(at, "sha256"), fault))
-        return false;
+    if (!check_sum(artifact->blob, json_path_key(at, "blob"), fault)) return false;
+    if (!check_sum(artifact->sha256, json_path_key(at, "sha256"), fault)) return false;
     if ((artifact->url != NULL) + (artifact->blob != NULL) + (artifact->text != NULL) != 1)
         return json_path_refuse(at, fault,
                                 "an artifact requires exactly one of 'url', 'blob' and 'text'");
     if (artifact->text != NULL) return check_text(artifact, at, fault);
     if (artifact->blob != NULL) {
-        return artifact->sha256 == NULL || strcmp(artifact->sha256, artifact->blob) == 0 ||
-               json_path_refuse_key(
-                   at, "sha256", fault,
-                   "'sha256' must be omitted or equal to 'blob', which is already a checksum");
+        if (artifact->sha256 == NULL || strcmp(artifact->sha256, artifact->blob) == 0) return true;
+        return json_path_refuse_key(
+            at, "sha256", fault,
+            "'sha256' must be omitted or equal to 'blob', which is already a checksum");
     }
     if (artifact->sha256 != NULL) return check_url(artifact->url, at, fault);
     return json_path_refuse_key(
@@ -133,9 +136,8 @@ bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, s
     struct json_path list = json_path_key(at, "artifacts");
     for (size_t i = 0; i < spec->n_artifacts; i++) {
         struct json_path item = json_path_index(&list, i);
-        if (!check_source(spec->artifacts[i], &item, fault) ||
-            !check_target(spec->artifacts, i, &item, fault))
-            return false;
+        if (!check_source(spec->artifacts[i], &item, fault)) return false;
+        if (!check_target(spec->artifacts, i, &item, fault)) return false;
     }
     return true;
 }

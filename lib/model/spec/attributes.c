@@ -93,7 +93,7 @@ bool rlimit_parse(const char *text, struct rlimit *limit)
 {
     const char *colon = strchr(text, ':');
     g_autofree char *soft = g_strndup(text, strcspn(text, ":"));
-    return parse_one(soft, &limit->rlim_cur) &&
-           parse_one(colon != NULL ? colon + 1 : text, &limit->rlim_max) &&
-           limit->rlim_cur <= limit->rlim_max;
+    if (!parse_one(soft, &limit->rlim_cur)) return false;
+    if (!parse_one(colon != NULL ? colon + 1 : text, &limit->rlim_max)) return false;
+    return limit->rlim_cur <= limit->rlim_max;
 }

@@ -52,7 +52,8 @@ static bool parse_value(const char *text, struct constraint *constraint)
 static bool parse_list(const char *text, struct constraint *constraint)
 {
     text = skip_blanks(text);
-    if (*text != '(' || !parse_value(text + 1, constraint)) return false;
+    if (*text != '(') return false;
+    if (!parse_value(text + 1, constraint)) return false;
     size_t size = strlen(constraint->value);
     if (constraint->value[size - 1] != ')') return false;
     constraint->value[size - 1] = '\0';
@@ -95,8 +96,10 @@ bool constraint_parse(const char *text, struct constraint *constraint)
     }
     text = take_label(text, &parsed);
     if (text == NULL) return false;
-    if (*text != '\0' && (parsed.kind == CONSTRAINT_ABSENT || !parse_operator(text, &parsed)))
-        return false;
+    if (*text != '\0') {
+        if (parsed.kind == CONSTRAINT_ABSENT) return false;
+        if (!parse_operator(text, &parsed)) return false;
+    }
     *constraint = parsed;
     return true;
 }
@@ -139,8 +142,11 @@ static int compare_whole(const char *a, size_t a_size, const char *b, size_t b_s
 static int compare_fraction(const char *a, const char *b)
 {
     while (*a != '\0' || *b != '\0') {
-        char left = *a != '\0' ? *a++ : '0', right = *b != '\0' ? *b++ : '0';
+        char left = *a != '\0' ? *a : '0';
+        char right = *b != '\0' ? *b : '0';
         if (left != right) return left < right ? -1 : 1;
+        if (*a != '\0') a++;
+        if (*b != '\0') b++;
     }
     return 0;
 }
@@ -173,7 +179,8 @@ static const char *skip_v(const char *text, bool *version)
 static bool compare_values(const char *a, const char *b, int *order)
 {
     bool version = false;
-    a = skip_v(a, &version), b = skip_v(b, &version);
+    a = skip_v(a, &version);
+    b = skip_v(b, &version);
     int a_points = count_points(a), b_points = count_points(b);
     if (a_points < 0 || b_points < 0) return false;
     bool decimals = !version && a_points <= 1 && b_points <= 1;
@@ -183,7 +190,8 @@ static bool compare_values(const char *a, const char *b, int *order)
         *order = a_negative ? -size : size;
     } else { /* -0 is 0 */
         bool both_zero = strspn(a, "-0.") == strlen(a) && strspn(b, "-0.") == strlen(b);
-        *order = both_zero ? 0 : a_negative ? -1 : 1;
+        if (both_zero) *order = 0;
+        else *order = a_negative ? -1 : 1;
     }
     return true;
 }
@@ -278,7 +286,7 @@ bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t co
 
 bool weight_check(uint32_t weight, struct fault *fault)
 {
-    return (weight >= 1 && weight <= LIMIT_NODE_WEIGHT) ||
-           fault_set(fault, FAULT_INVALID, "/weight", "a node's weight must be between 1 and %d",
+    if (weight >= 1 && weight <= LIMIT_NODE_WEIGHT) return true;
+    return fault_set(fault, FAULT_INVALID, "/weight", "a node's weight must be between 1 and %d",
                      LIMIT_NODE_WEIGHT);
 }

@@ -12,7 +12,7 @@ struct search {
 };
 
 /* `text` is NAME or NAME=VALUE. */
-static void note_variable(const char *text, void *data)
+static void record_variable(const char *text, void *data)
 {
     struct search *search = data;
     if (!g_str_has_prefix(text, "CONTAINER_")) return;
@@ -59,7 +59,7 @@ static bool selects_service(char *const *arguments, size_t start, size_t count)
     return false;
 }
 
-static bool note_program(const char *name, char *const *arguments, size_t count, void *data)
+static bool record_program(const char *name, char *const *arguments, size_t count, void *data)
 {
     struct search *search = data;
     if (strcmp(name, "su") == 0) search->has_su = true;
@@ -88,10 +88,10 @@ static void search_command(struct search *search, char *const *words, size_t cou
 {
     const Brood__ChildSpec *spec = search->spec;
     for (size_t i = 0; i < spec->n_env; i++)
-        note_variable(spec->env[i]->key, search);
+        record_variable(spec->env[i]->key, search);
     for (size_t i = 0; i < spec->n_secrets; i++)
-        if (spec->secrets[i]->value->set) note_variable(spec->secrets[i]->key, search);
-    struct command_visitor visitor = {note_program, note_variable, search};
+        if (spec->secrets[i]->value->set) record_variable(spec->secrets[i]->key, search);
+    struct command_visitor visitor = {record_program, record_variable, search};
     command_scan(words, count, &visitor);
 }
 

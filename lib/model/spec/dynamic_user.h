@@ -1,5 +1,5 @@
 /* dynamic_user.h — the ids and names of dynamic users, and the rules for the specs that have one
- * (docs/decisions/0094-dynamic-users.md). Pure; any thread. */
+ * (docs/design/security.md#dynamic-users). Pure; any thread. */
 #ifndef BROOD_MODEL_SPEC_DYNAMIC_USER_H
 #define BROOD_MODEL_SPEC_DYNAMIC_USER_H
 

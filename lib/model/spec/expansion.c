@@ -71,8 +71,8 @@ static bool visit_strings(const ProtobufCMessage *message, const struct json_pat
             } else if (field->descriptor == &brood__string_entry__descriptor) {
                 Brood__StringEntry *entry = (void *)field_message_at(&values, j);
                 at = json_path_key(&whole, entry->key);
-                good = visit(&entry->key, EXPANDS_NOTHING, &at, data) &&
-                       visit(&entry->value, expansion, &at, data);
+                good = visit(&entry->key, EXPANDS_NOTHING, &at, data);
+                if (good) good = visit(&entry->value, expansion, &at, data);
             } else if (!json_field_is_map(field)) {
                 good = visit_strings(field_message_at(&values, j), &at, visit, data);
             }

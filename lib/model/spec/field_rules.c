@@ -63,10 +63,11 @@ static bool check_value(const struct field_rule *rule, const struct field_values
     const char *hint = rule->hint != NULL ? rule->hint : "";
     if (rule->max_bytes > 0) {
         size_t size = strlen(string_at(values, index));
-        return size <= rule->max_bytes ||
-               json_path_refuse(at, fault,
-                                "'%.128s' has %zu bytes, which exceeds the limit of %u%s", name,
-                                size, rule->max_bytes, hint);
+        if (size > rule->max_bytes)
+            return json_path_refuse(at, fault,
+                                    "'%.128s' has %zu bytes, which exceeds the limit of %u%s", name,
+                                    size, rule->max_bytes, hint);
+        return true;
     }
     double number = field_number_at(values, index);
     if (number >= rule->min && number <= rule->max) return true; /* false for NaN */

@@ -29,7 +29,7 @@ static bool is_flag(const char *word)
                     "--sig-proxy", "--oom-kill-disable", "--unsetenv-all");
 }
 
-static void note_variable(struct run_options *options, const char *value)
+static void record_variable(struct run_options *options, const char *value)
 {
     size_t size = strcspn(value, "=*");
     if (value[size] != '*') g_hash_table_add(options->variables, g_strndup(value, size));
@@ -37,7 +37,7 @@ static void note_variable(struct run_options *options, const char *value)
         g_ptr_array_add(options->prefixes, g_strndup(value, size));
 }
 
-static void note_option(struct run_options *options, const char *name, const char *value)
+static void record_option(struct run_options *options, const char *name, const char *value)
 {
     if (strcmp(value, "false") == 0) return;
     if (is_short_flags(name)) {
@@ -47,8 +47,8 @@ static void note_option(struct run_options *options, const char *name, const cha
     if (IS_AMONG(name, "--detach")) options->detaches = true;
     if (IS_AMONG(name, "-p", "--publish", "--publish-all")) options->publishes = true;
     if (IS_AMONG(name, "--preserve-fds", "--preserve-fd")) options->passes_channel = true;
-    if (IS_AMONG(name, "-e", "--env")) note_variable(options, value);
-    if (IS_AMONG(name, "--env-host")) note_variable(options, "*");
+    if (IS_AMONG(name, "-e", "--env")) record_variable(options, value);
+    if (IS_AMONG(name, "--env-host")) record_variable(options, "*");
     if (IS_AMONG(name, "--cgroups"))
         options->stays_in_cgroup = IS_AMONG(value, "split", "disabled");
     if (IS_AMONG(name, "--env-file")) options->has_env_file = true;
@@ -65,7 +65,7 @@ static void read_options(struct run_options *options, char *const *arguments, si
     for (size_t i = 0; i < count && arguments[i][0] == '-'; i++) {
         const char *word = arguments[i];
         if (is_flag(word)) {
-            note_option(options, word, "");
+            record_option(options, word, "");
             continue;
         }
         size_t size = word[1] == '-' ? strcspn(word, "=") : 2;
@@ -77,7 +77,7 @@ static void read_options(struct run_options *options, char *const *arguments, si
             i++;
             value = arguments[i];
         }
-        note_option(options, name, value);
+        record_option(options, name, value);
     }
 }
 

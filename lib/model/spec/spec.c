@@ -105,6 +105,18 @@ static bool check_env(const Brood__ChildSpec *spec, const struct json_path *at, 
     return true;
 }
 
+static bool check_secret(const Brood__Secret *secret, const struct json_path *at,
+                         struct fault *fault)
+{
+    if (secret->has_value && (!secret->set || secret->withheld))
+        return json_path_refuse(at, fault, "a secret with a value cannot be unset or withheld");
+    if (secret->name == NULL) return true;
+    struct json_path name = json_path_key(at, "name");
+    if (strchr(secret->name, '=') != NULL)
+        return json_path_refuse(&name, fault, "the name of a secret cannot contain '='");
+    return check_variable(secret->name, &name, fault);
+}
+
 static bool check_secrets(const Brood__ChildSpec *spec, const struct json_path *at,
                           struct fault *fault)
 {
@@ -114,21 +126,22 @@ static bool check_secrets(const Brood__ChildSpec *spec, const struct json_path *
         if (strchr(entry.key, '=') != NULL) /* not quoted: the value may follow */
             return json_path_refuse(&secrets, fault, "the name of a secret cannot contain '='");
         if (!check_variable(entry.key, &entry, fault)) return false;
+        if (!check_secret(spec->secrets[i]->value, &entry, fault)) return false;
     }
     for (size_t i = 0; i < spec->n_env; i++) {
         const Brood__Secret *secret = secrets_find(spec, spec->env[i]->key);
         if (secret == NULL || !secret->set) continue;
         return json_path_refuse_key(&env, spec->env[i]->key, fault,
                                     "'%.64s' is set in 'env' but is also a secret of '%s'; "
-                                    "remove it from 'env', or delete the secret by setting it to "
-                                    "null in 'secrets'",
+                                    "remove it from one of them",
                                     spec->env[i]->key, spec->name);
     }
     size_t count = spec->n_env + spec->n_secrets;
-    return count <= LIMIT_EXEC_STRINGS ||
-           json_path_refuse(&secrets, fault,
-                            "too many variables and secrets: %zu exceeds the limit of %d", count,
-                            LIMIT_EXEC_STRINGS);
+    if (count > LIMIT_EXEC_STRINGS)
+        return json_path_refuse(&secrets, fault,
+                                "too many variables and secrets: %zu exceeds the limit of %d",
+                                count, LIMIT_EXEC_STRINGS);
+    return true;
 }
 
 /* Command and environment travel to the warden in one message, with a NUL after each string. */
@@ -156,7 +169,8 @@ bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault)
         return json_path_refuse_key(&at, "secrets", fault,
                                     "too many secrets: %zu exceeds the limit of %d",
                                     spec->n_secrets, LIMIT_SECRETS);
-    return check_secrets(spec, &at, fault) && check_exec_size(spec, &at, fault);
+    if (!check_secrets(spec, &at, fault)) return false;
+    return check_exec_size(spec, &at, fault);
 }
 
 static bool check_umask(const char *umask, const struct json_path *at, struct fault *fault)
@@ -186,10 +200,10 @@ static bool check_dynamic_user(const Brood__ChildSpec *spec, const struct json_p
 static bool check_process(const Brood__ChildSpec *spec, const struct json_path *at,
                           struct fault *fault)
 {
-    if (!check_command(spec, at, fault) || !check_env(spec, at, fault) ||
-        !check_secrets(spec, at, fault) || !check_exec_size(spec, at, fault)) {
-        return false;
-    }
+    if (!check_command(spec, at, fault)) return false;
+    if (!check_env(spec, at, fault)) return false;
+    if (!check_secrets(spec, at, fault)) return false;
+    if (!check_exec_size(spec, at, fault)) return false;
     if (!artifacts_check(spec, at, fault)) return false;
     if (spec->cwd != NULL && spec->cwd[0] != '/' && !artifacts_hold_path(spec, spec->cwd) &&
         !g_str_has_prefix(spec->cwd, "${BROOD_DATA_DIR}")) {
@@ -255,14 +269,16 @@ static bool check_path(const char *path, const struct json_path *at, struct faul
 
 static bool check_host(const char *host, const struct json_path *at, struct fault *fault)
 {
-    bool good = host[0] != '\0' && strlen(host) <= HOST_SIZE;
-    for (const char *letter = host; good && *letter != '\0'; letter++)
-        good = g_ascii_isalnum(*letter) || strchr(".-_:[]", *letter) != NULL;
-    if (good) return true;
-    return json_path_refuse(at, fault,
-                            "invalid host '%.64s': must be a name or an address with an "
-                            "optional port, and not exceed %d bytes",
-                            host, HOST_SIZE);
+    if (host[0] == '\0' || strlen(host) > HOST_SIZE)
+        return json_path_refuse(at, fault, "invalid host '%.64s': must be 1 to %d bytes", host,
+                                HOST_SIZE);
+    for (const char *letter = host; *letter != '\0'; letter++) {
+        if (g_ascii_isalnum(*letter) || strchr(".-_:[]", *letter) != NULL) continue;
+        return json_path_refuse(
+            at, fault, "invalid host '%.64s': must be a name or an address with an optional port",
+            host);
+    }
+    return true;
 }
 
 /* The header goes into an HTTP request verbatim, and must not change where that request ends. */
@@ -273,9 +289,11 @@ static bool check_header(const Brood__StringEntry *header, const struct json_pat
                                            "transfer-encoding", "upgrade",        NULL};
     g_autofree char *name = g_ascii_strdown(header->key, -1);
     size_t size = strspn(name, G_CSET_a_2_z G_CSET_DIGITS "-_");
-    if (size == 0 || size > HEADER_NAME_SIZE || name[size] != '\0')
-        return json_path_refuse(at, fault,
-                                "invalid header name: must be 1 to %d letters, digits, '-' or '_'",
+    if (name[size] != '\0')
+        return json_path_refuse(
+            at, fault, "invalid header name: only letters, digits, '-' and '_' are allowed");
+    if (size == 0 || size > HEADER_NAME_SIZE)
+        return json_path_refuse(at, fault, "invalid header name: must be 1 to %d bytes",
                                 HEADER_NAME_SIZE);
     if (g_strv_contains(reserved, name))
         return json_path_refuse(at, fault, "a check cannot set the header '%s'", header->key);
@@ -303,8 +321,8 @@ static bool check_headers(Brood__StringEntry *const *headers, size_t count,
 }
 
 /* Refuses a field that belongs to another type of probe. */
-static bool refuse_useless(bool given, const char *key, const char *types,
-                           const struct json_path *at, struct fault *fault)
+static bool check_not_given(bool given, const char *key, const char *types,
+                            const struct json_path *at, struct fault *fault)
 {
     if (!given) return true;
     return json_path_refuse_key(at, key, fault, "'%s' is allowed only with type %s", key, types);
@@ -324,23 +342,25 @@ struct probe {
 static bool check_request(const struct probe *probe, const struct json_path *at,
                           struct fault *fault)
 {
-    if (probe->http)
-        return check_path(probe->path, at, fault) &&
-               check_headers(probe->headers, probe->header_count, at, fault);
-    return refuse_useless(strcmp(probe->path, "/") != 0, "path", "http", at, fault) &&
-           refuse_useless(probe->header_count > 0, "headers", "http", at, fault) &&
-           refuse_useless(probe->has_status, "status", "http", at, fault);
+    if (probe->http) {
+        if (!check_path(probe->path, at, fault)) return false;
+        return check_headers(probe->headers, probe->header_count, at, fault);
+    }
+    if (!check_not_given(strcmp(probe->path, "/") != 0, "path", "http", at, fault)) return false;
+    if (!check_not_given(probe->header_count > 0, "headers", "http", at, fault)) return false;
+    return check_not_given(probe->has_status, "status", "http", at, fault);
 }
 
 static bool check_probe(const Brood__ChildSpec *spec, const struct probe *probe,
                         const struct json_path *at, struct fault *fault)
 {
-    return (probe->http || probe->tcp
-                ? check_probe_port(spec, probe->port, at, fault)
-                : refuse_useless(probe->port != NULL, "port", "http or tcp", at, fault)) &&
-           check_request(probe, at, fault) &&
-           (probe->command ? check_arguments(probe->arguments, probe->count, at, fault)
-                           : refuse_useless(probe->count > 0, "command", "command", at, fault));
+    bool uses_port = probe->http || probe->tcp;
+    if (uses_port && !check_probe_port(spec, probe->port, at, fault)) return false;
+    if (!check_not_given(!uses_port && probe->port != NULL, "port", "http or tcp", at, fault))
+        return false;
+    if (!check_request(probe, at, fault)) return false;
+    if (probe->command) return check_arguments(probe->arguments, probe->count, at, fault);
+    return check_not_given(probe->count > 0, "command", "command", at, fault);
 }
 
 static bool check_ready(const Brood__ChildSpec *spec, const struct json_path *parent,
@@ -400,9 +420,9 @@ static bool check_health(const Brood__ChildSpec *spec, const struct json_path *p
                           .has_status = health->has_status,
                           .arguments = health->command,
                           .count = health->n_command};
-    return check_probe(spec, &probe, &at, fault) &&
-           refuse_useless(notify && health->start_period_ms > 0, "start_period_ms",
-                          "http, tcp or command", &at, fault);
+    if (!check_probe(spec, &probe, &at, fault)) return false;
+    return check_not_given(notify && health->start_period_ms > 0, "start_period_ms",
+                           "http, tcp or command", &at, fault);
 }
 
 /* ----------------------------------------------------------------- restarts */
@@ -433,9 +453,11 @@ static bool check_runs(const Brood__ChildSpec *spec, const struct json_path *at,
 static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
                        struct fault *fault)
 {
-    return check_signals(spec, at, fault) && check_expose(spec, at, fault) &&
-           (spec->ready == NULL || check_ready(spec, at, fault)) &&
-           (spec->health == NULL || check_health(spec, at, fault)) && check_runs(spec, at, fault);
+    if (!check_signals(spec, at, fault)) return false;
+    if (!check_expose(spec, at, fault)) return false;
+    if (spec->ready != NULL && !check_ready(spec, at, fault)) return false;
+    if (spec->health != NULL && !check_health(spec, at, fault)) return false;
+    return check_runs(spec, at, fault);
 }
 
 /* ----------------------------------------------------- ports and placement */
@@ -523,10 +545,11 @@ static bool check_callees(const Brood__ChildSpec *spec, const struct json_path *
         struct json_path item = json_path_index(&list, i);
         g_autofree char *supervisor = NULL;
         const char *name = spec_callee(spec, i, &supervisor);
-        if (!check_name(name, &item, fault) || !check_name(supervisor, &item, fault)) return false;
+        if (!check_name(name, &item, fault)) return false;
+        if (!check_name(supervisor, &item, fault)) return false;
     }
-    return spec->n_may_call == 0 || spec->channel ||
-           json_path_refuse(&list, fault, "'may_call' requires 'channel'");
+    if (spec->n_may_call == 0 || spec->channel) return true;
+    return json_path_refuse(&list, fault, "'may_call' requires 'channel'");
 }
 
 static bool check_meta(const Brood__ChildSpec *spec, const struct json_path *at,
@@ -536,12 +559,12 @@ static bool check_meta(const Brood__ChildSpec *spec, const struct json_path *at,
     for (size_t i = 0; i < spec->n_meta; i++) {
         const char *key = spec->meta[i]->key;
         struct json_path entry = json_path_key(&meta, key);
-        if (key[0] == '\0' || strlen(key) > KEY_SIZE || has_control_character(key)) {
+        if (key[0] == '\0' || strlen(key) > KEY_SIZE)
+            return json_path_refuse(&entry, fault, "invalid key '%.64s': must be 1 to %d bytes",
+                                    key, KEY_SIZE);
+        if (has_control_character(key))
             return json_path_refuse(
-                &entry, fault,
-                "invalid key '%.64s': must be 1 to %d bytes without control characters", key,
-                KEY_SIZE);
-        }
+                &entry, fault, "invalid key '%.64s': must not contain control characters", key);
     }
     return true;
 }
@@ -589,28 +612,29 @@ static bool check_same_node_as(const Brood__ChildSpec *spec, const struct json_p
         return json_path_refuse(&path, fault, "invalid child name '%.64s'", target);
     if (g_strcmp0(target, spec->name) == 0)
         return json_path_refuse(&path, fault, "'same_node_as' cannot name the child itself");
-    return !strings_contain(spec->placement->apart_from, spec->placement->n_apart_from, target) ||
-           json_path_refuse(&path, fault, "'%s' cannot be in both 'same_node_as' and 'apart_from'",
-                            target);
+    if (strings_contain(spec->placement->apart_from, spec->placement->n_apart_from, target))
+        return json_path_refuse(&path, fault,
+                                "'%s' cannot be in both 'same_node_as' and 'apart_from'", target);
+    return true;
 }
 
 static bool check_place(const Brood__ChildSpec *spec, const struct json_path *at,
                         struct fault *fault)
 {
-    if (!check_ports(spec, at, fault) ||
-        !check_name_list(spec->groups, spec->n_groups, "groups", at, fault) ||
-        !check_name_list(spec->stop_before, spec->n_stop_before, "stop_before", at, fault) ||
-        !check_meta(spec, at, fault)) {
+    if (!check_ports(spec, at, fault)) return false;
+    if (!check_name_list(spec->groups, spec->n_groups, "groups", at, fault)) return false;
+    if (!check_name_list(spec->stop_before, spec->n_stop_before, "stop_before", at, fault))
         return false;
-    }
+    if (!check_meta(spec, at, fault)) return false;
     if (spec->placement != NULL) {
         const Brood__Placement *placement = spec->placement;
         struct json_path path = json_path_key(at, "placement");
-        if (!check_constraints(placement->require, placement->n_require, "require", &path, fault) ||
-            !check_constraints(placement->prefer, placement->n_prefer, "prefer", &path, fault) ||
-            !check_apart_from(placement, &path, fault) || !check_same_node_as(spec, &path, fault)) {
+        if (!check_constraints(placement->require, placement->n_require, "require", &path, fault))
             return false;
-        }
+        if (!check_constraints(placement->prefer, placement->n_prefer, "prefer", &path, fault))
+            return false;
+        if (!check_apart_from(placement, &path, fault)) return false;
+        if (!check_same_node_as(spec, &path, fault)) return false;
     }
     return true;
 }
@@ -646,16 +670,18 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
     struct json_path path = json_path_start(at);
     struct json_path name = json_path_key(&path, "name");
     struct json_path supervisor = json_path_key(&path, "supervisor");
-    if (!check_name(spec->name, &name, fault) ||
-        !check_name(spec->supervisor, &supervisor, fault) ||
-        !field_rules_check(child_spec_rules, &spec->base, &path, fault) ||
-        !owner_check(spec->owner, at, fault) || !check_process(spec, &path, fault) ||
-        !check_callees(spec, &path, fault) || !check_life(spec, &path, fault) ||
-        !check_daemon(spec, &path, fault) || !check_schedule(spec, &path, fault) ||
-        !check_place(spec, &path, fault) || !check_on_demand(spec, &path, fault) ||
-        !expansion_check(spec, spec->service != NULL, &path, fault)) {
-        return false;
-    }
+    if (!check_name(spec->name, &name, fault)) return false;
+    if (!check_name(spec->supervisor, &supervisor, fault)) return false;
+    if (!field_rules_check(child_spec_rules, &spec->base, &path, fault)) return false;
+    if (!owner_check(spec->owner, at, fault)) return false;
+    if (!check_process(spec, &path, fault)) return false;
+    if (!check_callees(spec, &path, fault)) return false;
+    if (!check_life(spec, &path, fault)) return false;
+    if (!check_daemon(spec, &path, fault)) return false;
+    if (!check_schedule(spec, &path, fault)) return false;
+    if (!check_place(spec, &path, fault)) return false;
+    if (!check_on_demand(spec, &path, fault)) return false;
+    if (!expansion_check(spec, spec->service != NULL, &path, fault)) return false;
     if (!child_token_check_access(spec->api, &path, fault)) return false;
     size_t size = brood__child_spec__get_packed_size(spec);
     if (size > LIMIT_SPEC_BYTES) {
@@ -752,8 +778,9 @@ bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault)
     const Brood__ChildSpec child = {
         .ports = spec->ports, .n_ports = spec->n_ports, .meta = spec->meta, .n_meta = spec->n_meta};
     struct json_path at = json_path_start("");
-    return field_rules_check(name_spec_rules, &spec->base, &at, fault) &&
-           check_ports(&child, &at, fault) && check_meta(&child, &at, fault);
+    if (!field_rules_check(name_spec_rules, &spec->base, &at, fault)) return false;
+    if (!check_ports(&child, &at, fault)) return false;
+    return check_meta(&child, &at, fault);
 }
 
 bool spec_hands_off(const Brood__ChildSpec *spec)

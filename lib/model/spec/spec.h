@@ -77,7 +77,7 @@ const Brood__Hooks *spec_hooks(const Brood__ChildSpec *spec);
 const Brood__Reload *spec_reload(const Brood__ChildSpec *spec);
 
 /* An agent ignores the fields that it does not know, and would run a child without its sandbox or
- * secrets. So a release that adds a field for agents raises this, and such a spec goes only to
+ * secrets. So a version that adds a field for agents raises this, and such a spec goes only to
  * nodes that have registered with its level. spec.proto gives the level of each field. */
 #define SPEC_LEVEL 1
 /* The lowest level that supports every field of a canonical spec. */

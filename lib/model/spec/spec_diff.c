@@ -134,6 +134,8 @@ static int64_t watchdog_ms(const Brood__ChildSpec *spec)
 bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
     if (has_change(child_spec_rules, FIELD_CHANGE_RESTART, &a->base, &b->base)) return true;
+    /* The same names may have other values in another application. */
+    if (b->n_secrets > 0 && strcmp(a->supervisor, b->supervisor) != 0) return true;
     /* A process that was not started as a job may never end, and make every due time overlap. */
     if (b->schedule != NULL && a->restart != BROOD__RESTART_POLICY__TEMPORARY) return true;
     /* A running process can neither leave the fence nor get a runner that checks its data. */
@@ -246,7 +248,7 @@ cJSON *json_diff(const cJSON *from, const cJSON *to)
     return diff;
 }
 
-static cJSON *shown(const Brood__ChildSpec *spec)
+static cJSON *encode_with_defaults(const Brood__ChildSpec *spec)
 {
     message_autofree Brood__ChildSpec *whole = message_copy(&spec->base);
     spec_fill_defaults(whole);
@@ -255,6 +257,6 @@ static cJSON *shown(const Brood__ChildSpec *spec)
 
 cJSON *spec_diff(const Brood__ChildSpec *from, const Brood__ChildSpec *to)
 {
-    g_autoptr(cJSON) old = shown(from), next = shown(to);
+    g_autoptr(cJSON) old = encode_with_defaults(from), next = encode_with_defaults(to);
     return json_diff(old, next);
 }

@@ -36,7 +36,8 @@ static bool canonicalise_field(const ProtobufCFieldDescriptor *field, ProtobufCM
     }
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
         ProtobufCMessage **part = (ProtobufCMessage **)member;
-        if (*part != NULL && !canonicalise(*part)) g_clear_pointer(part, message_free);
+        if (*part == NULL) return false;
+        if (!canonicalise(*part)) g_clear_pointer(part, message_free);
         return *part != NULL;
     }
     protobuf_c_boolean *has = &JSON_MEMBER(protobuf_c_boolean, message, field->quantifier_offset);
@@ -172,7 +173,7 @@ Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *sp
     known.has_max_seconds = spec->has_max_restarts;
     Brood__SupervisorSpec *copy = message_copy(&known.base);
     canonicalise(&copy->base);
-    copy->has_strategy = copy->has_on_limit = true; /* snapshots of format 1 spell these out */
+    copy->has_strategy = copy->has_on_limit = true; /* responses always show these */
     return copy;
 }
 

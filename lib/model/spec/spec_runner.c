@@ -133,7 +133,7 @@ static bool is_capability(const char *name)
 }
 
 /* A colon separates the paths in RUNTIME_DIRECTORY. */
-static bool is_below(const char *path)
+static bool is_plain_relative_path(const char *path)
 {
     g_autofree char *framed = g_strconcat("/", path, "/", NULL);
     return is_absolute(framed) && strstr(framed, "//") == NULL && strstr(framed, "/./") == NULL &&
@@ -170,7 +170,7 @@ static bool is_reserved(const char *path)
 static bool check_directory(const Brood__Directory *directory, const struct json_path *at,
                             struct fault *fault)
 {
-    if (directory->path == NULL || !is_below(directory->path))
+    if (directory->path == NULL || !is_plain_relative_path(directory->path))
         return json_path_refuse_key(
             at, "path", fault,
             "'path' must be a relative path such as \"redis\", without '.', '..' or ':'");
@@ -246,21 +246,24 @@ static bool check_attributes(const Brood__ChildSpec *spec, const struct json_pat
             &at, "accept_main_pid", fault,
             "'accept_main_pid' and 'forking' cannot be used together: with 'forking', use "
             "'pid_file'");
-    return check_each(process->supplementary_groups, process->n_supplementary_groups, is_group,
-                      "the name or number of a group", "supplementary_groups", &at, fault) &&
-           check_each(process->ambient_capabilities, process->n_ambient_capabilities, is_capability,
-                      "a capability, such as CAP_NET_BIND_SERVICE", "ambient_capabilities", &at,
-                      fault) &&
-           check_rlimits(spec, &at, fault);
+    if (!check_each(process->supplementary_groups, process->n_supplementary_groups, is_group,
+                    "the name or number of a group", "supplementary_groups", &at, fault))
+        return false;
+    if (!check_each(process->ambient_capabilities, process->n_ambient_capabilities, is_capability,
+                    "a capability, such as CAP_NET_BIND_SERVICE", "ambient_capabilities", &at,
+                    fault))
+        return false;
+    return check_rlimits(spec, &at, fault);
 }
 
 static bool check_sandbox(const Brood__Sandbox *sandbox, const struct json_path *parent,
                           struct fault *fault)
 {
     struct json_path at = json_path_key(parent, "sandbox");
-    return check_each(sandbox->read_only, sandbox->n_read_only, is_absolute, "an absolute path",
-                      "read_only", &at, fault) &&
-           check_each(sandbox->writable, sandbox->n_writable, is_absolute, "an absolute path",
+    if (!check_each(sandbox->read_only, sandbox->n_read_only, is_absolute, "an absolute path",
+                    "read_only", &at, fault))
+        return false;
+    return check_each(sandbox->writable, sandbox->n_writable, is_absolute, "an absolute path",
                       "writable", &at, fault);
 }
 
@@ -299,10 +302,11 @@ bool check_daemon(const Brood__ChildSpec *spec, const struct json_path *at, stru
         if (!check_hooks(hook_list(spec, i), at, fault)) return false;
     if (!check_each(spec->env_files, spec->n_env_files, is_env_file,
                     "an absolute path (a leading '-' marks an optional file)", "env_files", at,
-                    fault) ||
-        !check_directories(spec, at, fault) || !check_attributes(spec, at, fault) ||
-        !check_sandbox(spec_sandbox(spec), at, fault))
+                    fault))
         return false;
+    if (!check_directories(spec, at, fault)) return false;
+    if (!check_attributes(spec, at, fault)) return false;
+    if (!check_sandbox(spec_sandbox(spec), at, fault)) return false;
     Brood__ChildSpec given = *spec;
     given.n_artifacts = 0; /* a runner does not get them */
     size_t size = brood__child_spec__get_packed_size(&given);

@@ -13,10 +13,11 @@ static bool check_cron(const Brood__Schedule *schedule, const struct json_path *
     struct cron cron;
     json_path_format(&path, field, sizeof field);
     if (!cron_parse(schedule->cron, &cron, field, fault)) return false;
-    return time_zone_name_is_valid(schedule->time_zone) ||
-           json_path_refuse_key(at, "time_zone", fault,
-                                "invalid time zone '%.64s': use a name such as 'Europe/Berlin'",
-                                schedule->time_zone);
+    if (!time_zone_name_is_valid(schedule->time_zone))
+        return json_path_refuse_key(at, "time_zone", fault,
+                                    "invalid time zone '%.64s': use a name such as 'Europe/Berlin'",
+                                    schedule->time_zone);
+    return true;
 }
 
 static bool check_interval(const Brood__Schedule *schedule, const struct json_path *at,
@@ -44,6 +45,6 @@ bool check_schedule(const Brood__ChildSpec *spec, const struct json_path *at, st
     if ((schedule->cron != NULL) == (schedule->has_every_ms != 0))
         return json_path_refuse(&path, fault,
                                 "a schedule requires exactly one of 'cron' and 'every_ms'");
-    return schedule->cron != NULL ? check_cron(schedule, &path, fault)
-                                  : check_interval(schedule, &path, fault);
+    if (schedule->cron != NULL) return check_cron(schedule, &path, fault);
+    return check_interval(schedule, &path, fault);
 }

@@ -36,7 +36,8 @@ static const char *take_bare(const char *at, GString *value)
     size_t kept = value->len;
     for (; *at != '\0' && !is_among(*at, NEWLINES); at++) {
         bool escaped = *at == '\\';
-        if (escaped && *++at == '\0') break;
+        if (escaped) at++;
+        if (*at == '\0') break;
         if (!is_among(*at, NEWLINES)) g_string_append_c(value, *at);
         if (escaped || !is_among(*at, BLANKS)) kept = value->len;
     }
@@ -137,8 +138,8 @@ char **variables_expand(GHashTable *variables, char *const *words, size_t count)
     size_t size = 0;
     for (size_t i = 0; i < count; i++) {
         bool splits = words[i][0] == '$' && !is_among(words[i][1], "{$");
-        size += splits ? add_split(result, value_of(variables, words[i] + 1))
-                       : add_replaced(result, variables, words[i]);
+        if (splits) size += add_split(result, value_of(variables, words[i] + 1));
+        else size += add_replaced(result, variables, words[i]);
         if (result->len > LIMIT_EXEC_STRINGS || size > LIMIT_ENV_FILE_BYTES) return NULL;
     }
     g_ptr_array_add(result, NULL);

@@ -12,7 +12,7 @@ import tempfile
 import pytest
 
 from tests.lib.distribution import debootstrap, mirror
-from tests.lib.harness import call, expect, free_port, run
+from tests.lib.harness import call, free_port, run
 from tests.system.fresh.machine import Machine, why_not
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -50,7 +50,7 @@ def check_symbols(archive):
         members = ("*/bin/*", "*/libexec/*", "*/lib/*")
         output = call("tar", "-xf", archive, show, "--wildcards", *members, cwd=directory)
     newest = max(map(int, re.findall(r"Name: GLIBC_2\.(\d+)", output)))
-    expect(newest <= 36, f"a file in the archive needs glibc 2.{newest}")
+    assert newest <= 36, f"a file in the archive needs glibc 2.{newest}"
     print(f"ok: the newest glibc symbol that any file needs is of version 2.{newest}", flush=True)
 
 
@@ -60,6 +60,7 @@ def make_archive(build, *variables):
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.slow
 @pytest.mark.busy
 def test_a_cluster_runs_from_the_archive_on_this_machine(options, network):
     # Built for this machine's glibc, so that the test also passes on systems after Debian 12.

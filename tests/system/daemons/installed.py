@@ -5,7 +5,7 @@ import os
 import subprocess
 
 from tests.lib.distribution import mirror
-from tests.lib.harness import call, expect
+from tests.lib.harness import call
 from tests.system.fresh.machine import Machine, libc
 
 # Each conflicts with another of them, so it is installed only on the machine that tries it.
@@ -43,7 +43,7 @@ class ConfinedMachine(Machine):
     def enter(self):
         super().enter()
         for name, number in DROPPED.items():
-            expect(libc.prctl(PR_CAPBSET_DROP, number, 0, 0, 0) == 0, f"{name} cannot be dropped")
+            assert libc.prctl(PR_CAPBSET_DROP, number, 0, 0, 0) == 0, f"{name} cannot be dropped"
 
     def boot(self, packages):
         super().boot(packages)
@@ -55,10 +55,9 @@ class ConfinedMachine(Machine):
             test ! -w /proc/sys/vm/swappiness"""
         )
         held = int(self.do("grep CapPrm /proc/self/status").split()[1], 16)
-        expect(
-            not any(held >> number & 1 for number in DROPPED.values()),
-            f"root has the capabilities {held:x}",
-        )
+        assert not any(
+            held >> number & 1 for number in DROPPED.values()
+        ), f"root has the capabilities {held:x}"
 
     def do(self, script, check=True, stdin=""):
         """Runs it as root, up to the first failure, and returns its output."""
@@ -71,10 +70,9 @@ class ConfinedMachine(Machine):
             text=True,
             errors="replace",
         )
-        expect(
-            done.returncode == 0 or not check,
-            f"{script}: exit code {done.returncode}: {done.stdout[-3000:]}",
-        )
+        assert (
+            done.returncode == 0 or not check
+        ), f"{script}: exit code {done.returncode}: {done.stdout[-3000:]}"
         return done.stdout
 
     def add(self, packages):

@@ -4,8 +4,6 @@ raises an exception unless the response matches its pattern."""
 import re
 import socket
 
-from tests.lib.harness import Failure, expect
-
 
 def tcp(port, request, pattern, kind=socket.SOCK_STREAM):
     def probe(_machine):
@@ -16,7 +14,7 @@ def tcp(port, request, pattern, kind=socket.SOCK_STREAM):
             answer = ""
             while not re.search(pattern, answer, re.S):
                 more = connection.recv(65536)
-                expect(more, f"port {port} answered {answer[:300]!r}")
+                assert more, f"port {port} answered {answer[:300]!r}"
                 answer += more.decode("latin-1")
         return True
 
@@ -34,7 +32,7 @@ def http(port, path="/", pattern=r"^HTTP/1.. 20"):
 def shell(script, pattern=""):
     def probe(machine):
         answer = machine.do("timeout 60 bash -e", stdin=script)
-        expect(re.search(pattern, answer), f"{script}: {answer[:300]!r}")
+        assert re.search(pattern, answer), f"{script}: {answer[:300]!r}"
         return True
 
     return probe
@@ -43,5 +41,5 @@ def shell(script, pattern=""):
 def answers(probe, machine):
     try:
         return probe(machine)
-    except (OSError, Failure):
+    except (OSError, AssertionError):
         return False

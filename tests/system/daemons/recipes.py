@@ -7,9 +7,9 @@ import shutil
 import socket
 import time
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.system.daemons.probes import answers, http, shell, tcp
-from tests.system.daemons.trial import PATIENCE_S
+from tests.system.daemons.rig import PATIENCE_S
 
 RECIPES = pathlib.Path(__file__).resolve().parents[3] / "examples/daemons"
 HEADINGS = [
@@ -168,22 +168,22 @@ assert list(CASES) == sorted(path.stem for path in RECIPES.glob("*.yaml"))
 
 
 @contextlib.contextmanager
-def next_process(trial, case, row, step):
+def next_process(rig, case, row, step):
     """Times the body until another process is ready. That must then answer at the first try."""
-    before, began = trial.name and trial.child()["pid"], time.monotonic()
+    before, began = rig.name and rig.child()["pid"], time.monotonic()
     yield
     wait_until(
         f"it is ready after the {step}",
-        lambda: (child := trial.child())["ready"] and child["pid"] != before,
+        lambda: (child := rig.child())["ready"] and child["pid"] != before,
         PATIENCE_S,
         0.05,
     )
     row[step] = f"{time.monotonic() - began:.1f} s"
-    case.probe(trial.machine)
+    case.probe(rig.machine)
 
 
-def reload(trial, case):
-    machine, command = trial.machine, f"brood reload {trial.name}"
+def reload(rig, case):
+    machine, command = rig.machine, f"brood reload {rig.name}"
     refused = f"if {command}; then exit 1; fi"
     if case.change is None:
         machine.do(refused)
@@ -193,28 +193,28 @@ def reload(trial, case):
             f"echo 'a mistake = (' >>{case.checked_file}; {refused}; "
             f"sed -i '$d' {case.checked_file}"
         )
-        expect("reload command 1" in said, said)
+        assert "reload command 1" in said, said
         case.probe(machine)
     machine.do(case.change)
-    expect(not answers(case.changed, machine), "the change needs no reload")
+    assert not answers(case.changed, machine), "the change needs no reload"
     machine.do(command)
-    trial.await_answer(case.changed)
+    rig.await_answer(case.changed)
     return "yes, checked" if case.checked_file else "yes"
 
 
-def stop_with_silent_client(trial, case, row):
+def stop_with_silent_client(rig, case, row):
     is_port = isinstance(case.address, int)
     with socket.socket(socket.AF_INET if is_port else socket.AF_UNIX) as client:
-        client.connect(("127.0.0.1", case.address) if is_port else str(trial.root / case.address))
-        case.probe(trial.machine)
-        row["ends by"], seconds, clean = trial.stop()
+        client.connect(("127.0.0.1", case.address) if is_port else str(rig.root / case.address))
+        case.probe(rig.machine)
+        row["ends by"], seconds, clean = rig.stop()
     row["stop"] = f"{seconds:.1f} s"
-    expect(clean, f"it ended by {row['ends by']}")
-    expect(not answers(case.probe, trial.machine), "something else gives its answers")
+    assert clean, f"it ended by {row['ends by']}"
+    assert not answers(case.probe, rig.machine), "something else gives its answers"
 
 
-def attempt(trial, name, row):
-    case, machine = CASES[name], trial.machine
+def attempt(rig, name, row):
+    case, machine = CASES[name], rig.machine
 
     @contextlib.contextmanager
     def surviving(word, promised):
@@ -225,28 +225,27 @@ def attempt(trial, name, row):
             case.read(word)(machine)
             row["a write survives"] = f"{row.get('a write survives', '')}, {word}".lstrip(", ")
 
-    shutil.copytree(RECIPES, trial.root / "srv/app")
-    trial.boot(case.setup, 2)
+    shutil.copytree(RECIPES, rig.root / "srv/app")
+    rig.boot(case.setup, 2)
     machine.do(f"for node in n1 n2; do brood node set $node --label {name}-data=yes; done")
     row.update(
-        recipe=f"[{name}](../examples/daemons/{name}.yaml)", version=trial.version(case.package)
+        recipe=f"[{name}](../examples/daemons/{name}.yaml)", version=rig.version(case.package)
     )
-    with next_process(trial, case, row, "start"):
-        trial.apply(f"/srv/app/{name}.yaml")
-    row["reload"] = reload(trial, case)
-    first = trial.child()
-    expect_equal(first["last_exit"], None, "an end before the crash")
-    with surviving("crash", case.write and case.durable), next_process(trial, case, row, "crash"):
+    with next_process(rig, case, row, "start"):
+        rig.apply(f"/srv/app/{name}.yaml")
+    row["reload"] = reload(rig, case)
+    first = rig.child()
+    assert first["last_exit"] is None, "an end before the crash"
+    with surviving("crash", case.write and case.durable), next_process(rig, case, row, "crash"):
         machine.do(f"kill -KILL {first['pid']}")
-    expect_equal(
-        (trial.child()["restarts"], trial.child()["last_exit"]["signal"]),
-        (1, "SIGKILL"),
-        "restarts and the last end",
-    )
-    with surviving("move", case.write), next_process(trial, case, row, "move"):
+    assert (rig.child()["restarts"], rig.child()["last_exit"]["signal"]) == (
+        1,
+        "SIGKILL",
+    ), "restarts and the last end"
+    with surviving("move", case.write), next_process(rig, case, row, "move"):
         machine.do(f"brood child move {name} --rebind")  # the two agents share the disk
-    expect(trial.child()["node"] != first["node"], "it has not moved")
-    stop_with_silent_client(trial, case, row)
+    assert rig.child()["node"] != first["node"], "it has not moved"
+    stop_with_silent_client(rig, case, row)
 
 
 def summary(rows):

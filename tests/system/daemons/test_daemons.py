@@ -17,10 +17,9 @@ import time
 
 import pytest
 
-from tests.lib.harness import Failure, expect
 from tests.system.daemons import recipes, units
 from tests.system.daemons.installed import new_machine
-from tests.system.daemons.trial import Trial
+from tests.system.daemons.rig import Rig
 from tests.system.daemons.units import CASES as PACKAGES
 from tests.system.fresh.machine import why_not
 
@@ -33,11 +32,11 @@ def attempt(build, kind, name):
     suite, began = SUITES[kind], time.monotonic()
     row, trouble = {suite.HEADINGS[0]: name}, ""
     with contextlib.closing(new_machine(MACHINES, PACKAGES)) as machine:
-        trial = Trial(machine, build)
+        rig = Rig(machine, build)
         try:
-            suite.attempt(trial, name, row)
-        except (Failure, OSError) as error:
-            row[suite.HEADINGS[-1]], trouble = "FAILED", f": {error}\n{trial.diagnosis()}"
+            suite.attempt(rig, name, row)
+        except (AssertionError, OSError) as error:
+            row[suite.HEADINGS[-1]], trouble = "FAILED", f": {error}\n{rig.diagnosis()}"
     print(
         f"{'FAILED' if trouble else 'ok':8} {time.monotonic() - began:5.1f} s  {name}{trouble}",
         file=sys.stderr,
@@ -53,7 +52,7 @@ def attempt(build, kind, name):
 def test_each_daemon_behaves_as_documented(options, kind):
     suite = SUITES[kind]
     names = options.names.split(",") if options.names else suite.CASES
-    expect(set(names) <= set(suite.CASES), f"the known names are: {' '.join(suite.CASES)}")
+    assert set(names) <= set(suite.CASES), f"the known names are: {' '.join(suite.CASES)}"
     if reason := why_not(MACHINES):
         pytest.skip(reason)
     new_machine(MACHINES, PACKAGES).close()  # one alone may make the disk
@@ -67,4 +66,4 @@ def test_each_daemon_behaves_as_documented(options, kind):
     )
     for row in rows:
         print(f"| {' | '.join(str(row.get(heading, '')) for heading in suite.HEADINGS)} |")
-    expect(not any("FAILED" in row.values() for row in rows), "some daemons failed; see the table")
+    assert not any("FAILED" in row.values() for row in rows), "some daemons failed; see the table"

@@ -7,7 +7,6 @@ import os
 import textwrap
 import time
 
-from tests.lib.harness import expect, expect_equal
 from tests.system.daemons.installed import RIVALS
 from tests.system.daemons.probes import answers, http, shell, tcp, udp
 
@@ -238,43 +237,39 @@ CASES = {
 }
 
 
-def import_unit(trial, unit):
-    trial.machine.do(
+def import_unit(rig, unit):
+    rig.machine.do(
         f"brood import --defaults --report /srv/losses.json {unit}.service >/srv/unit.yaml"
     )
     keys = collections.defaultdict(list)
-    for loss in json.loads((trial.root / "srv/losses.json").read_bytes()):
+    for loss in json.loads((rig.root / "srv/losses.json").read_bytes()):
         keys[loss["kind"]].append(loss["key"])
     return {"lost": ", ".join(keys["lost"]), "unconfined": len(keys["unconfined"]) or ""}
 
 
-def expect_steady(trial, probe):
-    trial.await_answer(probe)
+def expect_steady(rig, probe):
+    rig.await_answer(probe)
     time.sleep(STEADY_S)
-    expect(trial.child()["last_exit"] is None, f"it has ended: {trial.child()['reason']}")
-    trial.await_answer(probe)
+    assert rig.child()["last_exit"] is None, f"it has ended: {rig.child()['reason']}"
+    rig.await_answer(probe)
 
 
-def live(trial, case, row):
+def live(rig, case, row):
     """Fills `row`, and returns the outcome."""
     child = (
-        trial.ended()
+        rig.ended()
         if case.probe is None
-        else trial.started(10)
+        else rig.started(10)
         if case.outcome == "never ready"
-        else trial.started()
+        else rig.started()
     )
     if child["last_exit"] or child["failure"]:
-        expect(
-            case.says
-            in trial.machine.do(
-                f"cat /var/log/received; brood logs -n 1000 {trial.name}", check=False
-            ),
-            f"it did not say '{case.says}'",
-        )
+        assert case.says in rig.machine.do(
+            f"cat /var/log/received; brood logs -n 1000 {rig.name}", check=False
+        ), f"it did not say '{case.says}'"
         return "job" if child["state"] == "completed" else "no start"
-    expect_steady(trial, case.probe)
-    ready = trial.child()["ready"]
+    expect_steady(rig, case.probe)
+    ready = rig.child()["ready"]
     row["answers"] = "yes"
     if ready:
         spec = child["spec"]
@@ -284,42 +279,42 @@ def live(trial, case, row):
             else (spec.get("ready") or {}).get("type", "none")
         )
         if spec.get("reload") and case.reloads:
-            trial.machine.do(f"brood reload {trial.name}")
-            expect_steady(trial, case.probe)
+            rig.machine.do(f"brood reload {rig.name}")
+            expect_steady(rig, case.probe)
             row["reloads"] = "yes"
     if case.outcome == "only started" and ready:
         return case.outcome
-    end, seconds, clean = trial.stop()
-    expect(not answers(case.probe, trial.machine), "something else gives its answers")
+    end, seconds, clean = rig.stop()
+    assert not answers(case.probe, rig.machine), "something else gives its answers"
     row["ends by"] = f"{end if clean else f'**{end}**'}, {seconds:.1f} s"
     row["clean"] = clean
-    expect(clean or not case.ends_cleanly, f"it ended by {end}")
+    assert clean or not case.ends_cleanly, f"it ended by {end}"
     return "runs" if ready else "never ready"
 
 
-def try_way_out(trial, case):
+def try_way_out(rig, case):
     spec = {
         field: value
-        for field, value in trial.child()["spec"].items()
+        for field, value in rig.child()["spec"].items()
         if field not in case.runs_without
     }
-    trial.machine.do(f"brood rm {trial.name}; brood apply --no-wait -f -", stdin=json.dumps(spec))
-    expect_equal(live(trial, Case(case.probe), {}), "runs", f"without {case.runs_without}")
+    rig.machine.do(f"brood rm {rig.name}; brood apply --no-wait -f -", stdin=json.dumps(spec))
+    assert live(rig, Case(case.probe), {}) == "runs", f"without {case.runs_without}"
 
 
-def attempt(trial, package, row):
+def attempt(rig, package, row):
     case = CASES[package]
     remarks = [f"`{case.unit}`"] * ("@" in (case.unit or "")) + [case.remark] * bool(case.remark)
     row.update(answers="**no**", ready="**no**", remarks=", ".join(remarks))
     if package in RIVALS or case.needs:
-        trial.machine.add([package, *case.needs])
-    trial.boot(case.setup)
-    row.update(import_unit(trial, case.unit or package), version=trial.version(package))
-    trial.apply("/srv/unit.yaml")
-    row["outcome"] = live(trial, case, row)
-    expect_equal(row["outcome"], case.outcome, "the outcome")
+        rig.machine.add([package, *case.needs])
+    rig.boot(case.setup)
+    row.update(import_unit(rig, case.unit or package), version=rig.version(package))
+    rig.apply("/srv/unit.yaml")
+    row["outcome"] = live(rig, case, row)
+    assert row["outcome"] == case.outcome
     if case.runs_without:
-        try_way_out(trial, case)
+        try_way_out(rig, case)
 
 
 def repeated_losses(losses):

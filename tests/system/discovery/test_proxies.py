@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import ROOT, assert_stays, call, expect, table, wait_until
+from tests.lib.harness import ROOT, assert_stays, call, table, wait_until
 from tests.lib.programs import UNREACHABLE, Program, connect, fetch, send_request
 from tests.system.partitions import proxy_rig
 
@@ -43,7 +43,7 @@ def documented(name, *replacements):
     page = (ROOT / "docs/guides/discovery.md").read_text()
     text = re.search(rf"```\w+ {re.escape(name)}\n(.*?)```", page, re.S)[1]
     for old, new in replacements:
-        expect(old in text, f"{name} does not contain {old}")
+        assert old in text, f"{name} does not contain {old}"
         text = text.replace(old, new)
     return text
 
@@ -101,7 +101,7 @@ def test_a_rollout_loses_no_request_behind_traefik_and_caddy(options, cluster):
             *([("stop_delay: 3s", "stop_delay: 0s")] if options.no_delay else []),
         )
         done = cluster.run("apply", "-f", "-", "--wait", stdin=manifest, timeout=120 * cluster.slow)
-        expect(done.returncode == 0, f"release {number}: {done.stdout}{done.stderr}")
+        assert done.returncode == 0, f"release {number}: {done.stdout}{done.stderr}"
         for proxy in PORTS:
             wait_until(
                 f"{proxy} reaches all replicas of release {number}",
@@ -131,7 +131,7 @@ def test_a_rollout_loses_no_request_behind_traefik_and_caddy(options, cluster):
         rows.append([proxy, version, str(len(sent[proxy])), str(failed), ", ".join(failures)])
         lost += failed
     table(rows)
-    expect(lost == 0, f"{lost} requests failed")
+    assert lost == 0, f"{lost} requests failed"
 
     with concurrent.futures.ThreadPoolExecutor(20) as pool:
         cluster.programs["dns"].stop()

@@ -7,7 +7,6 @@ import urllib.parse
 
 import jsonschema
 
-from tests.lib.harness import expect
 from tests.lib.programs import connect, send_request
 
 JSON = "application/json"
@@ -196,8 +195,7 @@ class Api:
     def __exit__(self, kind, *_):
         for what, evidence in self.faults.items():
             print(what, evidence, sep="  ")
-        expect(
-            kind or not self.faults,
+        assert kind or not self.faults, (
             f"{len(self.faults)} differences from openapi.yaml, "
-            f"such as {next(iter(self.faults), '')}",
+            f"such as {next(iter(self.faults), '')}"
         )

@@ -12,7 +12,7 @@ import tempfile
 
 import pytest
 
-from tests.lib.harness import ROOT, expect
+from tests.lib.harness import ROOT
 
 EXAMPLES = os.path.join(ROOT, "examples")
 PATIENCE_S = 30
@@ -79,10 +79,10 @@ class Worker:
 
     def call(self, number, body):
         reply = self.ask({"type": "message", "id": number, "body": body})
-        expect(
-            (reply["type"], reply["id"]) == ("reply", number),
-            f"the reply to call {number}: {reply}",
-        )
+        assert (reply["type"], reply["id"]) == (
+            "reply",
+            number,
+        ), f"the reply to call {number}: {reply}"
         assert reply["state"] == {"delay_ms": reply["body"]["delay_ms"]}
         return reply["body"]
 
@@ -94,44 +94,41 @@ def test_the_example_worker_follows_the_channel_protocol(options, language):
     os.chdir(options.build)
     command = COMMANDS[language]
     with Worker(command) as first:
-        expect(first.process.stdout.readline() == "w says hi!\n", "it does not say hi")
+        assert first.process.stdout.readline() == "w says hi!\n", "it does not say hi"
         status = first.call(9007199254740990, {"type": "status"})
-        expect(status["name"] == "w" and 1 <= status["delay_ms"] <= 5000, f"its status: {status}")
+        assert status["name"] == "w" and 1 <= status["delay_ms"] <= 5000, f"its status: {status}"
         handed = first.ask({"type": "begin_handoff", "id": 7})
-        expect(
-            (handed["type"], handed.get("id", 7), handed["state"])
-            == ("resume", 7, {"delay_ms": status["delay_ms"]}),
-            f"its answer to begin_handoff: {handed}",
-        )
+        assert (handed["type"], handed.get("id", 7), handed["state"]) == (
+            "resume",
+            7,
+            {"delay_ms": status["delay_ms"]},
+        ), f"its answer to begin_handoff: {handed}"
         first.process.send_signal(signal.SIGTERM)
         first.process.wait(PATIENCE_S)
     with Worker(command) as second:
         second.tell({"type": "end_handoff", "state": handed["state"]})
         second.channel.sendall(b'\n"rest of a line"}\n')
-        expect(
-            second.call(2, "anything")["delay_ms"] == status["delay_ms"],
-            "it has not taken the delay over",
-        )
+        assert (
+            second.call(2, "anything")["delay_ms"] == status["delay_ms"]
+        ), "it has not taken the delay over"
         second.tell({"type": "message", "body": {"type": "news"}})
-        expect(
-            second.call(3, {"type": "crash"}).get("crashing") is True, "its reply before it crashes"
-        )
+        assert (
+            second.call(3, {"type": "crash"}).get("crashing") is True
+        ), "its reply before it crashes"
         second.process.wait(PATIENCE_S)
-        expect(
-            second.process.returncode == -signal.SIGABRT,
-            f"it ended with {second.process.returncode}",
-        )
+        assert (
+            second.process.returncode == -signal.SIGABRT
+        ), f"it ended with {second.process.returncode}"
     with Worker(command) as third:
         third.tell({"type": "message", "body": {"type": "crash"}})
         third.process.wait(PATIENCE_S)
-        expect(
-            third.process.returncode == -signal.SIGABRT, f"it ended with {third.process.returncode}"
-        )
+        assert (
+            third.process.returncode == -signal.SIGABRT
+        ), f"it ended with {third.process.returncode}"
     with Worker(command) as fourth:
         fourth.call(1, 1)
         fourth.channel.shutdown(socket.SHUT_RDWR)
         fourth.process.wait(PATIENCE_S)
-        expect(
-            fourth.process.returncode > 0,
-            f"without its channel it ended with {fourth.process.returncode}",
-        )
+        assert (
+            fourth.process.returncode > 0
+        ), f"without its channel it ended with {fourth.process.returncode}"

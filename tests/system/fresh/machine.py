@@ -13,7 +13,7 @@ import threading
 import urllib.parse
 
 from tests.lib.distribution import debootstrap
-from tests.lib.harness import call, expect
+from tests.lib.harness import call
 from tests.lib.isolation import Cgroups
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -115,10 +115,9 @@ class Machine:
     def boot(self, packages):
         port = self.address.port or {"http": 80, "https": 443}[self.address.scheme]
         with open("/proc/self/ns/net", encoding="utf-8") as own:
-            expect(
-                libc.unshare(CLONE_NEWNET) == 0,
-                f"make a network namespace: {os.strerror(ctypes.get_errno())}",
-            )
+            assert (
+                libc.unshare(CLONE_NEWNET) == 0
+            ), f"make a network namespace: {os.strerror(ctypes.get_errno())}"
             try:
                 call("ip", "link", "set", "lo", "up")
                 self.listener = socket.create_server(("127.0.0.1", port))
@@ -145,7 +144,7 @@ class Machine:
         threading.Thread(
             target=relay, args=(self.listener, (self.address.hostname, port)), daemon=True
         ).start()
-        expect(self.shell.stdout.readline() == "up\n", "the machine did not start")
+        assert self.shell.stdout.readline() == "up\n", "the machine did not start"
         with open(
             f"/proc/{self.shell.pid}/task/{self.shell.pid}/children", encoding="utf-8"
         ) as file:
@@ -184,10 +183,9 @@ class Machine:
         with open("/proc/self/ns/net", encoding="utf-8") as own, open(
             f"/proc/{self.first}/ns/net", encoding="utf-8"
         ) as its:
-            expect(
-                libc.setns(its.fileno(), CLONE_NEWNET) == 0,
-                f"enter the machine's network: {os.strerror(ctypes.get_errno())}",
-            )
+            assert (
+                libc.setns(its.fileno(), CLONE_NEWNET) == 0
+            ), f"enter the machine's network: {os.strerror(ctypes.get_errno())}"
             try:
                 listener = socket.create_server((NPM_RELAY, 443))
             finally:

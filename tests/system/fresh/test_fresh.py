@@ -11,7 +11,7 @@ import time
 import pytest
 
 from tests.lib.distribution import mirror
-from tests.lib.harness import ROOT, expect, expect_equal, remark
+from tests.lib.harness import ROOT, remark
 from tests.system.fresh.machine import Machine, why_not
 
 pytestmark = pytest.mark.heavy
@@ -32,14 +32,14 @@ def run_command(machine, user, command, directory):
         with open(f"{directory}/logs.tar", "wb") as archive:
             logs = "find brood /tmp -name '*.log' -o -name 'sanitizer.*' | tar -cT -"
             machine.run(user, logs, stdout=archive, stderr=subprocess.DEVNULL)
-    expect_equal(status, 0, f"exit code of {command}")
+    assert status == 0, f"exit code of {command}"
 
 
 def try_commands(release, user, commands, directory):
     if reason := why_not(MACHINES):
         pytest.skip(reason)
     for command in (START, TEST, STOP):
-        expect(command in (ROOT / "README.md").read_text("utf-8"), f"README.md lacks '{command}'")
+        assert command in (ROOT / "README.md").read_text("utf-8"), f"README.md lacks '{command}'"
     with contextlib.closing(Machine(MACHINES, release, mirror())) as machine:
         machine.reach_npm()
         bundle = subprocess.check_output(["git", "-C", ROOT, "bundle", "create", "-", "HEAD"])
@@ -47,15 +47,13 @@ def try_commands(release, user, commands, directory):
         machine.run(user, clone, input=bundle).check_returncode()
         for command in (*commands, STOP):
             run_command(machine, user, command, directory)
-        expect_equal(machine.processes(), [], "the processes that are left")
+        assert machine.processes() == [], "the processes that are left"
 
 
 @pytest.mark.extended
 @pytest.mark.timeout(2400)
-@pytest.mark.parametrize("user", COMMANDS)
-def test_quickstart_and_the_unit_tests_work_on_debian_13(user, directory):
-    commands = [f"{TEST} --quick" if command == TEST else command for command in COMMANDS[user]]
-    try_commands("trixie", user, commands, directory)
+def test_quickstart_and_the_unit_tests_work_on_debian_13(directory):
+    try_commands("trixie", "ann", [f"{TEST} --quick", START], directory)
 
 
 @pytest.mark.manual

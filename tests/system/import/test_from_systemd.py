@@ -20,7 +20,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import ROOT, expect, isolate_mounts
+from tests.lib.harness import ROOT, isolate_mounts
 from tests.system.packages import test_packages as packages
 
 run, wait_until = packages.run, packages.wait_until
@@ -280,7 +280,7 @@ def move_services(machine):
 @pytest.mark.root
 @pytest.mark.timeout(3600)
 def test_services_move_from_systemd_while_they_are_used(options):
-    expect(isolate_mounts(), "cannot create a mount namespace")
+    assert isolate_mounts(), "cannot create a mount namespace"
     del os.environ["TMPDIR"]  # it does not exist in a chroot
     os.makedirs(packages.TREES, exist_ok=True)
     tree = tree_with_services(packages.TREES)

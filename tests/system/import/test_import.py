@@ -9,13 +9,11 @@ import json
 import os
 import pathlib
 import shlex
-import shutil
 import subprocess
 import tempfile
 
 import pytest
 
-from tests.lib.harness import expect
 
 pytestmark = pytest.mark.shared_process("import")  # forking would take longer than the tests
 
@@ -166,9 +164,14 @@ INPUTS = [
     ("a.service", UNIT + "Environment=" + "A=1 " * 9000, USAGE, "limit of 8192"),
     ("letter", "Dear reader,\n", USAGE, "unknown format"),
     ("shop.yaml", "supervisor: shop\nchildren: []\n", USAGE, "unknown format"),
+    pytest.param(
+        "ecosystem.config.js --evaluate",
+        PROGRAM,
+        DONE,
+        "[node, /a1.js]",
+        marks=pytest.mark.needs("node"),
+    ),
 ]
-if shutil.which("node"):
-    INPUTS.append(("ecosystem.config.js --evaluate", PROGRAM, DONE, "[node, /a1.js]"))
 
 # The settings of a.service; a trigger and its content; options; exit code; the expected output.
 DAILY = "[Timer]\nOnCalendar=daily\n"
@@ -259,7 +262,7 @@ def test_the_case_gives_its_manifest_and_losses(brood, case):
             report.name,
             *shlex.split(text("arguments", "input")),
         )
-        expect('"children"' in done.stdout, f"exit code {done.returncode}: {done.stderr}")
+        assert '"children"' in done.stdout, f"exit code {done.returncode}: {done.stderr}"
         losses = {f"{loss['kind']} {loss['child']} {loss['key']}" for loss in json.load(report)}
     # A case may show what the child gets.
     escape = "$${" if "$${" in text("expected.json") else "${"
@@ -286,8 +289,8 @@ def test_the_case_gives_its_manifest_and_losses(brood, case):
         ("refused", "lost", "unconfined", "note").index(line.split(":")[0])
         for line in done.stderr.splitlines()
     ]
-    expect(not faults, "\n".join(faults))
-    expect(ranks == sorted(ranks), f"the worst loss is not first:\n{done.stderr}")
+    assert not faults, "\n".join(faults)
+    assert ranks == sorted(ranks), f"the worst loss is not first:\n{done.stderr}"
 
 
 @pytest.mark.parametrize("line, content, code, words", INPUTS, ids=range(len(INPUTS)))
@@ -306,10 +309,9 @@ def test_the_input_gives_its_exit_code_and_message(brood, line, content, code, w
         code == DONE,
         "--evaluate" in line,
     ) and words in done.stdout + done.stderr
-    expect(
-        good,
+    assert good, (
         f"{line}: expected exit code {code} and {words!r}, found {done.returncode}; "
-        f"the file was run: {ran}\n{done.stdout}{done.stderr}",
+        f"the file was run: {ran}\n{done.stdout}{done.stderr}"
     )
 
 
@@ -325,7 +327,7 @@ def test_a_timer_or_path_unit_is_imported_or_reported(
         done = run_import(brood, folder, ".", *flags.split())
     output = done.stdout + done.stderr
     good = done.returncode == code and words in output
-    expect(good, f"exit code {done.returncode}\n{output}")
+    assert good, f"exit code {done.returncode}\n{output}"
 
 
 @pytest.mark.parametrize(
@@ -367,7 +369,7 @@ def test_a_finish_script_becomes_a_hook_where_possible(
         hooks = json.loads(done.stdout)["children"][0].get("hooks")
         if wanted is None or hooks is None:
             good = wanted is None and hooks is None and "finish: " in done.stderr
-            expect(good, done.stdout + done.stderr)
+            assert good, done.stdout + done.stderr
             return
         got = subprocess.check_output(
             hooks["after_stop"][0]["command"],
@@ -375,7 +377,7 @@ def test_a_finish_script_becomes_a_hook_where_possible(
             env={"EXIT_CODE": exit_code, "EXIT_STATUS": exit_status},
             text=True,
         )
-    expect(got == wanted, f"its arguments: {got}")
+    assert got == wanted, f"its arguments: {got}"
 
 
 @pytest.mark.parametrize("directory, files, links, wanted", LINKS, ids=range(len(LINKS)))
@@ -391,7 +393,7 @@ def test_only_enabled_services_are_imported(brood, directory, files, links, want
                 path.write_text(UNIT)
         done = run_import(brood, folder, "-o", "json", directory)
     names = [child["name"] for child in json.loads(done.stdout or "{}").get("children", [])]
-    expect(names == wanted, f"imported: {names}\n{done.stderr}")
+    assert names == wanted, f"imported: {names}\n{done.stderr}"
 
 
 @pytest.mark.parametrize(
@@ -411,7 +413,7 @@ def test_a_unit_that_is_no_longer_pulled_in_is_lost(brood, wanting, wanted, inpu
         pathlib.Path(folder, "a.service").write_text(f"{UNIT}[Unit]\n{wanting}\n")
         pathlib.Path(folder, "b.service").write_text(f"{UNIT}{wanted}\n")
         done = run_import(brood, folder, "--strict", *inputs.split())
-    expect(
-        (done.returncode, "lost: a: Wants" in done.stderr) == (code, code == FAILED),
-        f"exit code {done.returncode}: {done.stderr}",
-    )
+    assert (done.returncode, "lost: a: Wants" in done.stderr) == (
+        code,
+        code == FAILED,
+    ), f"exit code {done.returncode}: {done.stderr}"

@@ -7,7 +7,6 @@ import random
 import threading
 import time
 
-from tests.lib.harness import Failure
 from tests.system.linearizability.servers import SERVERS
 
 # So many names are in use at a time, and so many of them have processes.
@@ -270,7 +269,9 @@ class Client(threading.Thread):
             (409, "conflict"): "removing",
         }.get((answer.status, answer.code))
         if word is None:
-            raise Failure(f"{asked} of {name} was answered {answer.status} {answer.body[:300]!r}")
+            raise AssertionError(
+                f"{asked} of {name} was answered {answer.status} {answer.body[:300]!r}"
+            )
         child = answer.json.get("child")
         self.learn(name, answer, child)
         return word + (shown_of(child) if child else "")
@@ -338,7 +339,9 @@ class Client(threading.Thread):
             answered = "missing"
             self.learn(name, answer, None)
         elif answer.status != 200:
-            raise Failure(f"{method} {path} was answered {answer.status} {answer.body[:300]!r}")
+            raise AssertionError(
+                f"{method} {path} was answered {answer.status} {answer.body[:300]!r}"
+            )
         elif kind == "check":
             answered = (
                 f"{'current' if answer.json['current'] else 'superseded'} "
@@ -385,12 +388,12 @@ class StaleReader(Client):
         self.history.add_fact(name, answer.index, answer.json if answer.status == 200 else None)
         self.latest[0] = max(self.latest[0], answer.index)
         if answer.index < least:
-            raise Failure(
+            raise AssertionError(
                 f"server {self.server} showed index {answer.index} when asked for {least} at least"
             )
         if run == self.cluster.server(self.server).runs:
             if self.last[0] == run and answer.index < self.last[1]:
-                raise Failure(
+                raise AssertionError(
                     f"server {self.server} showed index {answer.index} after {self.last[1]}"
                 )
             self.last = (run, answer.index)
@@ -404,19 +407,19 @@ def check_facts(facts):
         for fact in sorted(shown, key=lambda fact: fact[:2]):
             index, modify = fact[:2]
             if modify > index:
-                raise Failure(
+                raise AssertionError(
                     f"{name}: at index {index} an answer showed a change of {modify}, "
                     "which is later"
                 )
             if before is not None:
                 same = before[1] == modify
                 if same and before[2:] != fact[2:]:
-                    raise Failure(
+                    raise AssertionError(
                         f"{name}: two answers differ although the modify index {modify} is the "
                         f"same: {before} and {fact}"
                     )
                 if not same and (index == before[0] or 0 < modify <= before[0]):
-                    raise Failure(
+                    raise AssertionError(
                         f"{name}: two answers belong to different sequences of states: "
                         f"{before} and {fact}"
                     )

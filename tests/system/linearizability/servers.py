@@ -4,7 +4,7 @@ a user id of its own, so that a routing rule can tell which of them sends a pack
 import os
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import Failure, call, isolate
+from tests.lib.harness import call, isolate, skip_part
 
 SERVERS = (1, 2, 3)
 TCP = "6"  # ip knows the name only from /etc/protocols, which a minimal Debian 12 lacks
@@ -18,7 +18,7 @@ def prepare_rules():
     try:
         call("ip", "rule", "add", "pref", "100", "lookup", "local")
         call("ip", "rule", "del", "pref", "0")
-    except (OSError, Failure):
+    except (OSError, AssertionError):
         return False
     return True
 
@@ -27,6 +27,8 @@ class PartitionableServers(Cluster):
     def __init__(self, tools, directory, port):
         super().__init__(tools, directory, port, servers=len(SERVERS), agents=2, server_flags=FLAGS)
         self.can_cut = isolate() and os.geteuid() == 0 and prepare_rules()
+        if not self.can_cut:
+            skip_part("partitions need root and the program ip")
         self.cuts = set()
         self.install(self.build)  # the servers' users may have no access to the build directory
         for path in (directory, self.data, os.path.dirname(self.brood)):

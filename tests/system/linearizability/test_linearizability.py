@@ -70,7 +70,7 @@ def load(options, cluster, history):
         thread.join(60)
         if thread.error is not None:
             raise thread.error
-        harness.expect(not thread.is_alive(), f"client {thread.number} hangs")
+        assert not thread.is_alive(), f"client {thread.number} hangs"
     # With all faults healed, everybody must be served again, and what was acknowledged must be
     # there.
     cluster.wait_ready(60)
@@ -119,17 +119,16 @@ def check_spoiled(options, path):
             lines[earlier[0]] = f"{other_ask} => {answer}"
             break
     else:
-        raise harness.Failure("there are no two reads to exchange: the run was too short")
+        raise AssertionError("there are no two reads to exchange: the run was too short")
     spoiled = path + ".spoiled"
     with open(spoiled, "w", encoding="ascii") as file:
         file.write("\n".join(lines) + "\n")
     done = subprocess.run(
         [f"{options.build}/{CHECKER}", spoiled], capture_output=True, text=True, check=False
     )
-    harness.expect(
-        done.returncode == 1 and words[0] in done.stdout,
-        f"the checker did not find two exchanged answers: {done.returncode} {done.stdout}",
-    )
+    assert (
+        done.returncode == 1 and words[0] in done.stdout
+    ), f"the checker did not find two exchanged answers: {done.returncode} {done.stdout}"
 
 
 @pytest.mark.timeout(300)
@@ -145,13 +144,10 @@ def test_operations_during_faults_are_linearizable(options, cluster):
     finally:
         history.close()
     facts = clients.check_facts(history.facts)
-    harness.expect_equal(check(options, path), 0, "exit code of the checker")
+    assert check(options, path) == 0, "exit code of the checker"
     check_spoiled(options, path)
     counts = ", ".join(f"{count} {name}" for name, count in sorted(faults.counts.items()))
-    harness.remark(
-        f"faults: {counts}"
-        + ("" if cluster.can_cut else "; no partitions: that needs root, and the program ip")
-    )
+    harness.remark(f"faults: {counts}")
     harness.remark(
         f"{history.known} operations and {history.unknown} with an unknown outcome on "
         f"{len(history.names)} names, "

@@ -4,7 +4,7 @@ ends, although the notifier is moved and loses its node in between."""
 import pytest
 
 from tests.lib import harness
-from tests.lib.harness import expect_equal, remark, wait_until
+from tests.lib.harness import remark, wait_until
 from tests.system.e2e.cli.test_notify import Receiver, crash_loop, move, start_example
 
 NOTIFIER = "notify-chat"
@@ -13,19 +13,19 @@ ON_N1 = {"require": ["node == n1"]}
 
 def brood(cluster, *arguments):
     done = cluster.run(*arguments, server=cluster.wait_leader())
-    expect_equal(done.returncode, 0, f"brood {' '.join(arguments)}: {done.stderr}")
+    assert done.returncode == 0, f"brood {' '.join(arguments)}: {done.stderr}"
 
 
 def pause_a_rollout(cluster):
     def release(*command):
         entry = {"name": "api", "count": 1, "command": command, "placement": ON_N1}
         made = cluster.apply([entry], update={"stable_ms": 1000, "on_failure": "pause"})
-        return made["deployment"]
+        return made["rollout"]
 
-    def wait(deployment, state):
-        path = f"/v1/deployments/{deployment}"
+    def wait(rollout, state):
+        path = f"/v1/rollouts/{rollout}"
         wait_until(f"it is {state}", lambda: cluster.api("GET", path)["state"] == state, 60)
-        return deployment
+        return rollout
 
     wait(release("/bin/sleep", "600"), "succeeded")
     return wait(release("/bin/false"), "paused")
@@ -42,13 +42,13 @@ def test_one_message_for_each_problem_and_one_for_its_end(cluster):
     cluster.put(dict(crash_loop("web"), placement=ON_N1), wait=None)
     brood(cluster, "run", "nightly", "--schedule", "0 3 * * *", "--", "/bin/false")
     cluster.run("trigger", "nightly")
-    deployment = pause_a_rollout(cluster)
+    rollout = pause_a_rollout(cluster)
     follower = next(number for number in (2, 3) if number != cluster.wait_leader())
     cluster.server(follower).freeze()
     problems = [
         "child/web",
         "child/nightly/job_failed",
-        f"deployment/{deployment}/deployment_paused",
+        f"rollout/{rollout}/rollout_paused",
         f"server/{follower}/server_unreachable",
     ]
     for problem in problems:
@@ -73,6 +73,6 @@ def test_one_message_for_each_problem_and_one_for_its_end(cluster):
     state = f"/v1/names/{NOTIFIER}-state"
     wait_until("nothing is open", lambda: not cluster.api("GET", state)["meta"], 120)
     for problem in {each.get("problem") for each in receiver.messages}:
-        expect_equal(receiver.statuses(problem), ["problem", "resolved"], f"about {problem}")
+        assert receiver.statuses(problem) == ["problem", "resolved"], f"about {problem}"
     harness.table([[each["id"], each["title"]] for each in receiver.messages])
     remark(f"{len(receiver.messages)} messages")

@@ -42,8 +42,8 @@ for (const version of ["1", "2"]) {
 }
 
 const broken = await release("3", "echo no database; exit 3");
-assert(broken.status === 409 && broken.data.deployment, JSON.stringify(broken));
-const deployment = await ok(brood.getDeployment(broken.data.deployment));
-assert.equal(deployment.state, "rolled_back");
-assert.match(deployment.failing[0].log_tail ?? "", /no database/);
+assert(broken.status === 409 && broken.data.rollout, JSON.stringify(broken));
+const rollout = await ok(brood.getRollout(broken.data.rollout));
+assert.equal(rollout.state, "rolled_back");
+assert.match(rollout.failing[0].log_tail ?? "", /no database/);
 assert.deepEqual(await runningVersions(), ["2", "2"]);

@@ -15,9 +15,8 @@ import subprocess
 import pytest
 import yaml
 
-from tests.lib import harness
 from tests.lib.cluster import STEADY_LEADER, Cluster
-from tests.lib.harness import call, expect, remark
+from tests.lib.harness import call, remark
 from tests.system.e2e.api.test_openapi_conformance import exercise_everything
 from tests.system.e2e.openapi import selector
 
@@ -50,7 +49,7 @@ def install(source, target):
             "--fetch-retries=0",
             timeout=INSTALL_SECONDS,
         )
-    except (harness.Failure, subprocess.TimeoutExpired) as error:
+    except (AssertionError, subprocess.TimeoutExpired) as error:
         if "EUSAGE" in str(error) or "EINTEGRITY" in str(error):  # the lock file is wrong
             raise
         pytest.skip(f"npm could not fetch the tools: {error}")
@@ -82,10 +81,9 @@ def typescript_client(options):
 @pytest.mark.extended
 def test_a_generated_typescript_client_deploys(typescript_client, cluster):
     with open(DESCRIPTION, encoding="utf-8") as file:
-        expect(
-            yaml.safe_load(file) == cluster.api("GET", "/openapi.json"),
-            "/openapi.json differs from docs/openapi.yaml",
-        )
+        assert yaml.safe_load(file) == cluster.api(
+            "GET", "/openapi.json"
+        ), "/openapi.json differs from docs/openapi.yaml"
     rule = {"right": "deploy", "scope": "supervisor:shop", "users": [getpass.getuser()]}
     token = cluster.api("POST", "/v1/tokens", {"name": "ci", "rules": [rule]}, status=201)["secret"]
     call(

@@ -15,7 +15,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import ROOT, expect, expect_equal, remark, run, wait_until
+from tests.lib.harness import ROOT, remark, run, wait_until
 from tests.lib.isolation import run_isolated
 from tests.system.operating import stand_ins
 from tests.system.operating.stand_ins import MACHINES, NODES, PATIENCE_S
@@ -103,10 +103,9 @@ class Machine:
             timeout=3 * PATIENCE_S,
             check=False,
         )
-        expect(
-            done.returncode == 0,
-            f"on {self.name}, exit code {done.returncode}:\n{commands}\n{done.stdout}{done.stderr}",
-        )
+        assert (
+            done.returncode == 0
+        ), f"on {self.name}, exit code {done.returncode}:\n{commands}\n{done.stdout}{done.stderr}"
         return done.stdout
 
 
@@ -201,7 +200,7 @@ def try_after_quickstart(page, machines, environment, start=QUICKSTART):
     script, begun = "".join(blocks(page, "sh")), time.monotonic()
     script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)
     script = re.sub(r"(.*)  # prints (.*)", r'[ "$(\1 | xargs)" = "\2" ]', script)
-    expect(script, "the page has no commands")
+    assert script, "the page has no commands"
     machines["desk"].shell(f"{start}set -x\n{script}", environment)
     return f"{len(blocks(page, 'sh'))} blocks of commands, {time.monotonic() - begun:.1f} s"
 
@@ -211,8 +210,8 @@ def expect_cluster(machine, environment, voters, nodes):
 
     def is_complete():
         found = machine.shell("brood cluster; brood nodes; brood ps", environment)
-        expect_equal(re.findall(r"^(\d) +voter", found, re.M), voters, found)
-        expect_equal(re.findall(r"^(m\d) +ready", found, re.M), nodes, found)
+        assert re.findall(r"^(\d) +voter", found, re.M) == voters, found
+        assert re.findall(r"^(m\d) +ready", found, re.M) == nodes, found
         return len(re.findall(r"^\w+-\d .*running", found, re.M)) == 3
 
     wait_until("the cluster is as the page says", is_complete, PATIENCE_S, 0.2)
@@ -221,7 +220,7 @@ def expect_cluster(machine, environment, voters, nodes):
 def try_three_machines(page, machines, environment):
     """The lines "MACHINE# COMMAND". The user pastes the token when `brood join` asks for it."""
     setup, use = (block.splitlines() for block in blocks(page, "console"))
-    expect(len(setup) <= 5, "setting up the cluster takes more than five commands")
+    assert len(setup) <= 5, "setting up the cluster takes more than five commands"
     token = ""
     for name, command in (line.split("# ", 1) for line in setup + use):
         printed = machines[name].shell(command, environment, token)
@@ -233,7 +232,7 @@ def try_three_machines(page, machines, environment):
         "https://10.0.0.3:4700/v1/children",
         environment,
     )
-    expect_equal(status, "401", "the status of a request over TLS without a token")
+    assert status == "401", "the status of a request over TLS without a token"
     return f"{len(setup)} commands"
 
 
@@ -261,8 +260,8 @@ def try_growing(_, machines, environment):
     ):
         first.shell(f"{step}\nbrood logs hello", environment)
         pids.add(json.loads(first.shell("brood -o json show hello", environment))["pid"])
-    expect_equal(len(pids), 1, "the number of the child's processes")
-    expect("10.0.0.9:4701" in first.shell("brood cluster", environment), "it has not moved")
+    assert len(pids) == 1, "the number of the child's processes"
+    assert "10.0.0.9:4701" in first.shell("brood cluster", environment), "it has not moved"
     return "no restart"
 
 
@@ -290,6 +289,7 @@ MARKS = {
     "README.md#after-init": pytest.mark.extended,
     "docs/tutorials/web-workers.md": [pytest.mark.extended, pytest.mark.needs("fossil")],
     "docs/tutorials/getting-started.md": pytest.mark.manual,  # takes half a minute
+    "docs/guides/operating.md": pytest.mark.slow,
     "docs/guides/packages.md": pytest.mark.extended,
 }
 
@@ -344,4 +344,4 @@ def try_page(build, name, scratch):
 )
 def test_the_commands_of_the_page_work(options, directory, page):
     passed = run_isolated(lambda: try_page(options.build, page, directory), seconds=None)
-    expect(passed, f"the commands of {page} failed; see the captured output")
+    assert passed, f"the commands of {page} failed; see the captured output"

@@ -72,12 +72,15 @@ def populate(cluster, replicas):
     shop = [simulated | {"name": "api", "count": 990, "groups": ["front"]}]
     return {
         **dict.fromkeys(["children", "names", "members", "data"], "web"),
-        "deployments": cluster.apply(shop, supervisor="shop")["deployment"],
+        "rollouts": cluster.apply(shop, supervisor="shop")["rollout"],
         "services": "api",
         "workers": "lobby",
+        "applications": "shop",
+        "releases": "1",
         "supervisors": "shop",
         "groups": "front",
         "nodes": "f1",
+        "machines": "f1",
         "servers": "3",
         "tokens": new_token(cluster, "spare", "read all")["id"],
         "blobs": "0" * 64,

@@ -8,6 +8,7 @@ survive, it must keep its pid. Packages are for the release that they were built
 Debian 12 also work on Debian 13. Needs root, debootstrap, overlayfs and a mirror. The trees are
 kept for the next run."""
 
+import contextlib
 import ctypes
 import json
 import os
@@ -21,7 +22,7 @@ import time
 import pytest
 
 from tests.lib.distribution import debootstrap, newer_package
-from tests.lib.harness import ROOT, expect, isolate_mounts
+from tests.lib.harness import ROOT, isolate_mounts
 
 RELEASES = ("bookworm", "trixie", "forky")
 TREES = "/var/tmp/brood-trees"
@@ -214,8 +215,8 @@ def files_of(root):
     }
 
 
-def installed(tree, deb, folder):
-    """A layer above the tree, in which apt has installed the package."""
+def installed(tree, deb, folder, also):
+    """A layer above the tree, in which apt has installed the package and those named in `also`."""
     root = os.path.join(folder, "installed")
     for part in ("upper", "work", "root"):
         os.makedirs(os.path.join(root, part))
@@ -241,8 +242,8 @@ def installed(tree, deb, folder):
             "mount -t proc proc /proc; export DEBIAN_FRONTEND=noninteractive "
             "PATH=/usr/sbin:/usr/bin:/sbin:/bin; apt-get update -o "
             "Acquire::Check-Valid-Until=false; "
-            "apt-get install -y --no-install-recommends /root/brood.deb; apt-get clean; "
-            "brood --version",
+            f"apt-get install -y --no-install-recommends /root/brood.deb {' '.join(also)}; "
+            "apt-get clean; brood --version",
         )
     finally:
         run("umount", f"{root}/root")
@@ -308,6 +309,9 @@ def make_cluster(machines):
     first.do("brood init")
     machines[1].do("brood join --server", stdin=token)
     assert processes() == before, "repeating init or join has restarted a service"
+    first.do("brood cluster rotate-key")
+    assert [machine.do("wc -l </etc/brood/secrets.key") for machine in machines] == ["2\n"] * 3
+    remark("the sandboxed servers can add a key to their key files")
 
 
 def shake(machines, deb):
@@ -403,29 +407,23 @@ def begin_again(machine):
     remark("the services start only after brood init")
 
 
-@pytest.mark.manual
-@pytest.mark.root
-@pytest.mark.timeout(3600)
-@pytest.mark.parametrize("release", RELEASES)
-def test_the_package_is_installed_upgraded_and_purged(release, package):
-    expect(isolate_mounts(), "cannot create a mount namespace")
+@contextlib.contextmanager
+def booted(release, package, count, also=()):
+    """Yields machines on which the package is installed, and a temporary directory. `also` names
+    further Debian packages to install."""
+    assert isolate_mounts(), "cannot create a mount namespace"
     del os.environ["TMPDIR"]  # it does not exist in a chroot
     os.makedirs(TREES, exist_ok=True)
     folder = tempfile.mkdtemp(prefix="brood-packages.")
     machines, former_network = [], None
     try:
         tree = tree_of(release, TREES)
-        before = files_of(tree)
-        layers = installed(tree, package, folder)
+        layers = installed(tree, package, folder, also)
         remark("apt-get install ./brood_*.deb")
         former_network = own_network()
-        for number in (1, 2, 3):
+        for number in range(1, count + 1):
             machines.append(Machine(number, layers, folder))
-        look_at_units(machines[0])
-        make_cluster(machines)
-        shake(machines, newer_package(package, folder))
-        leave(machines[0], before)
-        begin_again(machines[0])
+        yield machines, folder
     except (AssertionError, SystemExit):
         for machine in machines:
             print(machine.do("journalctl --no-pager -n 40 -u 'brood-*'", check=False))
@@ -437,3 +435,17 @@ def test_the_package_is_installed_upgraded_and_purged(release, package):
             LIBC.setns(former_network, CLONE_NEWNET)
             os.close(former_network)
         shutil.rmtree(folder)
+
+
+@pytest.mark.manual
+@pytest.mark.root
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_package_is_installed_upgraded_and_purged(release, package):
+    with booted(release, package, 3) as (machines, folder):
+        before = files_of(tree_of(release, TREES))
+        look_at_units(machines[0])
+        make_cluster(machines)
+        shake(machines, newer_package(package, folder))
+        leave(machines[0], before)
+        begin_again(machines[0])

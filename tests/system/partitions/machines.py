@@ -13,7 +13,7 @@ import time
 from tests.lib import harness, programs
 from tests.lib.closed import make_credentials
 from tests.lib.cluster import SHORT_LEASE_MS, Cluster
-from tests.lib.harness import DEADLINE_S, call, expect, process_alive, wait_until
+from tests.lib.harness import DEADLINE_S, call, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE
 from tests.lib.slow_disk import SlowDisk
 from tests.system.partitions import balancer
@@ -191,10 +191,9 @@ class Wires:
 
     def speed_up(self):
         for machine, process in list(self.slow.items()):
-            expect(
-                process.poll() is None,
-                f"the forwarder of {machine} has ended with {process.poll()}: see {self.log}",
-            )
+            assert (
+                process.poll() is None
+            ), f"the forwarder of {machine} has ended with {process.poll()}: see {self.log}"
             process.kill()
             process.wait()
             call("ip", "link", "del", "dev", machine + "x")
@@ -257,7 +256,7 @@ class Machines(Cluster):
     # ------------------------------------------------------------ life
 
     def start(self):
-        expect(harness.isolate() and harness.isolate_mounts(), "namespaces cannot be made")
+        assert harness.isolate() and harness.isolate_mounts(), "namespaces cannot be made"
         os.makedirs("/run/netns", exist_ok=True)
         call("mount", "-t", "tmpfs", "none", "/run/netns")
         self.wires = Wires(self.forwarder_path, os.path.join(self.directory, "forwarder.log"))
@@ -397,7 +396,7 @@ class Machines(Cluster):
                 if self.members(machine):
                     late.append(machine)
         destroy(self.cgroup)
-        expect(not late, f"processes were left behind on {late}")
+        assert not late, f"processes were left behind on {late}"
 
     # ------------------------------------------------------------ machines
 
@@ -451,7 +450,7 @@ class Machines(Cluster):
         for (_, leader), count in votes.items():
             if count * 2 > self.server_count:
                 return leader
-        raise harness.Failure(f"no majority names a leader: {votes}")
+        raise harness.Unavailable(f"no majority names a leader: {votes}")
 
     def request(self, method, path, body=None, server=None, headers=None, timeout=10):
         return super().request(method, path, body, server or self.front, headers, timeout)

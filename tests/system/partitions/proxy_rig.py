@@ -7,7 +7,7 @@ import contextlib
 import re
 import time
 
-from tests.lib.harness import ROOT, call, expect, wait_until
+from tests.lib.harness import ROOT, call, wait_until
 from tests.lib.programs import Program, fetch
 
 WAYS = {
@@ -117,10 +117,9 @@ def serving(cluster, place, haproxy, nginx, spec):
     ):
         (place / name).write_text(text)
     cluster.apply([spec])
-    expect(
-        len({child["node"] for child in cluster.wait_all_running(3)}) == 3,
-        "each node has a replica",
-    )
+    assert (
+        len({child["node"] for child in cluster.wait_all_running(3)}) == 3
+    ), "each node has a replica"
     brood = [cluster.brood, "--server", cluster.url()]
     template = [*brood, "template", f"{place}/web.in", f"{place}/web.conf"]
     call(*template, "--once")

@@ -8,7 +8,7 @@ import ssl
 import threading
 
 from tests.lib import harness, programs
-from tests.lib.harness import call, expect_equal, wait_until
+from tests.lib.harness import call, wait_until
 from tests.system.partitions import machines
 
 RECIPES = harness.ROOT / "examples/recipes"
@@ -93,7 +93,7 @@ class Nodes(JoinedMachines):
 
 def brood(cluster, *arguments, exits=0):
     done = cluster.run(*map(str, arguments), timeout=180)
-    expect_equal(done.returncode, exits, f"brood {arguments}: {done.stdout}{done.stderr}")
+    assert done.returncode == exits, f"brood {arguments}: {done.stdout}{done.stderr}"
     return done.stdout.strip()
 
 

@@ -17,7 +17,7 @@ import urllib.request
 import pytest
 
 from tests.lib import harness
-from tests.lib.harness import assert_stays, call, expect_equal, wait_until
+from tests.lib.harness import assert_stays, call, wait_until
 
 RULES = harness.ROOT / "packaging/prometheus/brood.rules.yml"
 PAGE = harness.ROOT / "docs/guides/monitoring.md"
@@ -39,7 +39,7 @@ http.server.HTTPServer(("", int(os.environ["BROOD_PORT_METRICS"])), Handler).ser
 
 def brood(cluster, *arguments):
     done = cluster.run(*arguments, server=cluster.front)
-    expect_equal(done.returncode, 0, f"brood {' '.join(arguments)}: {done.stderr}")
+    assert done.returncode == 0, f"brood {' '.join(arguments)}: {done.stderr}"
     return done.stdout
 
 
@@ -106,7 +106,7 @@ def reported(cluster):
         for each in json.loads(done.stdout)["problems"]
         if each["severity"] == "error"
     )
-    expect_equal(done.returncode != 0, bool(subjects), "whether brood status fails")
+    assert (done.returncode != 0) == bool(subjects), "whether brood status fails"
     return subjects
 
 
@@ -122,8 +122,8 @@ def agree(cluster, step, *subjects):
         wait_until(step, both, 40 * cluster.slow, 0.5)
         took = time.monotonic() - began
         assert_stays(step, both, STEADY_S, every=0.5)
-    except harness.Failure as failure:
-        raise harness.Failure(f"{failure}; wanted {subjects}, and saw {seen}") from failure
+    except AssertionError as failure:
+        raise AssertionError(f"{failure}; wanted {subjects}, and saw {seen}") from failure
     print(f"{step}: both say {list(subjects) or 'nothing'} after {took:.1f} s", flush=True)
 
 
@@ -172,15 +172,15 @@ def crash_loop(cluster):
 
 def paused_rollout_and_failed_jobs(cluster):
     job = {"restart": "temporary", "command": ["false"]}
-    deployment = cluster.apply(
+    rollout = cluster.apply(
         [job | {"name": "migrate"}], supervisor="db", update={"on_failure": "pause"}
-    )["deployment"]
-    agree(cluster, "paused rollout", f"deployment {deployment}")
+    )["rollout"]
+    agree(cluster, "paused rollout", f"rollout {rollout}")
     cluster.put(job | {"name": "nightly", "schedule": {"cron": "0 3 29 2 *"}}, wait=None)
     cluster.api("POST", "/v1/children/nightly/trigger")
-    agree(cluster, "failed nightly job", f"deployment {deployment}", "child nightly")
+    agree(cluster, "failed nightly job", f"rollout {rollout}", "child nightly")
     check_metrics(cluster)
-    cluster.api("POST", f"/v1/deployments/{deployment}/abort")
+    cluster.api("POST", f"/v1/rollouts/{rollout}/abort")
     agree(cluster, "rollout aborted; its failed job is no problem", "child nightly")
     brood(cluster, "dismiss", "nightly")
     agree(cluster, "failure dismissed")
@@ -205,8 +205,8 @@ def cut_off_follower(cluster):
     brood(cluster, "rm", "stuck")
     start_crash_loop(cluster)
     agree(cluster, "cut-off follower, and a crash loop", "cluster", "child crash")
-    expect_equal(len(query('up{job="brood"} == 1')), 3, "servers that are scraped")
-    expect_equal(len(query('brood_child_up{name="crash"}')), 1, "series of one child")
+    assert len(query('up{job="brood"} == 1')) == 3, "servers that are scraped"
+    assert len(query('brood_child_up{name="crash"}')) == 1, "series of one child"
     check_metrics(cluster)
     cluster.wires.mend()
     brood(cluster, "rm", "crash")

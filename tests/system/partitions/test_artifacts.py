@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from tests.lib.cluster import STEADY_LEADER
-from tests.lib.harness import expect, expect_equal, remark, table, wait_until
+from tests.lib.harness import remark, table, wait_until
 from tests.lib.programs import fetch
 
 SERVER = r"""
@@ -64,12 +64,12 @@ def release(cluster, version, exit_code, serving):
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
     )
-    expect_equal(done.returncode, exit_code, f"the release of version {version}:\n{done.stdout}")
+    assert done.returncode == exit_code, f"the release of version {version}:\n{done.stdout}"
     answers = {
         child["node"]: fetch(f"{child['address']}:{child['ports']['http']}", "GET", "/").text
         for child in cluster.children()
     }
-    expect_equal(answers, dict.fromkeys(cluster.agents, str(serving)), "the versions that answer")
+    assert answers == dict.fromkeys(cluster.agents, str(serving)), "the versions that answer"
     return done.stdout
 
 
@@ -93,17 +93,17 @@ def test_releases_and_rollbacks_work_without_a_shared_file_system(cluster):
     release(cluster, 1, exit_code=0, serving=1)
     release(cluster, 2, exit_code=0, serving=2)
     said = release(cluster, 3, exit_code=10, serving=2)
-    expect("cannot read its settings" in said, f"the last lines of the broken version: {said}")
+    assert "cannot read its settings" in said, f"the last lines of the broken version: {said}"
     for path in (cluster.workspace, f"{cluster.data}/server-1", f"{cluster.data}/agent-n2"):
-        expect_equal(os.listdir(seen_by(cluster, "agent-n1", path)), [], f"what n1 sees in {path}")
+        assert os.listdir(seen_by(cluster, "agent-n1", path)) == [], f"what n1 sees in {path}"
     table([[command.format(version="N")] for command in RELEASE])
     remark(f"{len(RELEASE)} commands for each of 3 releases")
 
     before = cluster.child("web-1")
     filler = fill_disk(cluster, f"agent-{before['node']}", 0)
     said = release(cluster, 4, exit_code=10, serving=2)
-    expect("No space left on device" in said, f"a full disk on one node: {said}")
-    expect_equal(cluster.child("web-1")["pid"], before["pid"], "the process on that node")
+    assert "No space left on device" in said, f"a full disk on one node: {said}"
+    assert cluster.child("web-1")["pid"] == before["pid"], "the process on that node"
     filler.unlink()
 
     follower = 1 + cluster.wait_leader() % 3
@@ -113,7 +113,7 @@ def test_releases_and_rollbacks_work_without_a_shared_file_system(cluster):
         lambda: "disk_low" in cluster.get("/v1/cluster?stale", server=follower).text,
     )
     said = release(cluster, 5, exit_code=4, serving=2)
-    expect(f"server {follower} has no space" in said, f"a full disk on one server: {said}")
+    assert f"server {follower} has no space" in said, f"a full disk on one server: {said}"
     filler.unlink()
     wait_until(
         "it has noticed",

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests.lib import podman
-from tests.lib.harness import call, expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import call, process_alive, wait_until
 from tests.lib.isolation import run_isolated
 from tests.system.partitions import machines
 from tests.system.partitions.recipes import RECIPES, JoinedMachines, apply, brood
@@ -72,7 +72,7 @@ def run_with_podman(options, directory, scenario):
         ).started_and_checked() as cluster:
             scenario(cluster)
 
-    expect(run_isolated(isolated, seconds=None), "the scenario failed; see the captured output")
+    assert run_isolated(isolated, seconds=None), "the scenario failed; see the captured output"
 
 
 @pytest.mark.parameters(partitions=2)
@@ -86,13 +86,13 @@ def test_a_container_that_ignores_sigterm_never_runs_twice(options, directory):
         wait_until("the container runs", starts, 60)
         (pid,) = wait_until("it sleeps", lambda: call("pgrep", "-fx", "sleep infinity").split())
         cgroup = pathlib.Path(f"/proc/{pid}/cgroup").read_text()
-        expect("@box" not in cgroup, f"the container has not left the child's cgroup: {cgroup}")
+        assert "@box" not in cgroup, f"the container has not left the child's cgroup: {cgroup}"
         for _ in range(options.partitions):
             cluster.wait_settled()
             count = len(starts())
             cluster.wires.cut(cluster.wait_state("box", "running")["node"])
             wait_until("it runs elsewhere", lambda: len(starts()) > count, 60)
-            expect_equal(set(starts()), {"alone"}, "what the containers found")
+            assert set(starts()) == {"alone"}, "what the containers found"
             cluster.wires.mend()
             cluster.wait_ready()
         cluster.run("rm", "box")
@@ -158,7 +158,7 @@ def test_a_container_can_be_a_job_and_report_readiness(options, directory):
         done = cluster.run(
             "run", "job", "--user", "root", "--restart", "temporary", "--attach", "--", *job
         )
-        expect_equal(done.returncode, 0, done.stderr)
+        assert done.returncode == 0, done.stderr
 
         command = podman.run_command(directory) + ["/usr/bin/python3", "-c", NOTIFIER]
         spec = {"user": "root", "command": command, "ready": {"type": "notify"}, "shutdown_ms": 0}

@@ -8,7 +8,7 @@ import pytest
 
 from tests.lib.cluster import STEADY_LEADER
 from tests.lib.credentials import Credentials
-from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.harness import remark, wait_until
 from tests.system.e2e.security.test_tls import SteadyWriter
 from tests.system.partitions.connections import break_connection, connections
 from tests.system.partitions.machines import RAFT_PORT, Machines
@@ -63,7 +63,7 @@ def replace(credentials, name, texts, rest):
 
 def watch(cluster, before):
     now = cluster.get("/v1/cluster").json
-    expect_equal((now["leader"]["id"], now["term"]), before, "the leader and its term")
+    assert (now["leader"]["id"], now["term"]) == before
     return now
 
 
@@ -100,9 +100,9 @@ def test_peer_credentials_are_rotated_under_load_while_connections_break(cluster
     for writer in writers:
         writer.ending.set()
         writer.join()
-        expect(writer.count and not writer.failures, f"failed writes: {writer.failures[:3]}")
+        assert writer.count and not writer.failures, f"failed writes: {writer.failures[:3]}"
     alarms = [alarm["code"] for alarm in watch(cluster, before)["problems"]]
-    expect("credentials_refused" not in alarms, f"alarms: {alarms}")
+    assert "credentials_refused" not in alarms, f"alarms: {alarms}"
     remark(
         f"{sum(writer.count for writer in writers)} writes, none failed, "
         f"{breaker.broken} broken connections, no election"
@@ -146,4 +146,4 @@ def test_invalid_new_certificates_are_ignored_and_raise_an_alarm(cluster):
     credentials.put(server, "server.pem", good)
     cluster.signal(server, signal.SIGHUP)  # it reads them at once, and goes on
     wait_until("the alarm is over", lambda: not alarm(), every=0.1)
-    expect_equal(cluster.pid(f"server-{leader}"), pid, "the server's process")
+    assert cluster.pid(f"server-{leader}") == pid, "the server's process"

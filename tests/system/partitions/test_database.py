@@ -13,7 +13,7 @@ import uuid
 import pytest
 
 from tests.lib import harness
-from tests.lib.harness import assert_stays, call, expect, expect_equal, wait_until
+from tests.lib.harness import assert_stays, call, wait_until
 from tests.system.partitions.recipes import JoinedMachines
 
 RECIPE = harness.ROOT / "examples/daemons/postgresql.yaml"
@@ -76,7 +76,7 @@ class Nodes(JoinedMachines):
 
     def brood_does(self, *arguments, exits=0):
         done = self.run(*arguments, timeout=120)
-        expect_equal(done.returncode, exits, f"brood {' '.join(arguments)}: {done.stderr}")
+        assert done.returncode == exits, f"brood {' '.join(arguments)}: {done.stderr}"
         return done.stderr
 
     def database_problems(self):
@@ -98,16 +98,16 @@ class Nodes(JoinedMachines):
     def has_its_rows(self, step, node):
         """Also adds some, so that an older copy would be noticed."""
         child = self.wait_state(NAME, "running", seconds=90)
-        expect_equal((child["node"], child["binding"]["node"]), (node, node), "its node")
-        expect_equal(self.sql(node, "select count(*) from t"), str(self.rows), "its rows")
-        expect_equal(self.database_problems(), [], "its problems")
+        assert (child["node"], child["binding"]["node"]) == (node, node)
+        assert self.sql(node, "select count(*) from t") == str(self.rows)
+        assert self.database_problems() == []
         print(f"{step}: runs on {node} with {self.rows} rows", flush=True)
         self.sql(node, f"insert into t select generate_series(1, {ROWS})")
         self.rows += ROWS
 
 
 def expect_unused(directory):
-    expect(not (directory / "postmaster.opts").exists(), f"it was started on {directory}")
+    assert not (directory / "postmaster.opts").exists(), f"it was started on {directory}"
 
 
 def crash_loop(nodes, home):
@@ -116,7 +116,7 @@ def crash_loop(nodes, home):
     while (child := nodes.wait_state(NAME, "running", seconds=90))["epoch"] == epoch:
         os.kill(child["pid"], signal.SIGKILL)
         kills += 1
-        expect(kills <= 20, "its restart_limit was not reached")
+        assert kills <= 20, "its restart_limit was not reached"
         wait_until("it has ended", lambda: nodes.child(NAME)["pid"] != child["pid"], 30)
     wait_until("it counts as stable again", lambda: not nodes.database_problems(), 90, 0.5)
     nodes.has_its_rows(f"after {kills} crashes", home)
@@ -124,7 +124,7 @@ def crash_loop(nodes, home):
 
 def drain(nodes, home):
     said = nodes.brood_does("drain", home, exits=5)
-    expect(f"{NAME} is bound to its data on {home}" in said, said)
+    assert f"{NAME} is bound to its data on {home}" in said, said
     nodes.waits("drained", f"'brood node uncordon {home}'", f"'brood child move {NAME} --rebind'")
     nodes.brood_does("uncordon", home)
     nodes.has_its_rows("uncordoned", home)
@@ -229,9 +229,9 @@ def test_postgresql_keeps_its_process_through_a_restore(cluster):
     cluster.brood_does("nodes", "confirm-list")
     wait_until("the era has settled", lambda: not cluster.api("GET", "/v1/cluster")["settling"])
     (problem,) = cluster.database_problems()
-    expect("differs" in problem, problem)
-    expect(cluster.run("restart", NAME).returncode != 0, "a restart with the older spec succeeded")
+    assert "differs" in problem, problem
+    assert cluster.run("restart", NAME).returncode != 0, "a restart with the older spec succeeded"
     cluster.brood_does("apply", "-f", newer)
     cluster.has_its_rows("restored and applied", home)
-    expect_equal(cluster.child(NAME)["pid"], before["pid"], "its pid")
-    expect_equal(cluster.sql(home, "select pg_postmaster_start_time()"), started, "its start")
+    assert cluster.child(NAME)["pid"] == before["pid"]
+    assert cluster.sql(home, "select pg_postmaster_start_time()") == started

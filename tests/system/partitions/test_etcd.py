@@ -11,7 +11,7 @@ import time
 import pytest
 
 from tests.lib import harness
-from tests.lib.harness import assert_stays, expect, expect_equal, remark, wait_until
+from tests.lib.harness import assert_stays, remark, wait_until
 from tests.lib.programs import UNREACHABLE, connect, send_request
 from tests.system.partitions.recipes import BROOD, RECIPES, Nodes, apply, brood, repeating
 
@@ -56,7 +56,7 @@ class Client:
 
     def check_quorum(self):
         """One count is not atomic, so it could see two members that were down in turn."""
-        expect(any(self.count_listening() >= 2 for _ in range(2)), "two members are down")
+        assert any(self.count_listening() >= 2 for _ in range(2)), "two members are down"
 
     def check_nothing_is_lost(self):
         everything = {"key": encoded("k"), "range_end": encoded("l")}
@@ -66,13 +66,13 @@ class Client:
                 lambda: self.request(host, "range", everything, 10).json.get("kvs"),
             )
             lost = self.acknowledged.keys() - {each["key"] for each in found}
-            expect_equal(lost, set(), f"the writes that {host} has lost")
+            assert lost == set(), f"the writes that {host} has lost"
 
 
 def release(cluster):
     before = ready_pids(cluster)
     brood(cluster, "apply", "-f", RECIPE, "--var", "log_level=warn")
-    expect_equal(ready_pids(cluster) & before, set(), "the processes that were not replaced")
+    assert ready_pids(cluster) & before == set(), "the processes that were not replaced"
 
 
 def drain_each_node(cluster, client):
@@ -85,7 +85,7 @@ def drain_each_node(cluster, client):
 
 def release_with_a_member_down(cluster, client):
     def newest():
-        return cluster.api("GET", "/v1/deployments?limit=1")["items"][0]
+        return cluster.api("GET", "/v1/rollouts?limit=1")["items"][0]
 
     before, victim = ready_pids(cluster), cluster.child("etcd-2")
     cluster.program(victim["node"]).end(signal.SIGTERM)

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, table, wait_until
+from tests.lib.harness import table, wait_until
 
 NAME = "tick"
 SERVERS = ("s1", "s2", "s3")
@@ -25,7 +25,7 @@ def step_file(directory, machine):
     return pathlib.Path(directory, f"step-{machine}")
 
 
-class Trial:
+class Rig:
     def __init__(self, cluster, seed):
         self.cluster, self.chance = cluster, random.Random(seed)
         self.record = pathlib.Path(cluster.directory, "executed")
@@ -82,20 +82,20 @@ class Trial:
     def judge(self):
         """Returns how many due times had each outcome."""
         executed = collections.Counter(map(second_of, self.record.read_text().split()))
-        expect_equal([due for due, count in executed.items() if count > 1], [], "ran twice")
-        expect_equal(sorted(self.runs), list(range(1, len(self.runs) + 1)), "the runs")
+        assert [due for due, count in executed.items() if count > 1] == [], "ran twice"
+        assert sorted(self.runs) == list(range(1, len(self.runs) + 1))
         outcomes, expected = collections.Counter(), second_of(self.runs[1]["due_at"])
         for _, run in sorted(self.runs.items()):
             due, count = second_of(run["due_at"]), run["due_count"] or 1
-            expect_equal(due, expected, f"the due time of {run}")
+            assert due == expected, f"the due time of {run}"
             expected += count
             is_omitted = run["state"] in ("skipped", "missed")
-            expect(run["reason"] or run["state"] == "succeeded", f"no reason: {run}")
-            expect(due in executed or run["state"] != "succeeded", f"not executed: {run}")
+            assert run["reason"] or run["state"] == "succeeded", f"no reason: {run}"
+            assert due in executed or run["state"] != "succeeded", f"not executed: {run}"
             if not is_omitted:
                 executed.pop(due, None)
             outcomes[run["state"]] += count
-        expect_equal(list(executed), [], "due times that were executed without a run")
+        assert list(executed) == [], "due times that were executed without a run"
         return outcomes
 
 
@@ -108,15 +108,15 @@ def stepped_clocks(directory):
 @pytest.mark.parameters(seconds=300)
 @pytest.mark.cluster(preload=stepped_clocks)
 def test_no_due_time_runs_twice_and_each_is_accounted_for(options, cluster):
-    trial, faults = Trial(cluster, options.seed), collections.Counter()
+    rig, faults = Rig(cluster, options.seed), collections.Counter()
     end = time.monotonic() + options.seconds
     while time.monotonic() < end:
-        time.sleep(trial.chance.uniform(2, 8))
-        faults[trial.inject()] += 1
-        trial.read_runs()
-    trial.finish()
-    outcomes = trial.judge()
+        time.sleep(rig.chance.uniform(2, 8))
+        faults[rig.inject()] += 1
+        rig.read_runs()
+    rig.finish()
+    outcomes = rig.judge()
     table([["fault", "times"], *([fault, str(count)] for fault, count in sorted(faults.items()))])
     table([["due times", "count"], *([state, str(count)] for state, count in outcomes.items())])
     print(f"TABLE seed {options.seed}")
-    expect(outcomes["succeeded"] >= options.seconds / 10, "too few runs to show anything")
+    assert outcomes["succeeded"] >= options.seconds / 10, "too few runs to show anything"

@@ -14,7 +14,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import ROOT, call, expect, table, wait_until
+from tests.lib.harness import ROOT, call, table, wait_until
 from tests.system.partitions import machines
 from tests.system.partitions.recipes import JoinedMachines
 
@@ -74,30 +74,30 @@ class Sampler(threading.Thread):
         return set().union(*(nodes for _, nodes in self.samples[-5:]))
 
 
-class Trial:
+class Rig:
     def __init__(self, cluster, naive):
         self.cluster, self.sampler = cluster, Sampler(cluster.agents)
         self.slow_flag = pathlib.Path(cluster.directory, "slow")
         recipe = NAIVE if naive else (ROOT / "examples/floating-ip.yaml").read_text()
         # While the flag is there it does not stop, and renews the address until it is killed.
         trap = f'trap "test -e {self.slow_flag} || exit 0" TERM; while '
-        expect(recipe.count("while ") == 1, "the recipe has no loop")
+        assert recipe.count("while ") == 1, "the recipe has no loop"
         recipe = recipe.replace("192.0.2.10", ADDRESS).replace("while ", trap)
-        # The deployment must end first, because it would blame the revision for the lost nodes.
+        # The rollout must end first, because it would blame the revision for the lost nodes.
         done = cluster.run("apply", "-f", "-", timeout=120, stdin=recipe + "shutdown_ms: 2000\n")
-        expect(done.returncode == 0, f"brood apply: {done.stderr}")
+        assert done.returncode == 0, f"brood apply: {done.stderr}"
 
     def settle(self, after):
         """Waits for a process newer than the fencing token `after` that has the address."""
 
         def serves():
             child = self.cluster.child(NAME)
-            expect(child["state"] == "running", f"{child['state']}: {child['reason']}")
+            assert child["state"] == "running", f"{child['state']}: {child['reason']}"
             is_new = child["fence"] > after
             return is_new and child["node"] in self.sampler.holders() and child
 
         child = wait_until("the address is served", serves, 60 * self.cluster.slow, 0.1)
-        expect(self.sampler.announcer == child["node"], "the address was not announced")
+        assert self.sampler.announcer == child["node"], "the address was not announced"
         return child
 
     def move(self):
@@ -158,15 +158,15 @@ def longest_gap(samples):
 @pytest.mark.parameters(faults=50, lease=2.0, naive=False)
 @pytest.mark.cluster(kind=JoinedMachines, servers=1)
 def test_a_floating_address_is_never_on_two_machines(options, cluster):
-    chance, trial = random.Random(options.seed), Trial(cluster, options.naive)
-    samples, results = trial.sampler.samples, collections.defaultdict(list)
+    chance, rig = random.Random(options.seed), Rig(cluster, options.naive)
+    samples, results = rig.sampler.samples, collections.defaultdict(list)
     faults = [FAULTS[number % len(FAULTS)] for number in range(options.faults)]
     chance.shuffle(faults)
-    child = trial.settle(0)
+    child = rig.settle(0)
     for fault in faults:
         first = len(samples)
         time.sleep(0.1 + chance.random())  # so that faults meet every phase of the renewals
-        child = trial.inject(fault, child)
+        child = rig.inject(fault, child)
         own = samples[first:]
         results[fault].append((sum(len(nodes) > 1 for _, nodes in own), longest_gap(own)))
     rows = [["fault", "times", "on two machines", "on none, shortest", "longest"]]
@@ -177,5 +177,5 @@ def test_a_floating_address_is_never_on_two_machines(options, cluster):
     table(rows)
     twice = sum(len(nodes) > 1 for _, nodes in samples)
     print(f"TABLE seed {options.seed}: {twice} of {len(samples)} requests had two answers")
-    expect(trial.sampler.is_alive(), "the sampler has failed")
-    expect(twice == 0, "the address was on two machines")
+    assert rig.sampler.is_alive(), "the sampler has failed"
+    assert twice == 0, "the address was on two machines"

@@ -8,7 +8,7 @@ import pytest
 
 from tests.lib.cluster import LEASE_MS
 from tests.lib.counters import Counters
-from tests.lib.harness import assert_stays, expect, process_alive, wait_until
+from tests.lib.harness import assert_stays, process_alive, wait_until
 
 pytestmark = pytest.mark.timeout(120)
 
@@ -53,7 +53,7 @@ def set_round_trip(cluster, milliseconds):
 def test_an_agent_behind_a_firewall_is_reported_until_its_port_is_open(cluster):
     cluster.wires.block_http_port("n1")
     wait_until("the warning", lambda: "agent_unreachable" in cluster.problems(), 150, every=1)
-    expect(cluster.node("n1")["state"] == "ready", cluster.node("n1"))
+    assert cluster.node("n1")["state"] == "ready", cluster.node("n1")
     cluster.wires.mend()
     wait_until("its end", lambda: "agent_unreachable" not in cluster.problems(), 90, every=1)
 
@@ -83,7 +83,7 @@ def test_a_call_outlasts_a_pause_of_the_network(cluster):
         call = pool.submit(counters.call, connection, counters.keys[0])
         assert_stays("the call has ended", call.done, 7, equal_to=False, every=0.25)
         cluster.wires.mend()  # TCP retransmits after 6.2 and 12.6 s
-        expect(call.result(), f"the call has failed: {counters.calls[-1]}")
+        assert call.result(), f"the call has failed: {counters.calls[-1]}"
 
 
 @machines(12000, servers=1, agents=2)
@@ -104,9 +104,9 @@ def test_status_and_metrics_warn_while_a_node_renews_slowly(cluster):
     wait_until(
         "a warning", lambda: "n2: lease renewals take" in cluster.run("status").stdout, every=1
     )
-    expect('brood_problems{code="slow_renewals"} 1' in metrics(), "the warning has no metric")
+    assert 'brood_problems{code="slow_renewals"} 1' in metrics(), "the warning has no metric"
     seconds = float(metrics().split("\nbrood_slowest_renewal_seconds ")[1].split()[0])
-    expect(seconds > cluster.lease_ms / 20 / 1000, f"the slowest renewal takes {seconds} s")
+    assert seconds > cluster.lease_ms / 20 / 1000, f"the slowest renewal takes {seconds} s"
 
 
 @pytest.mark.extended
@@ -129,7 +129,7 @@ def test_children_start_elsewhere_if_only_small_packets_reach_their_node(cluster
     cluster.apply([spec])
     wait_until("n3 has a reason", lambda: cluster.node("n3")["reason"], every=0.25)
     nodes = [child["node"] for child in cluster.wait_all_running(3)]
-    expect("n3" not in nodes, "the assignments have reached n3")
+    assert "n3" not in nodes, "the assignments have reached n3"
 
 
 # ------------------------------------------------------------ the leader's machine fails
@@ -156,12 +156,13 @@ def test_distant_servers_replace_their_leader_in_time(cluster):
 
 
 @machines(DEFAULT_LEASE, slow_disks=True)
+@pytest.mark.slow
 def test_servers_with_slow_disks_replace_their_leader_in_time(cluster):
     children = start_replicas(cluster)
     cluster.set_flush_ms(500)
     began = time.monotonic()
     expect_start_on(cluster, "n1")
-    expect(time.monotonic() - began >= 0.5, "the disks are not slow")
+    assert time.monotonic() - began >= 0.5, "the disks are not slow"
     expect_leader_loss_stops_no_other_child(cluster, children)
     cluster.set_flush_ms(0)
 
@@ -183,7 +184,7 @@ def test_nodes_find_a_new_leader_through_a_load_balancer(cluster):
 def test_status_needs_no_name_servers(cluster):
     cluster.name_servers.silence(2)
     status = cluster.run("status")
-    expect("cluster id" in status.stdout, f"status: {status.stdout}")
+    assert "cluster id" in status.stdout, f"status: {status.stdout}"
 
 
 # ------------------------------------------------------------ outages and partitions
@@ -193,7 +194,7 @@ def test_status_needs_no_name_servers(cluster):
 def test_a_drained_reboot_of_the_only_servers_machine_stops_no_child(cluster):
     start_replicas(cluster, 2)
     drain = cluster.run("drain", "n1")
-    expect(drain.returncode == 0, f"drain: {drain.stderr}")
+    assert drain.returncode == 0, f"drain: {drain.stderr}"
     children = cluster.wait_all_running(2, query="node=n2")
     for machine in ("n1", "s1"):  # in the order of the systemd units
         cluster.program(machine).stop()
@@ -222,7 +223,7 @@ def test_witnesses_stop_vouching_for_a_node_that_is_revoked_after_an_outage(clus
     cluster.wires.rules.clear()  # and replaced in one step
     cluster.wires.separate(["n1"], cluster.servers)
     revoke = cluster.run("nodes", "revoke", "n1")
-    expect(revoke.returncode == 0, f"revoke: {revoke.stderr}")
+    assert revoke.returncode == 0, f"revoke: {revoke.stderr}"
     name = children.pop("n1")["name"]
     wait_until(f"{name} runs elsewhere", lambda: cluster.starts(name)[1:], every=0.25)
     expect_no_stop(cluster, children.values(), 1)

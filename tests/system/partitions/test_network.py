@@ -8,10 +8,12 @@ import pytest
 
 from tests.lib.cluster import LEASE_MS
 from tests.lib.handoffs import event_types, handoff_records, handoff_spec
-from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.harness import assert_stays, process_alive, remark, wait_until
 from tests.lib.writer import Writer
 from tests.system.partitions.machines import STALL_S
 from tests.system.partitions.test_series import blip_s
+
+pytestmark = pytest.mark.timeout(90)
 
 
 def pids(cluster):
@@ -26,21 +28,19 @@ def lose_and_await(cluster, machine, sever, heard_s=0.0):
     """Severs a node, waits for its names elsewhere and for its return. Returns (names, slowest).
     heard_s: how much longer the servers may hear it."""
     names = on(cluster.places(), machine)
-    expect(names, f"nothing runs on {machine}")
+    assert names, f"nothing runs on {machine}"
     sever()
     began = time.monotonic_ns()
     moved = cluster.await_moved(names, began, cluster.bound())
     slowest, bound = max(moved.values()), cluster.bound() + heard_s
-    expect(
-        slowest <= bound + STALL_S,
-        f"{machine}: names ran elsewhere after {slowest:.2f} s, the bound is {bound:.2f} s",
-    )
+    assert (
+        slowest <= bound + STALL_S
+    ), f"{machine}: names ran elsewhere after {slowest:.2f} s, the bound is {bound:.2f} s"
     cluster.wires.mend()
     wait_until(f"{machine} is back", lambda: cluster.node(machine)["state"] == "ready", every=0.05)
-    expect(
-        not [name for name in names if cluster.child(name)["node"] == machine],
-        "old ones were adopted",
-    )
+    assert not [
+        name for name in names if cluster.child(name)["node"] == machine
+    ], "old ones were adopted"
     return len(names), slowest
 
 
@@ -53,7 +53,7 @@ def test_children_of_a_partitioned_node_fail_over_in_time(cluster):
     remark(f"{count} names after {slowest:.2f} s of at most {cluster.bound():.2f} s")
     now = pids(cluster)
     for name, pid in others.items():
-        expect_equal(now[name], pid, f"{name} on another node")
+        assert now[name] == pid, f"{name} on another node"
     wait_until(
         "brood status warns of the fence",
         lambda: "n1: children were stopped" in cluster.run("status").stdout,
@@ -90,19 +90,18 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_pr
     time.sleep(cluster.lease_ms / 1000 * 1.5)
     late = [name for name, when in lonely.acknowledged if when > elected]
     lonely.ending.set()
-    expect(
-        not late,
+    assert not late, (
         f"the leader that was cut off has acknowledged {late[:3]} after server "
-        f"{successor} was elected",
+        f"{successor} was elected"
     )
-    expect_equal(pids(cluster), before, "pids and epochs while the old leader is away")
+    assert pids(cluster) == before, "pids and epochs while the old leader is away"
     cluster.wires.mend()
     cluster.wait_ready()
     writer.finish()
     lonely.finish()
     writer.check()
     lonely.check()
-    expect_equal(pids(cluster), before, "pids and epochs at the end")
+    assert pids(cluster) == before, "pids and epochs at the end"
     remark(
         f"another leads after {elected - cut:.2f} s; {len(writer.acknowledged)} writes, "
         f"the longest pause {writer.longest_pause():.2f} s"
@@ -129,7 +128,7 @@ def test_an_unreachable_leader_is_replaced_sooner_than_a_stalled_one(cluster):
     cluster.wait_ready()
     stalled = until_replaced(lambda machine: cluster.signal(machine, signal.SIGSTOP))
     remark(f"with a timeout of 8 s: lost {lost:.2f} s, stalled {stalled:.2f} s")
-    expect(lost < 7.5 < stalled, f"lost {lost:.2f} s, stalled {stalled:.2f} s")
+    assert lost < 7.5 < stalled, f"lost {lost:.2f} s, stalled {stalled:.2f} s"
 
 
 def test_nodes_that_reach_only_the_followers_keep_their_children(cluster):
@@ -141,15 +140,15 @@ def test_nodes_that_reach_only_the_followers_keep_their_children(cluster):
         [pair for node in ("n1", "n2") for pair in ((node, leader), (leader, node))]
     )
     time.sleep(3 * cluster.lease_ms / 1000)
-    expect_equal(pids(cluster), before, "pids and epochs")
-    expect_equal([node["state"] for node in cluster.nodes()], ["ready"] * 3, "states of the nodes")
+    assert pids(cluster) == before, "pids and epochs"
+    assert [node["state"] for node in cluster.nodes()] == ["ready"] * 3
     for number in range(3):  # the fewest children first: one of them is placed on each
         cluster.put(cluster.witness_spec(f"late-{number}", "beat=50"))
-    expect_equal(
-        {cluster.child(f"late-{number}")["node"] for number in range(3)},
-        {"n1", "n2", "n3"},
-        "where new ones run",
-    )
+    assert {cluster.child(f"late-{number}")["node"] for number in range(3)} == {
+        "n1",
+        "n2",
+        "n3",
+    }, "where new ones run"
 
 
 @pytest.mark.manual
@@ -174,7 +173,7 @@ def test_a_one_way_partition_replaces_the_leader_and_restarts_no_child(cluster):
         writer.finish()
         writer.check()
         pauses.append(writer.longest_pause())
-    expect_equal(pids(cluster), before, "pids and epochs")
+    assert pids(cluster) == before, "pids and epochs"
     remark(f"longest pause of writes {pauses[0]:.2f} s when not heard, {pauses[1]:.2f} s when deaf")
 
 
@@ -187,7 +186,7 @@ def test_a_partition_within_the_guaranteed_length_restarts_no_child(cluster):
         time.sleep(blip_s(cluster.lease_ms / 1000))
         cluster.wires.mend()
         time.sleep(cluster.lease_ms / 1000 / 2)
-    expect_equal(pids(cluster), before, "pids and epochs")
+    assert pids(cluster) == before, "pids and epochs"
     remark(
         f"blips of {blip_s(cluster.lease_ms / 1000):.2f} s at a lease of "
         f"{cluster.lease_ms / 1000:.0f} s"
@@ -205,7 +204,7 @@ def test_ten_percent_packet_loss_restarts_no_child(cluster):
     cluster.wait_ready()
     writer.finish()
     writer.check()
-    expect_equal(pids(cluster), before, "pids and epochs")
+    assert pids(cluster) == before, "pids and epochs"
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
 
 
@@ -221,7 +220,7 @@ def test_delayed_duplicated_and_reordered_packets_restart_no_child(cluster):
     cluster.wait_ready()
     writer.finish()
     writer.check()
-    expect_equal(pids(cluster), before, "pids and epochs")
+    assert pids(cluster) == before, "pids and epochs"
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
 
 
@@ -268,11 +267,11 @@ def test_group_members_run_once_and_keep_their_groups_across_partitions(cluster)
     # While they reach the servers, agents do not need each other.
     cluster.wires.sever([(a, b) for a in ("n1", "n2", "n3") for b in ("n1", "n2", "n3") if a != b])
     time.sleep(2 * cluster.lease_ms / 1000)
-    expect_equal(pids(cluster), before, "pids and epochs while the agents do not reach each other")
+    assert pids(cluster) == before, "pids and epochs while the agents do not reach each other"
     cluster.wires.mend()
     # A server and an agent on one side, two of each on the other: where the majority is, all run.
     cluster.front, behind = 2, on(cluster.places(), "n1")
-    expect(behind, "nothing runs on n1")
+    assert behind, "nothing runs on n1"
     began = time.monotonic_ns()
     cluster.wires.sever(
         [pair for a in ("s1", "n1") for b in ("s2", "s3", "n2", "n3") for pair in ((a, b), (b, a))]
@@ -281,7 +280,7 @@ def test_group_members_run_once_and_keep_their_groups_across_partitions(cluster)
     cluster.front = leader
     moved = cluster.await_moved(behind, began, cluster.bound(leader=True))
     cluster.wait_all_running(10, query="prefix=w-")
-    expect(not on(cluster.places(), "n1"), "names are said to run on the side of the minority")
+    assert not on(cluster.places(), "n1"), "names are said to run on the side of the minority"
     cluster.api("PUT", f"/v1/groups/early/members/{names[9]}", status=(201,))  # while it is cut
     cluster.wires.mend()
     cluster.wait_ready()
@@ -296,7 +295,7 @@ def test_group_members_run_once_and_keep_their_groups_across_partitions(cluster)
     now = pids(cluster)
     for name in names:
         if name not in behind:
-            expect_equal(now[name], before[name], f"{name}, which was on the side of the majority")
+            assert now[name] == before[name], f"{name}, which was on the side of the majority"
     remark(f"{len(behind)} of 10 ran on the other side after {max(moved.values()):.2f} s")
 
 
@@ -334,78 +333,67 @@ def test_with_overlap_a_child_that_is_cut_off_lives_on_and_hands_over_when_it_is
     here = {"placement": {"prefer": ["wire == cut"]}}
     older = cluster.put(handoff_spec(cluster, "twice", partition="overlap", **here))
     fenced = cluster.put(handoff_spec(cluster, "once", **here))
-    expect_equal((older["node"], fenced["node"]), ("n1", "n1"), "where they run")
+    assert (older["node"], fenced["node"]) == ("n1", "n1"), "where they run"
     cluster.wires.cut("n1")
     newer, successor = wait_elsewhere(cluster, older), wait_elsewhere(cluster, fenced)
     time.sleep(cluster.lease_ms / 1000)  # long after the lease, nothing has ended it
-    expect(process_alive(older["pid"]) and process_alive(newer["pid"]), "not both of them live")
-    expect_equal(living(cluster, "twice"), sorted(["n1", newer["node"]]), "where two of it live")
-    expect_equal(living(cluster, "once"), [successor["node"]], "where the one that is fenced lives")
-    expect(
-        newer["fence"] > older["fence"],
-        f"the newer one has fence {newer['fence']}, the older {older['fence']}",
-    )
-    expect(
-        "'n1'" in newer["reason"],
-        f"the reason does not say where the older one is: {newer['reason']!r}",
-    )
-    expect_equal(
-        handoff_records(cluster, "twice", "asked"), [], "who was told while the wire is cut"
-    )
+    assert process_alive(older["pid"]) and process_alive(newer["pid"]), "not both of them live"
+    assert living(cluster, "twice") == sorted(["n1", newer["node"]]), "where two of it live"
+    assert living(cluster, "once") == [successor["node"]], "where the one that is fenced lives"
+    assert (
+        newer["fence"] > older["fence"]
+    ), f"the newer one has fence {newer['fence']}, the older {older['fence']}"
+    assert (
+        "'n1'" in newer["reason"]
+    ), f"the reason does not say where the older one is: {newer['reason']!r}"
+    assert handoff_records(cluster, "twice", "asked") == [], "who was told while the wire is cut"
     cluster.wires.mend()
     wait_until("only the newer one lives", lambda: living(cluster, "twice") == [newer["node"]])
     wait_until(
         "it has the state of the older one", lambda: handoff_records(cluster, "twice", "resolved")
     )
     handed = handoff_records(cluster, "twice", "handed")
-    expect_equal(
-        [fence for fence, _ in handoff_records(cluster, "twice", "asked")],
-        [older["fence"]],
-        "who was told of another",
-    )
-    expect_equal([fence for fence, _ in handed], [older["fence"]], "who has handed a state over")
-    expect_equal(
-        handoff_records(cluster, "twice", "resolved"),
-        [(newer["fence"], handed[0][1])],
-        "who was given which state",
-    )
+    assert [fence for fence, _ in handoff_records(cluster, "twice", "asked")] == [
+        older["fence"]
+    ], "who was told of another"
+    assert [fence for fence, _ in handed] == [older["fence"]], "who has handed a state over"
+    assert handoff_records(cluster, "twice", "resolved") == [
+        (newer["fence"], handed[0][1])
+    ], "who was given which state"
     wait_until("n1 is back", lambda: cluster.node("n1")["state"] == "ready", every=0.05)
     after = wait_until(
         "nothing waits",
         lambda: (lambda c: c if c["handoff"] is None else None)(cluster.child("twice")),
     )
-    expect_equal(
-        (after["pid"], after["node"], after["fence"]),
-        (newer["pid"], newer["node"], newer["fence"]),
-        "the newer one",
-    )
-    expect("'n1'" not in after["reason"], f"it is said to live twice still: {after['reason']!r}")
+    assert (after["pid"], after["node"], after["fence"]) == (
+        newer["pid"],
+        newer["node"],
+        newer["fence"],
+    ), "the newer one"
+    assert "'n1'" not in after["reason"], f"it is said to live twice still: {after['reason']!r}"
     types = [
         word
         for word in event_types(cluster, "twice")
         if word in ("overlap", "conflict", "conflict_resolved", "conflict_delivered")
     ]
-    expect_equal(
-        types, ["overlap", "conflict", "conflict_resolved", "conflict_delivered"], "its timeline"
-    )
-    expect_equal(
-        {name for name, _, _ in cluster.census.overlaps},
-        {"twice"},
-        "names of which two were seen at once",
-    )
-    expect_equal(
-        cluster.child("once")["pid"], successor["pid"], "the pid of the one that is fenced"
-    )
-    expect_equal(
-        [fence for _, fence, _, _, _ in cluster.starts("once")],
-        [fenced["fence"], successor["fence"]],
-        "its starts",
-    )
-    expect_equal(
-        handoff_records(cluster, "once", "handed") + handoff_records(cluster, "once", "resolved"),
-        [],
-        "what it has handed over or was given",
-    )
+    assert types == [
+        "overlap",
+        "conflict",
+        "conflict_resolved",
+        "conflict_delivered",
+    ], "its timeline"
+    assert {name for name, _, _ in cluster.census.overlaps} == {
+        "twice"
+    }, "names of which two were seen at once"
+    assert cluster.child("once")["pid"] == successor["pid"], "the pid of the one that is fenced"
+    assert [fence for _, fence, _, _, _ in cluster.starts("once")] == [
+        fenced["fence"],
+        successor["fence"],
+    ]
+    assert (
+        handoff_records(cluster, "once", "handed") + handoff_records(cluster, "once", "resolved")
+        == []
+    ), "what it has handed over or was given"
     remark(
         f"two of it lived until the wire was whole; the newer one has {handed[0][1]} of the older"
     )
@@ -434,7 +422,7 @@ def test_a_node_that_misses_the_end_of_an_outage_runs_on_while_it_has_witnesses(
     moved = cluster.await_moved(names, began, cluster.bound())
     now = pids(cluster)
     for name in before.keys() - names:
-        expect_equal(now[name], before[name], f"{name} on another node")
+        assert now[name] == before[name], f"{name} on another node"
     remark(f"{len(names)} names after {max(moved.values()):.2f} s")
 
 
@@ -446,9 +434,13 @@ def test_a_firewall_that_drops_udp_is_reported_before_an_outage(cluster):
                 node["name"]: (node["cause"], node["witnesses"]) for node in tolerance["at_risk"]
             }
 
+        def is_as_wanted():
+            assert at_risk() == (not wanted, wanted)
+            return True
+
         wait_until(
             f"the nodes at risk are {wanted}",
-            lambda: expect_equal(at_risk(), (not wanted, wanted), "tolerance") or True,
+            is_as_wanted,
             4 * cluster.lease_ms / 1000 + 10 * cluster.slow,
             0.1,
         )
@@ -459,10 +451,10 @@ def test_a_firewall_that_drops_udp_is_reported_before_an_outage(cluster):
     cluster.wires.sever([("n1", "n2")], only="udp")
     wait_at_risk({"n1": ("unreachable", ["n2"]), "n2": ("unreachable", ["n1"])})
     status = cluster.run("status").stdout
-    expect("n1" in status and "UDP" in status, f"brood status does not report it: {status}")
+    assert "n1" in status and "UDP" in status, f"brood status does not report it: {status}"
     cluster.wires.mend()
     wait_at_risk({})
-    expect_equal(pids(cluster), before, "pids and epochs")
+    assert pids(cluster) == before, "pids and epochs"
 
 
 @pytest.mark.manual
@@ -470,7 +462,7 @@ def test_a_firewall_that_drops_udp_is_reported_before_an_outage(cluster):
 @pytest.mark.cluster(servers=1)
 def test_children_fail_over_if_only_the_reports_of_their_node_are_lost(cluster):
     spec = cluster.witness_spec("w", "beat=0", placement={"prefer": ["node == n3"]})
-    expect_equal(cluster.put(spec)["node"], "n3", "the first node")
+    assert cluster.put(spec)["node"] == "n3", "the first node"
     cluster.wires.drop_requests("n3", "POST /v1/agents/n3/reports")
     cluster.request("POST", "/v1/children/w/restart")
     wait_until("the condition", lambda: cluster.node("n3")["condition"] == "exits_blocked", 60, 0.5)

@@ -14,7 +14,7 @@ import time
 import pytest
 
 from tests.lib import harness
-from tests.lib.harness import assert_stays, call, expect, expect_equal, remark, table, wait_until
+from tests.lib.harness import assert_stays, call, remark, table, wait_until
 from tests.lib.programs import Program
 from tests.system.partitions.machines import NET
 
@@ -102,7 +102,7 @@ def test_children_ride_out_a_long_outage(cluster, options):
     killed_ns = time.monotonic_ns()
     os.kill(before["w-0"], signal.SIGKILL)
     back_s = cluster.await_moved(["w-0"], killed_ns, 1)["w-0"]
-    expect(back_s < cluster.slow, f"the child that was killed was back after {back_s:.2f} s")
+    assert back_s < cluster.slow, f"the child that was killed was back after {back_s:.2f} s"
     before["w-0"] = pids(cluster)["w-0"]
     expect_same_pids(cluster, before, seconds / 3)
 
@@ -111,8 +111,8 @@ def test_children_ride_out_a_long_outage(cluster, options):
 
     repair(cluster)
     expect_same_pids(cluster, before, 2 * lease_s(cluster))
-    expect_equal({name: child["pid"] for name, child in cluster.places().items()}, before, "pids")
-    expect_equal(reader.mark(), NAMES + 1, "starts of all names")
+    assert {name: child["pid"] for name, child in cluster.places().items()} == before
+    assert reader.mark() == NAMES + 1, "starts of all names"
     remark(f"a killed child was back after {back_s * 1000:.0f} ms; no other pid has changed")
 
 
@@ -201,7 +201,7 @@ class Round:
         self.cluster.boot(node)
         starts = self.cluster.witness_reader.mark()
         self.pause(1, 1.5)
-        expect_equal(self.cluster.witness_reader.mark(), starts, "starts after the reboot")
+        assert self.cluster.witness_reader.mark() == starts, "starts after the reboot"
         return [node]
 
     def two_witnesses_fail_in_an_outage(self):
@@ -314,11 +314,9 @@ def test_random_outages_cause_no_overlap(cluster, options, number):
         repair(cluster)
         restarted = [name for name, pid in pids(cluster).items() if pid != before[name]]
         if affected is not None:
-            expect_equal(
-                [name for name in restarted if nodes[name] not in affected],
-                [],
-                f"{title}: names that were restarted on nodes other than {affected}",
-            )
+            assert [
+                name for name in restarted if nodes[name] not in affected
+            ] == [], f"{title}: names that were restarted on nodes other than {affected}"
         overlaps = len(cluster.census.overlaps) + len(reader.overlaps)
         rows.append([title, str(len(restarted)), str(overlaps)])
     table(rows)
@@ -347,7 +345,7 @@ def test_a_fleet_keeps_its_leases_without_servers(cluster, options):
     def report():
         holders.expect_alive()
         lines = [line for line in holders.log_text().split("\n")[:-1] if line.startswith("{")]
-        expect(lines, "it has reported nothing yet")
+        assert lines, "it has reported nothing yet"
         return json.loads(lines[-1])
 
     try:
@@ -355,14 +353,14 @@ def test_a_fleet_keeps_its_leases_without_servers(cluster, options):
         cluster.wait_settled()
         cluster.power_off(*cluster.servers)
         expect_same_pids(cluster, before, 5 * lease_s(cluster))
-        expect_equal(report()["expired"], 0, "leases that expired during the outage")
+        assert report()["expired"] == 0, "leases that expired during the outage"
         cluster.wires.mend()
         for server in cluster.servers:
             cluster.boot(server)
         cluster.wait_settled()  # the new leader has heard from every node
         expect_same_pids(cluster, before, 2 * lease_s(cluster))
         found = report()
-        expect_equal((found["holding"], found["expired"]), (count, 0), "leases held, and expired")
+        assert (found["holding"], found["expired"]) == (count, 0), "leases held, and expired"
     finally:
         holders.end()
     remark(

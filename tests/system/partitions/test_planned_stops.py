@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import expect, table, wait_until
+from tests.lib.harness import table, wait_until
 from tests.system.partitions import proxy_rig
 
 WAYS = {port: way for port, way in proxy_rig.WAYS.items() if "no retry" in way}
@@ -23,7 +23,7 @@ def operations(cluster, spec):
 
     def brood(*arguments, stdin=None):
         done = cluster.run(*arguments, stdin=stdin, timeout=120 * cluster.slow)
-        expect(done.returncode == 0, f"brood {arguments}: {done.stdout}{done.stderr}")
+        assert done.returncode == 0, f"brood {arguments}: {done.stdout}{done.stderr}"
 
     def release():
         manifest = {"update": {"stable_ms": STABLE_MS}, "children": [{**spec, "env": {"V": "2"}}]}
@@ -79,7 +79,7 @@ def test_planned_stops_lose_no_request(options, proxies, cluster):
             before, count = processes(cluster), 2 if name == "scale-down" else 3
             requests = asyncio.run(under_load(cluster, operation, count, options.rate))
             stopped = len(before - processes(cluster))
-            expect(stopped > 0, f"the {name} has stopped no replica")
+            assert stopped > 0, f"the {name} has stopped no replica"
             failed = [
                 sum(to == port and who is None for to, _, _, who in requests) for port in WAYS
             ]
@@ -93,4 +93,4 @@ def test_planned_stops_lose_no_request(options, proxies, cluster):
             )
             lost += sum(failed)
     table(rows)
-    expect(lost == 0, f"{lost} requests failed")
+    assert lost == 0, f"{lost} requests failed"

@@ -6,9 +6,11 @@ import time
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.harness import remark, wait_until
 from tests.lib.writer import Writer
 from tests.system.partitions.machines import STALL_S
+
+pytestmark = pytest.mark.timeout(90)
 
 HOUR = 3600
 
@@ -24,14 +26,13 @@ def on(places, node):
 def move_away(cluster, machine, sever, limit):
     """Returns how long the slowest of its names took to run elsewhere."""
     names = on(cluster.places(), machine)
-    expect(names, f"nothing runs on {machine}")
+    assert names, f"nothing runs on {machine}"
     sever()
     began = time.monotonic_ns()
     slowest = max(cluster.await_moved(names, began, limit).values())
-    expect(
-        slowest <= limit + STALL_S,
-        f"names of {machine} ran elsewhere after {slowest:.2f} s, the bound is {limit:.2f} s",
-    )
+    assert (
+        slowest <= limit + STALL_S
+    ), f"names of {machine} ran elsewhere after {slowest:.2f} s, the bound is {limit:.2f} s"
     return slowest
 
 
@@ -52,7 +53,7 @@ def test_a_leader_that_is_halted_for_longer_than_a_lease_changes_nothing_when_it
     writer.wait_for_writes()
     writer.finish()
     writer.check()
-    expect_equal(state_of(cluster), before, "pids and epochs")
+    assert state_of(cluster) == before, "pids and epochs"
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
 
 
@@ -65,7 +66,7 @@ def test_children_of_a_suspended_agent_fail_over_in_time(cluster):
     )
     cluster.kill("agent-n1", signal.SIGCONT)
     wait_until("n1 is back", lambda: cluster.node("n1")["state"] == "ready", every=0.05)
-    expect(not set(on(cluster.places(), "n1")) & set(names), "old ones were adopted")
+    assert not set(on(cluster.places(), "n1")) & set(names), "old ones were adopted"
     remark(f"{len(names)} names after {slowest:.2f} s of at most {cluster.bound():.2f} s")
 
 
@@ -83,9 +84,9 @@ def test_children_restart_in_place_after_their_warden_resumes(cluster):
     )
     cluster.wait_all_running(6, query="prefix=w-")
     for name, child in cluster.places().items():
-        expect_equal(child["node"], before[name]["node"], f"the node of {name}")
+        assert child["node"] == before[name]["node"], f"the node of {name}"
         if child["node"] != "n1":
-            expect_equal(child["pid"], before[name]["pid"], f"the pid of {name} on another node")
+            assert child["pid"] == before[name]["pid"], f"the pid of {name} on another node"
 
 
 def test_the_guardian_fences_a_partitioned_node_whose_warden_is_suspended(cluster):
@@ -123,7 +124,7 @@ def test_kill_9_of_servers_agents_and_wardens_in_a_loop_loses_no_write_and_no_na
         longest = max(longest, cluster.witness_reader.longest_gap()[0])
     writer.finish()
     writer.check()
-    expect(longest <= cluster.bound(leader=True), f"a name had no process for {longest:.2f} s")
+    assert longest <= cluster.bound(leader=True), f"a name had no process for {longest:.2f} s"
     remark(
         f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s; "
         f"no name without a process for longer than {longest:.2f} s"
@@ -143,9 +144,9 @@ def test_children_fail_over_in_time_when_their_node_and_the_leader_lose_power(cl
     cluster.boot(f"s{leader}")
     cluster.wait_ready()
     cluster.put(cluster.witness_spec("late", "beat=50"))
-    expect_equal(
-        cluster.child("late")["node"], "n2", "the node with the fewest children, once it is back"
-    )
+    assert (
+        cluster.child("late")["node"] == "n2"
+    ), "the node with the fewest children, once it is back"
     remark(f"after {took:.2f} s of at most {cluster.bound(leader=True):.2f} s")
 
 
@@ -200,7 +201,7 @@ def test_wall_clock_steps_restart_no_child_and_block_no_write(cluster):
         time.sleep(0.7 * cluster.lease_ms / 1000)
     writer.finish()
     writer.check()
-    expect_equal(state_of(cluster), before, "pids and epochs")
+    assert state_of(cluster) == before, "pids and epochs"
 
 
 def rates(rate):
@@ -229,7 +230,7 @@ def test_excessive_clock_drift_causes_an_overlap_that_the_tests_detect(cluster):
     move_away(cluster, "n1", lambda: cluster.wires.cut("n1"), cluster.bound())
     cluster.wires.mend()
     wait_until("the census sees two of one name", lambda: cluster.census.overlaps)
-    expect(cluster.witness_reader.overlaps, "the children did not see each other")
+    assert cluster.witness_reader.overlaps, "the children did not see each other"
     cluster.expected_overlaps = True
 
 
@@ -277,7 +278,7 @@ def test_a_leader_with_a_full_disk_steps_down_and_loses_no_write(cluster):
     filler = full_disk(cluster, 1)
     cluster.wait_leader(1)
     time.sleep(1.5 * cluster.lease_ms / 1000)
-    expect_equal(state_of(cluster), before, "pids and epochs while the disk is full")
+    assert state_of(cluster) == before, "pids and epochs while the disk is full"
     took = move_away(cluster, "n2", lambda: cluster.wires.cut("n2"), cluster.bound())
     cluster.wires.mend()
     os.remove(filler)
@@ -286,7 +287,7 @@ def test_a_leader_with_a_full_disk_steps_down_and_loses_no_write(cluster):
     writer.check()
     now = state_of(cluster)
     for name, child in before.items():
-        expect(now[name] == child or now[name][1] > child[1], f"{name} was {child}, is {now[name]}")
+        assert now[name] == child or now[name][1] > child[1], f"{name} was {child}, is {now[name]}"
     remark(
         f"{len(writer.acknowledged)} writes; names of a node moved after {took:.2f} s while "
         "its disk was full"

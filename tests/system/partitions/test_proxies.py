@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import call, expect, table
+from tests.lib.harness import call, table
 from tests.system.partitions import proxy_rig
 from tests.system.partitions.proxy_rig import WAYS
 
@@ -46,7 +46,7 @@ def report(cluster, lost, requests):
         if not back or max(failed, default=0) > cluster.bound() + 2:
             faults.append(way)
     table(rows)
-    expect(not faults, f"these did not follow the move: {faults}")
+    assert not faults, f"these did not follow the move: {faults}"
 
 
 @pytest.mark.manual

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import Failure, expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.lib.writer import Writer
 
 pytestmark = pytest.mark.manual
@@ -94,7 +94,7 @@ def test_node_losses_are_repaired_in_time(cluster, options):
                 f"{percentile(values, 0.99):.2f} s | {max(values):.2f} s | "
                 f"{sum(value <= bound for value in values)} of {len(values)} |"
             )
-    expect(late == 0, f"{late} of {options.count} losses took longer than {bound:.2f} s")
+    assert late == 0, f"{late} of {options.count} losses took longer than {bound:.2f} s"
 
 
 # ------------------------------------------------------------ blips
@@ -133,10 +133,10 @@ def test_blips_restart_nothing(cluster, options):
             name: (child["pid"], child["epoch"], child["incarnation"])
             for name, child in cluster.places().items()
         }
-        expect_equal(now, before, f"pids, epochs and incarnations after blip {number + 1}")
+        assert now == before, f"pids, epochs and incarnations after blip {number + 1}"
     cluster.witness_reader.read()
     starts = cluster.witness_reader.count_starts()
-    expect_equal(starts, NAMES, "starts of all names")
+    assert starts == NAMES, "starts of all names"
     say(
         f"| lease | blip | blips | starts after the first | same pids |\n|---|---|---|---|---|\n"
         f"| {options.lease:g} s | {length:.2f} s | {options.count} | {starts - NAMES} | yes |"
@@ -316,7 +316,7 @@ def random_round(cluster, number, dice, seconds):
         found = cluster.get(
             f"/v1/children?stale&min_index={index}&prefix=round{number}-&limit=1", server=server
         )
-        expect_equal(found.status, 200, f"server {server} at revision {index}")
+        assert found.status == 200, f"server {server} at revision {index}"
     service = cluster.api("GET", "/v1/services/w")
     entry = {**service["spec"], "count": service["count"]}
     cluster.api("POST", "/v1/apply", {"supervisor": "default", "prune": True, "children": [entry]})
@@ -352,4 +352,4 @@ def test_random_faults_break_no_guarantee(cluster, options):
     )
     say("|---|---|---|---|---|---|---|\n" + "\n".join(table))
     if late:
-        raise Failure(f"{late} times a name was without a process for longer than its bound")
+        raise AssertionError(f"{late} times a name was without a process for longer than its bound")

@@ -5,7 +5,7 @@ import pathlib
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.lib.programs import fetch
 from tests.system.partitions.recipes import BROOD, RECIPES, Nodes, apply, brood, repeating
 
@@ -27,22 +27,22 @@ def test_the_web_stack_loses_nothing_in_releases_a_drain_and_a_power_cut(cluster
     cluster.environment["PGPASSWORD"] = "example"
     apply(cluster, "dns.yaml", brood=BROOD)
     release(cluster, "")
-    expect_equal(cluster.child("web-0")["spec"]["stop_before"], ["db"], "what web needs")
+    assert cluster.child("web-0")["spec"]["stop_before"] == ["db"], "what web needs"
     database = cluster.child("db")
     (other,) = set(cluster.agents) - {database["node"]}
     site, responses = f"{cluster.host(database['node'])}:80", []
 
     def wait_for_site():
         wait_until("the site is up", lambda: fetch(site, "GET", "/").status == 200, 120, 0.5)
-        expect_equal(int(fetch(site, "GET", "/").text), len(responses), "the visits")
+        assert int(fetch(site, "GET", "/").text) == len(responses), "the visits"
 
     wait_for_site()
     with repeating(lambda: responses.append(fetch(site, "POST", "/", timeout=30)), 0.3):
         release(cluster, '    execute("alter table visits add column if not exists name text")\n')
         release(cluster, '    execute("a migration that fails")\n', exits=10)
         brood(cluster, "drain", other)
-    expect({response.status for response in responses} == {200}, f"the responses: {responses}")
-    expect_equal(cluster.child("db")["pid"], database["pid"], "the database's process")
+    assert {response.status for response in responses} == {200}, f"the responses: {responses}"
+    assert cluster.child("db")["pid"] == database["pid"], "the database's process"
 
     cluster.power_off(*cluster.servers, *cluster.agents)
     cluster.wires.mend()

@@ -8,7 +8,6 @@ import re
 import threading
 import time
 
-from tests.lib.harness import expect
 
 START = re.compile(r"(?:fenced@)?(.+)\.\d+\.\d+$")  # a start's cgroup: name, epoch, incarnation
 Start = collections.namedtuple("Start", "ns fence pid node")
@@ -134,10 +133,10 @@ class Census(threading.Thread):
         self.join()
 
     def check(self):
-        expect(self.rounds > 0, "the census has seen nothing")
+        assert self.rounds > 0, "the census has seen nothing"
         faults = [
             f"{name}: {first} and {second} lived at once ({count} times seen)"
             for (name, first, second), count in self.overlaps.items()
             if name not in self.may_overlap
         ]
-        expect(not faults, "; ".join(faults[:5]))
+        assert not faults, "; ".join(faults[:5])

@@ -39,7 +39,7 @@ def start_proxy(cluster, address):
     return proxy
 
 
-class Trial:
+class Rig:
     """Each step runs under load, and returns a predicate for the visits that it allows to fail, or
     None if all must succeed."""
 
@@ -215,14 +215,14 @@ def processes(visits):
 @pytest.mark.cluster(kind=FewPortsCluster)
 @pytest.mark.parameters(keys=100, rounds=1, only="")
 def test_requests_reach_only_their_key_and_at_most_once(cluster, options):
-    trial = Trial(cluster, options)
-    steps = [step for step in Trial.STEPS if options.only in step.__name__] * options.rounds
-    trial.random.shuffle(steps)
+    rig = Rig(cluster, options)
+    steps = [step for step in Rig.STEPS if options.only in step.__name__] * options.rounds
+    rig.random.shuffle(steps)
     statuses = collections.defaultdict(collections.Counter)
-    for step in [Trial.visit_all_keys, *steps]:
-        statuses[step.__name__].update(trial.run(step))
+    for step in [Rig.visit_all_keys, *steps]:
+        statuses[step.__name__].update(rig.run(step))
     table([[name, str(dict(counts))] for name, counts in statuses.items()])
-    visits = trial.site.visits
+    visits = rig.site.visits
     remark(
         f"{len(visits)} requests, {len(processes(visits))} processes, {PORTS * len(NODES)} ports"
     )

@@ -19,7 +19,7 @@ import zoneinfo
 
 import pytest
 
-from tests.lib.harness import expect, remark
+from tests.lib.harness import remark
 
 ZONES = "UTC Europe/Berlin America/New_York America/Santiago Australia/Lord_Howe".split()
 PACKAGES = """anacron apt awstats certbot cron-daemon-common dpkg e2fsprogs exim4-base logcheck
@@ -220,4 +220,4 @@ def test_due_times_agree_with_systemd(options, comparison):
     totals = collections.Counter()
     comparison(options, totals)
     remark(", ".join(f"{name}: {count}" for name, count in totals.items()))
-    expect(totals["equal"] and not totals["WRONG"], "the due times differ")
+    assert totals["equal"] and not totals["WRONG"], "the due times differ"

@@ -11,9 +11,9 @@ import uuid
 
 from tests.lib.cluster import LEASE_MS
 from tests.lib.counters import Counters
-from tests.lib.harness import DEADLINE_S, expect, kill_all, process_alive, wait_until
+from tests.lib.harness import DEADLINE_S, kill_all, process_alive, wait_until
 from tests.lib.programs import connect, send_request
-from tests.system.sequences.model import OWNER, instance_of
+from tests.system.sequences.model import OWNER, commit_of, instance_of
 
 NEVER_MS = 600_000  # a timeout that no stall of the machine reaches
 
@@ -31,6 +31,7 @@ class Reply(typing.NamedTuple):
     code: int  # the exit code or the HTTP status
     body: dict
     text: str  # only for people
+    preview: dict | None = None  # of a rollback: the response to its dry run
 
 
 def policy_of(workload):
@@ -50,7 +51,8 @@ class Driver:
         self.cluster, self.journal, self.counted = cluster, journal, counted
         self.counters = Counters(cluster, 4, idle_ms=100, durable=slice(1, None, 2))
         self.style = None
-        self.deployments = {}  # ids, by the label that was passed to `apply`
+        self.rollouts = {}  # ids, by the label that was passed to `apply`
+        self.commits = {}  # the workloads, by each commit that was applied
         self.suspended = []  # pids
         self.snapshot = os.path.join(cluster.directory, "snapshot")
 
@@ -66,7 +68,7 @@ class Driver:
 
     def cli(self, arguments, stdin):
         done = self.cluster.run(*arguments, stdin=stdin)
-        body = json.loads(done.stdout) if "--output=json" in arguments else {}
+        body = json.loads(done.stdout or "{}") if "--output=json" in arguments else {}
         return Reply(done.returncode, body, done.stderr + done.stdout)
 
     def http(self, method, path, body=None, headers=None):
@@ -77,14 +79,14 @@ class Driver:
             connection = connect(self.cluster.address(), seconds)
             response = send_request(connection, method, f"/v1/{path}", body, headers)
             connection.close()
-            expect(response.status < 503 or "outcome" in response.json, response)
+            assert response.status < 503 or "outcome" in response.json, response
             return Reply(response.status, response.json if response.body else {}, response.text)
 
         return wait_until(f"{method} {path} is answered", attempt, seconds, 0.1)
 
     def get(self, path):
         reply = self.http("GET", path)
-        expect(reply.code == 200, f"GET {path}: {reply.text}")
+        assert reply.code == 200, f"GET {path}: {reply.text}"
         return reply.body
 
     # ------------------------------------------------------------ manifests
@@ -117,10 +119,14 @@ class Driver:
             entry["after"] = {workload.after: "completed"}
         return entry
 
-    def manifests(self, workloads):
+    def manifests(self, workloads, secrets):
         manifests = {}
         for name, workload in workloads.items():
-            entry, head = self.entry(name, workload), {"supervisor": workload.supervisor}
+            entry = self.entry(name, workload)
+            head = {"supervisor": workload.supervisor, "git_sha": commit_of(workloads)}
+            if workload.uses_secret:
+                value = secrets.get(workload.supervisor)
+                entry["secrets"] = {"SECRET": value} if value else ["SECRET"]
             if self.style.several_files:
                 manifests[name] = head | policy_of(workload) | {"children": [entry]}
             else:
@@ -130,8 +136,9 @@ class Driver:
 
     # ------------------------------------------------------------ requests
 
-    def apply(self, workloads, label=None, owner=OWNER, allow_empty=True, wait=True):
-        manifests = self.manifests(workloads)
+    def apply(self, workloads, label=None, owner=OWNER, allow_empty=True, wait=True, secrets=None):
+        manifests = self.manifests(workloads, secrets or {})
+        self.commits[commit_of(workloads)] = dict(workloads)
         folder = tempfile.mkdtemp(prefix="manifests.", dir=self.cluster.directory)
         for number, manifest in enumerate(manifests):
             pathlib.Path(folder, f"{number}.json").write_text(json.dumps(manifest))
@@ -142,26 +149,49 @@ class Driver:
             "apply?wait" if wait else "apply",
             {"manifests": manifests, "owner": owner, "prune": True, "allow_empty": allow_empty},
         )
-        if deployment := label and reply.body.get("result"):
-            self.deployments.setdefault(label, deployment["id"])
+        if rollout := label and reply.body.get("result"):
+            self.rollouts.setdefault(label, rollout["id"])
         return reply
 
     def apply_export(self):
         export = self.send(["export"], "GET", "export").text
         return self.send(["apply", "-f", "-"], "POST", "apply?wait", export, stdin=export)
 
-    def rollback_owner(self, to=None):
-        body = {"owner": OWNER} | ({"to": self.deployments[to]} if to else {})
-        flags = [f"--{key}={value}" for key, value in body.items()]
-        return self.send(["rollback", *flags], "POST", "rollback?wait", body)
+    def send_rollback(self, arguments, path, body=None):
+        """Reads the plan first, and then requests exactly that plan."""
+        arguments = ["rollback", *arguments]
+        dry_run = [*arguments, "--dry-run", "--output=json"]
+        preview = self.send(dry_run, "POST", f"{path}?dry_run", body).body
+        if "plan_id" not in preview:
+            reply = self.send(arguments, "POST", f"{path}?wait", body)
+            assert reply.code not in (0, 200), f"only the dry run was refused: {preview}"
+            return reply
+        arguments.append(f"--if-plan={preview['plan_id']}")
+        reply = self.send(arguments, "POST", f"{path}?wait&if_plan={preview['plan_id']}", body)
+        return reply._replace(preview=preview)
 
-    def rollback_deployment(self, label):
-        name = self.deployments[label]
-        return self.send(["rollback", name], "POST", f"deployments/{name}/rollback?wait")
+    def rollback(self, name, to=None, only=None):
+        """`to` is a commit, whose release is looked up in the history."""
+        arguments, body = [name], {}
+        if to:
+            releases = self.get(f"applications/{name}/releases")["items"]
+            body["to"] = min(each["number"] for each in releases if each["git_sha"] == to)
+            arguments.append(f"--to={body['to']}")
+        if only:
+            body["only"] = [only]
+            arguments.append(f"--only={only}")
+        return self.send_rollback(arguments, f"applications/{name}/rollback", body)
+
+    def rollback_owner(self):
+        return self.send_rollback([f"--owner={OWNER}"], "rollback", {"owner": OWNER})
+
+    def rollback_rollout(self, label):
+        name = self.rollouts[label]
+        return self.send_rollback([name], f"rollouts/{name}/rollback")
 
     def promote(self, label):
-        name = self.deployments[label]
-        return self.send(["promote", name], "POST", f"deployments/{name}/promote?wait")
+        name = self.rollouts[label]
+        return self.send(["promote", name], "POST", f"rollouts/{name}/promote?wait")
 
     def control(self, verb, name):
         return self.send([verb, name], "POST", f"services/{name}/{verb}?wait")
@@ -171,19 +201,36 @@ class Driver:
         return self.send(["restart", name] + ["--force"] * force, "POST", path)
 
     def await_release(self, name):
-        wait_until(f"{name} is released", lambda: self.get(f"services/{name}")["ran_well"])
+        def has_worked():
+            release = self.get(f"applications/{name}")["release"]
+            return release["status"] == "succeeded" and release["worked"]
+
+        wait_until(f"{name} is released", has_worked)
 
     def scale(self, name, count):
         path = f"services/{name}/scale?wait"
         return self.send(["scale", name, str(count)], "POST", path, {"count": count})
 
-    def set_secret(self, name, value):
+    def set_secret(self, application, value):
+        arguments, body = ["secret", "set", application, "SECRET"], {"secrets": {"SECRET": value}}
+        path = f"applications/{application}/secrets?wait"
+        return self.send(arguments, "PATCH", path, body, stdin=value)
+
+    def mistype_secret(self, application, wrong, correct):
+        reply = self.set_secret(application, wrong)
+        assert reply.code == (409 if self.style.http else 6), reply.text
+        return self.set_secret(application, correct)
+
+    def set_secret_of_workload(self, name, value):
         arguments, body = ["secret", "set", name, "SECRET"], {"secrets": {"SECRET": value}}
         return self.send(arguments, "PATCH", f"services/{name}?wait", body, stdin=value)
 
     def remove(self, name, purge=False):
         path = f"services/{name}?wait" + "&purge" * purge
         return self.send(["rm", name] + ["--purge"] * purge, "DELETE", path)
+
+    def remove_application(self, name):
+        return self.send(["rm", f"supervisor/{name}"], "DELETE", f"applications/{name}?wait")
 
     def run(self, name, version, like=None, replace=False):
         options = ([f"like={like}"] if like else []) + ["replace"] * replace
@@ -230,11 +277,11 @@ class Driver:
 
     def set_lease(self, lease_ms):
         reply = self.http("PATCH", "cluster", {"lease_ms": lease_ms})
-        expect(reply.code == 200, reply.text)
+        assert reply.code == 200, reply.text
 
     def save_snapshot(self):
         reply = self.cli(["snapshot", "save", "--plain-secrets", self.snapshot], None)
-        expect(reply.code == 0, reply.text)
+        assert reply.code == 0, reply.text
 
     def restore_and_apply(self, workloads):
         """Follows docs/guides/recovery.md."""
@@ -243,7 +290,7 @@ class Driver:
         reply = self.apply(workloads)
         self.send(["nodes", "confirm-list"], "PATCH", "cluster", {"confirm_nodes": True})
         codes = {each["code"] for each in self.get("problems")["items"]}
-        expect(not codes & {"spec_differs", "unexpected_process", "nodes_unconfirmed"}, codes)
+        assert not codes & {"spec_differs", "unexpected_process", "nodes_unconfirmed"}, codes
         return reply
 
     def kill_agent(self, node):

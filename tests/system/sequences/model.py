@@ -2,6 +2,7 @@
 does not know how a request is sent, so all equivalent requests must have the same result."""
 
 import dataclasses
+import hashlib
 import typing
 
 NODES = ("n1", "n2", "n3")
@@ -21,6 +22,7 @@ class Workload(typing.NamedTuple):
     unavailable_node: str | None = None  # it requires this node, and has a short deadline
     after: str | None = None  # the job that must complete first
     bound: bool = False  # to its data
+    uses_secret: bool = False  # that of its application
 
     @property
     def is_job(self):
@@ -35,7 +37,7 @@ class Workload(typing.NamedTuple):
 @dataclasses.dataclass
 class Model:
     workloads: dict = dataclasses.field(default_factory=dict)  # by name
-    secrets: dict = dataclasses.field(default_factory=dict)  # by the workload's name
+    secrets: dict = dataclasses.field(default_factory=dict)  # the value, by application
     stopped: set = dataclasses.field(default_factory=set)  # names of workloads
     drained: set = dataclasses.field(default_factory=set)  # names of nodes, including lost ones
     # Unfinished releases, which have reached one instance: the version, by the workload's name.
@@ -54,7 +56,13 @@ class Model:
         return self.workloads | {name: self.workloads[name]._replace(**fields)}
 
     def secret(self, name):
-        return self.secrets.get(name, NO_SECRET)
+        workload = self.workloads[name]
+        return self.secrets[workload.supervisor] if workload.uses_secret else NO_SECRET
+
+    def rotate(self, application, kind="secret"):
+        """Gives the application a new value, KIND.APPLICATION.SERIAL, and returns it."""
+        self.secrets[application] = self.unique(f"{kind}.{application}.")
+        return self.secrets[application]
 
     def instances(self, name):
         """The names of the processes that a workload should have."""
@@ -73,6 +81,11 @@ class Model:
             and process.secret == self.secret(name)
             and process.node not in self.drained
         )
+
+
+def commit_of(workloads):
+    """The commit of a repository with these workloads."""
+    return hashlib.sha256(repr(sorted(workloads.items())).encode()).hexdigest()[:40]
 
 
 def instance_of(process):

@@ -7,7 +7,7 @@ release is unfinished, nothing is stopped or drained, and `web` and `db` exist."
 from operator import methodcaller as call
 
 from tests.lib.counters import SERVICE as COUNTERS
-from tests.system.sequences.model import NO_SECRET, NODES, Step, Workload
+from tests.system.sequences.model import NO_SECRET, NODES, Step, Workload, commit_of
 
 OPERATIONS = []
 INTERLUDES = []
@@ -35,6 +35,8 @@ def interlude(function):
 def sequence(model, rng):
     """Yields the steps of all operations, in a random order."""
     yield from release(model, rng)
+    for application in "shop", "backend":
+        yield repeatable(call("set_secret", application, model.rotate(application)))
     for chosen in rng.sample(OPERATIONS, len(OPERATIONS)):
         yield from chosen(model, rng)
 
@@ -57,7 +59,9 @@ def repeatable(action, outcome="succeeded", **expected):
 
 def new_workload(model, rng, name):
     supervisor, counts = CATALOG[name]
-    return Workload(model.unique("v"), rng.choice(counts), supervisor, rng.choice((1, 1, 1, 2, 0)))
+    count, max_parallel = rng.choice(counts), rng.choice((1, 1, 1, 2, 0))
+    uses_secret = supervisor in model.secrets and rng.random() < 0.7
+    return Workload(model.unique("v"), count, supervisor, max_parallel, uses_secret=uses_secret)
 
 
 def edited(model, rng):
@@ -74,10 +78,18 @@ def edited(model, rng):
     return workloads
 
 
+def shop_of(workloads):
+    return {name: each for name, each in workloads.items() if each.supervisor == "shop"}
+
+
+def with_new_shop(model):
+    """Returns the workloads of a release that gives both `web` and `db` a new version."""
+    shop = shop_of(model.workloads)
+    return model.workloads | {name: shop[name]._replace(version=model.unique("v")) for name in shop}
+
+
 def deploy(model, workloads, label=None, **expected):
     """Returns the step of an apply that stores these workloads."""
-    for name in workloads.keys() - model.workloads.keys():
-        model.secrets.pop(name, None)
     model.workloads = workloads
     return repeatable(call("apply", workloads, label=label), **expected)
 
@@ -96,20 +108,39 @@ def undo_a_release(model, rng):
     if rng.random() < 0.5:
         yield Step(call("rollback_owner"), again="refused")
     else:
-        yield Step(call("rollback_deployment", label))
+        yield Step(call("rollback_rollout", label))
 
 
 @operation
 def return_to_a_release(model, rng):
-    earlier, label = edited(model, rng), model.unique("release")
-    yield deploy(model, earlier, label)
+    earlier = edited(model, rng)
+    yield deploy(model, earlier)
     if rng.random() < 0.5:
         yield deploy(model, model.changed(any_name(model, rng), version=model.unique("v")))
     yield from release(model, rng)
     if rng.random() < 0.5:
         yield from change_a_secret(model, rng)
-    model.workloads = earlier
-    yield repeatable(call("rollback_owner", to=label))
+    model.workloads = model.workloads | shop_of(earlier)
+    yield repeatable(call("rollback", "shop", to=commit_of(earlier)))
+
+
+@operation
+def roll_back_an_application_twice(model, rng):
+    history = [model.workloads]
+    yield deploy(model, edited(model, rng))
+    history.append(model.workloads)
+    yield deploy(model, with_new_shop(model))
+    for name in rng.choice(("web", "db")), "shop":
+        model.workloads = model.workloads | shop_of(history.pop())
+        yield Step(call("rollback", name))
+
+
+@operation
+def roll_back_a_part(model, rng):
+    earlier, name = model.workloads, rng.choice(("web", "db"))
+    yield deploy(model, with_new_shop(model))
+    model.workloads = model.workloads | {name: earlier[name]}
+    yield Step(call("rollback", "shop", only=name))
 
 
 @operation
@@ -118,7 +149,7 @@ def roll_back_a_workload(model, rng):
     yield deploy(model, model.changed(name, version=model.unique("v")))
     yield from rng.choice((maybe_interlude, change_a_secret, restart))(model, rng)
     model.workloads = earlier
-    yield Step(call("control", "rollback", name))
+    yield Step(call("rollback", name))
 
 
 @operation
@@ -159,7 +190,7 @@ def release_that_hangs(model, rng):
     yield repeatable(action, "accepted", waits=False, may_stop=[name])
     del model.trials[name]
     if rng.random() < 0.5:
-        yield Step(rng.choice((call("rollback_owner"), call("control", "rollback", name))))
+        yield Step(rng.choice((call("rollback_owner"), call("rollback", name))))
     else:
         yield deploy(model, model.changed(name, version=model.unique("v")))
 
@@ -181,7 +212,7 @@ def canary(model, rng, name="web"):
     yield from maybe_interlude(model, rng)
     del model.trials[name]
     if rng.random() < 0.5:
-        yield repeatable(call("rollback_deployment", label))
+        yield repeatable(call("rollback_rollout", label))
     else:
         model.workloads = workloads
         yield repeatable(call("promote", label))
@@ -197,10 +228,10 @@ def with_migration(model, job):
 
 @operation
 def migration(model, rng):
-    job = Workload(model.unique("job"))
-    yield deploy(model, with_migration(model, job), runs=[(job.version, NO_SECRET)])
-    model.secrets["migrate"] = model.unique("secret")
-    yield repeatable(call("set_secret", "migrate", model.secrets["migrate"]))
+    job = Workload(model.unique("job"), uses_secret="shop" in model.secrets)
+    runs = [(job.version, model.secrets.get("shop", NO_SECRET))]
+    yield deploy(model, with_migration(model, job), runs=runs)
+    yield repeatable(call("set_secret", "shop", model.rotate("shop")))
     yield from maybe_interlude(model, rng)
     model.workloads = model.changed("web", after=None)
     del model.workloads["migrate"]
@@ -249,15 +280,38 @@ def reload(model, rng):
 @operation
 def change_a_secret(model, rng):
     name = any_name(model, rng)
-    model.secrets[name] = model.unique("secret")
-    yield repeatable(call("set_secret", name, model.secrets[name]))
+    workload = model.workloads[name]
+    value = model.rotate(workload.supervisor)
+    if workload.uses_secret and rng.random() < 0.5:
+        yield repeatable(call("set_secret_of_workload", name, value))
+    else:
+        yield repeatable(call("set_secret", workload.supervisor, value))
+
+
+def share_the_secret(model):
+    """Returns the step of a release after which `web` and `db` use the same secret."""
+    fields = {"version": model.unique("v"), "uses_secret": True, "max_parallel": 1}
+    shop = {name: model.workloads[name]._replace(**fields) for name in ("web", "db")}
+    model.workloads = model.workloads | shop
+    return repeatable(call("apply", model.workloads, secrets={"shop": model.rotate("shop")}))
+
+
+@operation
+def roll_back_a_release_that_brought_a_secret(model, rng):
+    yield share_the_secret(model)
+    earlier = model.workloads
+    model.workloads = model.changed("web", version=model.unique("v"))
+    yield repeatable(call("apply", model.workloads, secrets={"shop": model.rotate("shop")}))
+    model.workloads = earlier
+    yield Step(call("rollback", "web"))
 
 
 @operation
 def wrong_secret(model, rng):
-    for name in "db", any_name(model, rng):
-        action = call("set_secret", name, model.unique("wrong"))
-        yield repeatable(action, "rolled_back", may_stop=[name], resumable=False)
+    yield share_the_secret(model)
+    values = model.rotate("shop", "wrong"), model.rotate("shop")
+    yield Step(call("mistype_secret", "shop", *values), may_stop=["web", "db"], resumable=False)
+    yield from crash_of_a_process(model, rng)
 
 
 @operation
@@ -266,10 +320,12 @@ def release_while_stopped(model, rng):
     model.stopped.add(name)
     yield repeatable(call("control", "stop", name))
     yield deploy(model, model.changed(name, version=model.unique("v")), outcome="not_tried")
+    application = model.workloads[name].supervisor
+    yield repeatable(call("set_secret", application, model.rotate(application)))
     yield from maybe_interlude(model, rng)
     model.stopped.remove(name)
     yield repeatable(call("control", "start", name))
-    yield deploy(model, model.workloads)  # proves the revision, so that rollbacks return to it
+    yield Step(call("await_release", name), None)
 
 
 @operation
@@ -278,11 +334,20 @@ def remove_and_restore(model, rng):
     model.workloads = {other: earlier[other] for other in earlier if other != name}
     yield Step(call("remove", name, purge=purge), again="missing", resumable=False)
     if purge:
-        yield repeatable(call("control", "rollback", name), "missing")
+        yield repeatable(call("rollback", name), "missing")
         yield deploy(model, earlier)
     else:
         model.workloads = earlier
-        yield Step(call("control", "rollback", name))
+        yield Step(call("rollback", name))
+
+
+@operation
+def remove_and_restore_an_application(model, rng):
+    earlier = model.workloads
+    model.workloads = {name: earlier[name] for name in earlier if name not in shop_of(earlier)}
+    yield Step(call("remove_application", "shop"), resumable=False)
+    model.workloads = earlier
+    yield Step(call("rollback", "shop"))
 
 
 @operation
@@ -343,7 +408,7 @@ def release_the_counters(model, rng):
     yield from maybe_interlude(model, rng)
     if rng.random() < 0.5:
         model.counter_version = earlier
-        yield Step(call("control", "rollback", COUNTERS))
+        yield Step(call("rollback", COUNTERS))
 
 
 @interlude
@@ -424,7 +489,7 @@ def sequence_with_restores(model, rng):
         yield Step(call("restore_and_apply", model.workloads), resumable=False)
     store = Workload(model.unique("v"), rng.choice((None, 3, "per_node")), bound=True)
     yield deploy(model, model.workloads | {"store": store})
-    yield from change_a_secret(model, rng)
+    yield share_the_secret(model)
     yield Step(call("save_snapshot"), None)
     earlier = model.workloads
     yield deploy(model, model.changed("store", version=model.unique("v")))

@@ -1,19 +1,18 @@
-"""What must be true after every step. A property receives an Observation, and raises Failure.
+"""What must be true after every step. A property makes assertions about an Observation.
 Properties depend on the order of events, never on their duration."""
 
 import dataclasses
 
 from tests.lib.counters import SERVICE as COUNTERS
-from tests.lib.harness import expect, expect_equal
 from tests.system.sequences.driver import Driver, Reply
 from tests.system.sequences.journal import Journal
-from tests.system.sequences.model import NODES, Model, Step, instance_of
+from tests.system.sequences.model import NO_SECRET, NODES, Model, Step, instance_of
 
 # The exit code and the HTTP statuses of each outcome in docs/reference/outcomes.md.
 OUTCOMES = {
     "succeeded": (0, (200, 201)),
     "killed": (11, (200,)),
-    "not_tried": (4, (409,)),
+    "not_tried": (0, (200,)),
     "unplaced": (5, (409,)),
     "rolled_back": (10, (409,)),
     "awaits_promotion": (12, (409,)),
@@ -48,21 +47,21 @@ def the_response_has_the_expected_outcome(seen):
         matches = reply.code in statuses and reply.body.get("outcome") == reported
     else:
         matches = reply.code == exit_code
-    expect(matches, f"expected {outcome}, got {reply.code}: {reply.text}")
+    assert matches, f"expected {outcome}, got {reply.code}: {reply.text}"
 
 
 def the_processes_are_those_requested(seen):
     model, alive = seen.after, seen.journal.alive
-    expect_equal([each for each in alive if not model.wants(each)], [], "unwanted processes")
+    assert [each for each in alive if not model.wants(each)] == [], "unwanted processes"
     wanted = [instance for name in model.workloads for instance in model.instances(name)]
-    expect_equal(sorted(map(instance_of, alive)), sorted(wanted), "the instances")
+    assert sorted(map(instance_of, alive)) == sorted(wanted)
     for process in alive - seen.journal.ready:
-        expect(process.version.startswith("hang"), f"{process} is not ready")
+        assert process.version.startswith("hang"), f"{process} is not ready"
     for process in alive & seen.journal.alive_before:
-        expect(not is_among(process, seen.step.restarts), f"{process} was not restarted")
+        assert not is_among(process, seen.step.restarts), f"{process} was not restarted"
     for name in model.trials.keys() - seen.before.trials.keys():
         version = model.trials[name]
-        expect(any(each.version == version for each in alive), f"nothing runs {version}")
+        assert any(each.version == version for each in alive), f"nothing runs {version}"
 
 
 def brood_reports_the_real_processes(seen):
@@ -70,16 +69,16 @@ def brood_reports_the_real_processes(seen):
     children = [each for each in children if each["spec"].get("service") != COUNTERS]
     reported = {(each["name"], each["node"], each["pid"]) for each in children if each["ready"]}
     real = {(each.name, each.node, each.pid) for each in seen.journal.ready}
-    expect_equal(reported, real, "the ready children")
+    assert reported == real, "the ready children"
 
 
 def no_process_is_stopped_needlessly(seen):
     journal, step = seen.journal, seen.step
     for process in journal.alive_before - journal.alive:
         is_allowed = is_among(process, [*step.restarts, *step.may_stop])
-        expect(is_allowed or not seen.after.wants(process), f"{process} was stopped")
+        assert is_allowed or not seen.after.wants(process), f"{process} was stopped"
     for process in journal.recorded("start") - journal.alive:
-        expect(process.is_job or is_among(process, step.may_stop), f"{process} came and went")
+        assert process.is_job or is_among(process, step.may_stop), f"{process} came and went"
 
 
 def the_requested_reloads_have_finished(seen):
@@ -105,7 +104,7 @@ def the_budget_holds(seen):
             if count := min(len(model.instances(name)) for model in models):
                 budget = max(model.workloads[name].budget for model in models)
                 left = sum(each.workload == name for each in ready)
-                expect(left >= count - budget, f"{left} of {count} were ready without {process}")
+                assert left >= count - budget, f"{left} of {count} were ready without {process}"
 
 
 def no_name_runs_twice(seen):
@@ -113,7 +112,7 @@ def no_name_runs_twice(seen):
     for event, process in seen.journal.events:
         if event == "start":
             newest[process.name] = process
-        expect_equal(process, newest.get(process.name), f"the process that recorded '{event}'")
+        assert process == newest.get(process.name), f"the process that recorded '{event}'"
 
 
 def a_bound_instance_stays_on_its_node(seen):
@@ -121,12 +120,22 @@ def a_bound_instance_stays_on_its_node(seen):
         workload = seen.after.workloads.get(process.workload)
         if workload and workload.bound:
             home = seen.memory.setdefault(("home", process.name), process.node)
-            expect_equal(process.node, home, f"the node of {process}")
+            assert process.node == home, f"the node of {process}"
 
 
 def jobs_run_once_and_only_on_request(seen):
     runs = [(each.version, each.secret) for each in seen.journal.recorded("start") if each.is_job]
-    expect_equal(sorted(runs), sorted(seen.step.runs), "the jobs that ran")
+    assert sorted(runs) == sorted(seen.step.runs), "the jobs that ran"
+
+
+def no_process_starts_with_an_older_secret(seen):
+    """The rotations of all earlier steps have completed. This includes short-lived processes."""
+    for process in seen.journal.recorded("start"):
+        if process.secret == NO_SECRET:
+            continue
+        _, application, serial = process.secret.split(".")
+        if completed := seen.before.secrets.get(application):
+            assert int(serial) >= int(completed.split(".")[2]), f"{process} after {completed}"
 
 
 def a_job_ends_before_its_dependents_change(seen):
@@ -135,20 +144,79 @@ def a_job_ends_before_its_dependents_change(seen):
         changed.add(process.workload)
         for name in changed & seen.after.workloads.keys():
             job = seen.after.workloads[name].after
-            expect(job != process.workload, f"{name} changed before {process} had ended")
+            assert job != process.workload, f"{name} changed before {process} had ended"
 
 
 def an_unfinished_release_reaches_one_instance(seen):
     for process in seen.journal.recorded("start"):
         if process.version in seen.after.trials.values():
             first = seen.memory.setdefault(("trial", process.version), process.name)
-            expect_equal(process.name, first, f"the instance with {process.version}")
+            assert process.name == first, f"the instance with {process.version}"
+
+
+def check_planned_change(seen, step, before, after):
+    """`before` and `after` are the processes of the workload that the step names."""
+    if step["action"] == "delete":
+        assert not after, step
+        return
+    assert (step["action"] == "create") == (step["name"] not in seen.before.workloads), step
+    count = step["count"] if step["service"] else 1
+    assert len(after) == (len(NODES) - len(seen.after.drained) if count is None else count), step
+    commands = [change["to"] for change in step["diff"] if change["field"] == "/command"]
+    if commands:
+        assert all(each.version == commands[0][-1] for each in after), (step, after)
+    elif before:
+        assert {each.version for each in after} <= {each.version for each in before}, step
+    replaced = {each.name for each in before - after} & {each.name for each in after}
+    assert bool(replaced) == step["restarts"], (step, replaced)
+
+
+def a_rollback_ends_in_exactly_its_plan(seen):
+    preview = seen.reply and seen.reply.preview
+    if not preview:
+        return
+    journal = seen.journal
+    steps = {step["name"]: step for step in preview["plan"] if step["action"] != "none"}
+    for event, process in journal.events:
+        assert process.workload in steps, f"the plan omits the {event} of {process}"
+    for name in steps.keys() - {COUNTERS}:
+        before = {each for each in journal.alive_before if each.workload == name}
+        after = {each for each in journal.alive if each.workload == name}
+        check_planned_change(seen, steps[name], before, after)
+    targets = {target["application"]: target for target in preview["targets"]}
+    for process in journal.alive:
+        target = targets.get(seen.after.workloads[process.workload].supervisor)
+        if target and target["git_sha"] and process.workload not in target["kept"]:
+            assert process.version == version_in(seen, target, process.workload), target
+
+
+def version_in(seen, release, name):
+    """The version that the workload has in the release's commit."""
+    assert release["git_sha"] in seen.driver.commits, f"{name} has {release}"
+    return seen.driver.commits[release["git_sha"]][name].version
+
+
+def the_reported_commit_is_the_one_that_runs(seen):
+    children = {each["name"]: each for each in seen.driver.get("children")["items"]}
+    running = {}
+    for process in seen.journal.alive:
+        release = children[process.name]["release"]
+        assert version_in(seen, release, process.workload) == process.version, (process, release)
+        running.setdefault(process.workload, set()).add(process.version)
+    reported = {}
+    for application in seen.driver.get("applications")["items"]:
+        for workload in application["workloads"]:
+            name, releases = workload["name"], workload["releases"]
+            if name in running:
+                reported[name] = {version_in(seen, release, name) for release in releases}
+                assert all(release in application["running"] for release in releases), application
+    assert reported == running, (reported, running)
 
 
 def a_refusal_stores_nothing(seen):
-    stored = seen.driver.get("export"), seen.driver.get("deployments?limit=1")["items"][0]["id"]
+    stored = seen.driver.get("export"), seen.driver.get("rollouts?limit=1")["items"][0]["id"]
     if seen.step.outcome in REFUSALS:
-        expect_equal(stored, seen.memory["stored"], "the export and the newest deployment")
+        assert stored == seen.memory["stored"], "the export and the newest rollout"
     seen.memory["stored"] = stored
 
 
@@ -158,10 +226,9 @@ def equal_entries_are_stored_alike(seen):
         if name not in seen.after.trials.keys() | seen.after.waiting:
             service = seen.driver.get(f"services/{name}")
             stored = service["spec"] | {"update": service["update"]}
-            stored.pop("secrets", None)  # the processes report their values
             first = seen.memory.setdefault(("entry", name, workload), stored)
             for key in first | stored:
-                expect_equal(stored.get(key), first.get(key), f"'{key}' of {name}")
+                assert stored.get(key) == first.get(key), f"'{key}' of {name}"
 
 
 def the_counters_count_every_call(seen):
@@ -177,7 +244,7 @@ def the_counters_count_every_call(seen):
     if not any(node in seen.step.restarts for node in NODES):
         counters.check_no_state_lost(first_delivery)
     for start in counters.running():
-        expect_equal(start.detail, seen.after.counter_version, f"the version of {start}")
+        assert start.detail == seen.after.counter_version, f"the version of {start}"
     seen.memory["counters"] = len(counters.calls), len(counters.records("call"))
 
 
@@ -192,8 +259,11 @@ INVARIANTS = [
     no_name_runs_twice,
     a_bound_instance_stays_on_its_node,
     jobs_run_once_and_only_on_request,
+    no_process_starts_with_an_older_secret,
     a_job_ends_before_its_dependents_change,
     an_unfinished_release_reaches_one_instance,
+    a_rollback_ends_in_exactly_its_plan,
+    the_reported_commit_is_the_one_that_runs,
     a_refusal_stores_nothing,
     equal_entries_are_stored_alike,
     the_counters_count_every_call,

@@ -15,15 +15,7 @@ import time
 import pytest
 
 from tests.lib.cluster import LEASE_MS, STEADY_LEADER, Cluster
-from tests.lib.harness import (
-    call,
-    expect,
-    expect_equal,
-    isolate_mounts,
-    kill_all,
-    remark,
-    wait_until,
-)
+from tests.lib.harness import call, isolate_mounts, kill_all, remark, wait_until
 from tests.system.sequences import operations
 from tests.system.sequences.driver import Driver, Style
 from tests.system.sequences.journal import Journal
@@ -61,7 +53,7 @@ class Machines(Cluster):
             agents=len(NODES),
             server_flags=["--lease-ms", str(LEASE_MS), *STEADY_LEADER],
         )
-        expect(isolate_mounts(), "cannot create a mount namespace")
+        assert isolate_mounts(), "cannot create a mount namespace"
         for node in NODES:
             os.mkdir(self.disk(node))
             call("mkfs.ext4", "-q", "-m0", f"{self.disk(node)}.img", "64M")
@@ -126,7 +118,7 @@ class Sequence:
                 yield
             finally:
                 done.set()
-        expect_equal(watcher.result(), [], "false alarms")
+        assert watcher.result() == [], "false alarms"
 
     def perform(self, operation, but=()):
         """Performs an ordinary operation, during which only the codes in `but` may be reported."""
@@ -147,7 +139,7 @@ class Sequence:
     def await_report(self, code, subject=None):
         def is_reported():
             found = [(each["code"], subject and each["subject"]) for each in self.problems()]
-            expect((code, subject) in found, found)
+            assert (code, subject) in found, found
             return True
 
         wait_until(f"{code} is reported", is_reported, REPORT_S, 0.2)
@@ -155,7 +147,7 @@ class Sequence:
     def crash(self, node):
         """Kills the node's victims. Each of them must run again, or be reported."""
         victims = {each for each in self.journal.alive if each.node == node and VICTIM in each.name}
-        expect(victims, f"no victim runs on {node}")
+        assert victims, f"no victim runs on {node}"
         kill_all(each.pid for each in victims)
 
         def is_accounted_for():
@@ -165,7 +157,7 @@ class Sequence:
             named = {name for each in errors for name in (each["subject"], *each["children"])}
             for each in victims:
                 is_reported = {each.name, each.workload} & named
-                expect(instance_of(each) in running or is_reported, f"{each} is not in {errors}")
+                assert instance_of(each) in running or is_reported, f"{each} is not in {errors}"
             return True
 
         wait_until("every missing process is reported", is_accounted_for, REPORT_S, 0.2)
@@ -175,7 +167,7 @@ class Sequence:
             self.journal.read()
             for goal in GOALS:
                 goal(self.last)
-            expect_equal(self.problems(), [], "problems")
+            assert self.problems() == []
             return True
 
         wait_until("the cluster has recovered", has_recovered, REPORT_S, 0.2)
@@ -189,7 +181,7 @@ def full_disk(sequence, node):
     with pytest.raises(OSError) as failure, filler.open("wb", buffering=0) as file:
         while True:
             file.write(bytes(4096))
-    expect_equal(failure.value.errno, errno.ENOSPC, "the error that ended the writes")
+    assert failure.value.errno == errno.ENOSPC, "the error that ended the writes"
     sequence.await_report("node_condition", node)
     sequence.crash(node)
     filler.unlink()

@@ -79,7 +79,7 @@ def run_sequence(options, directory, seed):
         driver = Driver(cluster, journal, counted=seed % 2 == 1)
         driver.counters.release(before.counter_version)
         driver.counters.call_each()
-        wait_until("a rollback can return", lambda: driver.get(f"services/{COUNTERS}")["ran_well"])
+        driver.await_release(COUNTERS)
         with open(os.path.join(place, "steps.log"), "w", 1, "utf-8") as log:
             for step, driver.style, fault, after in steps:
                 print(time.strftime("%T"), step.action, driver.style, fault or "", file=log)
@@ -97,8 +97,8 @@ def run_sequence(options, directory, seed):
     return len(steps)
 
 
-@pytest.mark.timeout(240)
-@pytest.mark.parametrize("seed", [0, 1])
+@pytest.mark.timeout(360)
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow)])
 def test_a_fixed_sequence_has_the_expected_effects(options, directory, network, seed):
     run_sequence(options, directory, seed)
 

@@ -8,7 +8,6 @@ import shutil
 import struct
 import time
 
-from tests.lib.harness import Failure, expect
 
 TMPFS_BYTES = 160 * 1024 * 1024
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -115,7 +114,7 @@ class Disk(Faults):
             )
             != 0
         ):
-            raise Failure(f"cannot mount a tmpfs: {os.strerror(ctypes.get_errno())}")
+            raise AssertionError(f"cannot mount a tmpfs: {os.strerror(ctypes.get_errno())}")
         server.disk_may_fail = True
 
     @staticmethod
@@ -237,9 +236,9 @@ class Eio(Faults):
     def __init__(self, torture):
         super().__init__(torture)
         self.steering = {}
-        expect(
-            os.access(torture.failing_disk, os.R_OK), f"{torture.failing_disk} has not been built"
-        )
+        assert os.access(
+            torture.failing_disk, os.R_OK
+        ), f"{torture.failing_disk} has not been built"
 
     def prepare(self, server):
         path = os.path.join(self.torture.directory, f"failing-disk-{server.number}")

@@ -3,7 +3,7 @@ it."""
 
 import time
 
-from tests.lib.harness import expect, wait_until
+from tests.lib.harness import wait_until
 
 SAMPLE_SECONDS = 30
 STEADY_MINUTES = 2
@@ -53,21 +53,19 @@ def frozen_peer(torture, minutes):
             f"({(tally.acknowledged - acknowledged) / (time.monotonic() - began):.0f} writes/s)",
             flush=True,
         )
-    expect(follower.is_frozen(), "somebody has let the follower go on")
-    expect(leader.position()[2] == 1, "the leader has changed: its memory says nothing")
-    expect(tally.acknowledged > acknowledged, "nothing was written meanwhile")
-    expect(
-        max(samples) - before <= GROWTH_MAX_KIB,
+    assert follower.is_frozen(), "somebody has let the follower go on"
+    assert leader.position()[2] == 1, "the leader has changed: its memory says nothing"
+    assert tally.acknowledged > acknowledged, "nothing was written meanwhile"
+    assert max(samples) - before <= GROWTH_MAX_KIB, (
         f"the leader has grown by {max(samples) - before} KiB, "
-        f"more than the {GROWTH_MAX_KIB} KiB of its log: {samples}",
+        f"more than the {GROWTH_MAX_KIB} KiB of its log: {samples}"
     )
     quarter = max(1, len(samples) // 4)
     drift = average(samples[-quarter:]) - average(samples[quarter : 2 * quarter] or samples[:1])
     # Before the first snapshots have been taken, the log grows as it may.
-    expect(
-        minutes < STEADY_MINUTES or drift <= DRIFT_MAX_KIB,
-        f"the leader goes on growing, by {drift:.0f} KiB: {samples}",
-    )
+    assert (
+        minutes < STEADY_MINUTES or drift <= DRIFT_MAX_KIB
+    ), f"the leader goes on growing, by {drift:.0f} KiB: {samples}"
     thaw(torture, leader, follower)
 
 

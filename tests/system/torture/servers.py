@@ -8,7 +8,7 @@ import subprocess
 import time
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import Failure, expect, free_port, wait_until
+from tests.lib.harness import free_port, wait_until
 from tests.lib.programs import UNREACHABLE, Server
 
 TEMPORARY = 75  # the exit code of a server whose disk failed and works again
@@ -16,7 +16,7 @@ SNAPSHOT_THRESHOLD = 1024
 
 
 class Ended(Exception):
-    """A server ended without a reason. Not a Failure, which `wait_until` would swallow."""
+    """A server ended without a reason. Not an AssertionError, which `wait_until` would ignore."""
 
 
 class RestartingServer(Server):
@@ -61,8 +61,8 @@ class RestartingServer(Server):
             self.ended_at = 0.0
 
     def position(self):
-        """(commit index, revision, leads)."""
-        return self.metrics("brood_raft_commit_index", "brood_revision", "brood_leader")
+        """(commit index, state index, leads)."""
+        return self.metrics("brood_raft_commit_index", "brood_state_index", "brood_leader")
 
     def holds(self, index):
         """All children, as the bytes of the pages; this server's own state, once it has reached
@@ -70,7 +70,7 @@ class RestartingServer(Server):
         pages, cursor = [], ""
         while True:
             page = self.get(f"/v1/children?specs&stale&min_index={index}&limit=1000{cursor}", 20)
-            expect(page.status == 200, f"server {self.number} does not list its children: {page}")
+            assert page.status == 200, f"server {self.number} does not list its children: {page}"
             pages.append(page.body)
             following = page.json["next_cursor"]
             if following is None:
@@ -107,7 +107,7 @@ class RestartingServers(Cluster):
         return super().ready()
 
     def rest(self):
-        """With no writers: (commit index, revision) that all have, or None while they differ."""
+        """With no writers: (commit index, state index) that all have, or None while they differ."""
         self.tend()
         places = {server.position()[:2] for server in self.all}
         return places.pop() if len(places) == 1 else None
@@ -115,7 +115,7 @@ class RestartingServers(Cluster):
     def wait_rest(self):
         def current():  # which is an entry of the log
             answer = self.all[0].get("/v1/children?limit=1")
-            expect(answer.status == 200, f"a linearizable read: {answer}")
+            assert answer.status == 200, f"a linearizable read: {answer}"
             return answer.index
 
         def rests():
@@ -123,11 +123,11 @@ class RestartingServers(Cluster):
             time.sleep(0.05)
             return (
                 place
-                if place is not None and place[1] >= revision and place == self.rest()
+                if place is not None and place[1] >= state_index and place == self.rest()
                 else None
             )
 
-        revision = wait_until("a linearizable read is answered", current, 30 * self.slow, 0.05)
+        state_index = wait_until("a linearizable read is answered", current, 30 * self.slow, 0.05)
         # libraft sends a snapshot that got lost, because its receiver had just ended, again after
         # 30 s.
         return wait_until("all servers have applied the same index", rests, 100 * self.slow, 0.02)
@@ -139,10 +139,10 @@ class RestartingServers(Cluster):
             try:
                 ready = server.get("/readyz", 2)
                 lines.append(
-                    f"server {server.number}: (commit index, revision, "
+                    f"server {server.number}: (commit index, state index, "
                     f"leads) {server.position()}, ready {ready}"
                 )
-            except (*UNREACHABLE, Failure) as error:
+            except (*UNREACHABLE, AssertionError) as error:
                 lines.append(
                     f"server {server.number}: {error!r}, "
                     f"process {server.process and server.process.poll()}"
@@ -151,10 +151,10 @@ class RestartingServers(Cluster):
 
     # ------------------------------------------------------------ comparing
 
-    def held(self, revision):
+    def held(self, state_index):
         """name → (VALUE, generation, modify index), after it has been seen that all servers hold
         the same."""
-        pages = [server.holds(revision) for server in self.all]
+        pages = [server.holds(state_index) for server in self.all]
         for server, found in zip(self.all[1:], pages[1:]):
             if found != pages[0]:
                 items = [
@@ -170,8 +170,8 @@ class RestartingServers(Cluster):
                     for name in items[0].keys() | items[1].keys()
                     if items[0].get(name) != items[1].get(name)
                 )
-                raise Failure(
-                    f"servers 1 and {server.number} differ at revision {revision} in "
+                raise AssertionError(
+                    f"servers 1 and {server.number} differ at state index {state_index} in "
                     f"{len(names)} children: "
                     f"{[[one.get(name) for one in items] for name in names[:2]]}"
                 )
@@ -193,25 +193,22 @@ class RestartingServers(Cluster):
             timeout=60 * self.slow,
             check=False,
         )
-        expect(
-            done.returncode == 0,
-            f"brood server check of server {server.number}: {done.stderr or done.stdout}",
-        )
+        assert (
+            done.returncode == 0
+        ), f"brood server check of server {server.number}: {done.stderr or done.stdout}"
         return dict(line.split(None, 1) for line in done.stdout.splitlines())
 
     def compare_directories(self, place):
         """All servers have ended: their directories make the same state, byte for byte, at the
         index that all had applied."""
-        index, revision = place
+        index, state_index = place
         found = [self.check_directory(server, index) for server in self.all]
         for each in found:
-            expect(
-                int(each["revision"]) == revision,
-                f"at index {index} a running server was at revision {revision}, "
-                f"its directory makes {found}",
+            assert int(each["index"]) == state_index, (
+                f"at index {index} a running server was at state index {state_index}, "
+                f"its directory makes {found}"
             )
-        expect(
-            len({each["sha256"] for each in found}) == 1,
-            f"the servers' snapshots differ at index {index}: {found}",
-        )
+        assert (
+            len({each["sha256"] for each in found}) == 1
+        ), f"the servers' snapshots differ at index {index}: {found}"
         self.compared += 1

@@ -23,7 +23,7 @@ import time
 import pytest
 
 from tests.lib import harness
-from tests.lib.harness import Failure, expect, wait_until
+from tests.lib.harness import wait_until
 from tests.system.torture.faults import KINDS_OF_FAULTS
 from tests.system.torture.frozen_peer import frozen_peer
 from tests.system.torture.servers import RestartingServers
@@ -70,7 +70,7 @@ class Torture:
 
         def written():
             self.servers.tend()
-            expect(self.writers.broken is None, f"the writers broke: {self.writers.broken!r}")
+            assert self.writers.broken is None, f"the writers broke: {self.writers.broken!r}"
             return self.writers.tally.acknowledged >= wanted
 
         wait_until("writes are acknowledged again", written, every=0.02)
@@ -79,8 +79,8 @@ class Torture:
         deadline = time.monotonic() + 40 * self.slow
         while not self.writers.pause(0.1):
             self.servers.tend()
-            expect(self.writers.broken is None, f"the writers broke: {self.writers.broken!r}")
-            expect(time.monotonic() < deadline, "the writers did not finish what they were doing")
+            assert self.writers.broken is None, f"the writers broke: {self.writers.broken!r}"
+            assert time.monotonic() < deadline, "the writers did not finish what they were doing"
 
     def check(self, settled):
         """The writers pause. Returns (index, revision) of all servers."""
@@ -99,16 +99,16 @@ class Torture:
 
         try:
             there = wait_until("what was removed has gone", removed, every=0.2)
-        except Failure:
-            expect(gone, "the servers could not be compared")
-            raise Failure(
+        except AssertionError:
+            assert gone, "the servers could not be compared"
+            raise AssertionError(
                 f"doubled: removed or never acknowledged, and there: {sorted(gone)[:10]}"
             ) from None
         place = self.servers.wait_rest()
         for writer in self.writers.writers:
             writer.check(there, settled)
         tally = self.writers.tally
-        expect(not tally.faults, "; ".join(tally.faults[:3]) + f" ({len(tally.faults)} in all)")
+        assert not tally.faults, "; ".join(tally.faults[:3]) + f" ({len(tally.faults)} in all)"
         return place
 
     def compare(self):
@@ -214,12 +214,17 @@ def torture(options, directory, kind):
             run.faults.close(keep=not passed or options.keep)
 
 
+def with_rounds(count):
+    return pytest.mark.parameters(rounds=count, rate=2000, hold=False)
+
+
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     "kind",
     [
-        pytest.param(kind, marks=pytest.mark.parameters(rounds=rounds, rate=2000, hold=False))
-        for kind, rounds in (("kill", 4), ("disk", 2), ("eio", 3))
+        pytest.param("kill", marks=with_rounds(4)),
+        pytest.param("disk", marks=[with_rounds(2), pytest.mark.slow]),
+        pytest.param("eio", marks=[with_rounds(3), pytest.mark.slow]),
     ],
 )
 def test_no_acknowledged_write_is_lost_or_doubled(options, directory, kind):
@@ -229,6 +234,7 @@ def test_no_acknowledged_write_is_lost_or_doubled(options, directory, kind):
 
 @pytest.mark.timeout(600)
 @pytest.mark.parameters(minutes=0.1, rate=2000, hold=False)
+@pytest.mark.slow
 def test_a_frozen_peer_costs_no_memory_and_catches_up(options, directory):
     with torture(options, directory, "frozen-peer") as run:
         frozen_peer(run, options.minutes)

@@ -8,10 +8,10 @@ import threading
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.system.web.webdriver import Browser
 
-pytestmark = pytest.mark.needs("chromedriver")
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver")]
 
 # Each way in which a page can cause a request.
 FORM = """const frame = document.createElement('iframe'), form = document.createElement('form');
@@ -114,17 +114,16 @@ def test_a_page_of_another_origin_cannot_use_the_api(cluster):
         cluster.start()
         # The browser may still have a spare connection to the former site.
         wait_until("the name leads to brood", lambda: status("GET", "/livez") == 403)
-        expect_equal(
-            (status("POST", stop), status("GET", "/v1/children")),
-            (403, 403),
-            "statuses under the page's own name",
-        )
+        assert (status("POST", stop), status("GET", "/v1/children")) == (
+            403,
+            403,
+        ), "statuses under the page's own name"
         child = cluster.child("victim")
-        expect_equal((child["desired"], child["pid"]), ("running", pid), "the child after all this")
+        assert (child["desired"], child["pid"]) == ("running", pid), "the child after all this"
 
         browser.run("location = arguments[0];", cluster.url())
         browser.wait("return document.title.endsWith('brood');", what="a link opens the dashboard")
-        expect(status("POST", stop) < 300, "the dashboard's own page cannot stop the child")
+        assert status("POST", stop) < 300, "the dashboard's own page cannot stop the child"
 
 
 @pytest.mark.timeout(600)
@@ -142,9 +141,9 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
 
     def sign_in(token):
         shows("#dialog[open]", "requires a token")
-        expect(
-            "shop-web" not in browser.text("#main"), "the page shows a child before it has a token"
-        )
+        assert "shop-web" not in browser.text(
+            "#main"
+        ), "the page shows a child before it has a token"
         browser.type("#token", token)
         browser.press("Enter")
 
@@ -180,26 +179,23 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
         shows("#live", "Live")
         put("mail")
         shows("#event-list", "mail")
-        expect_equal(actions("shop-web"), [], "a reader's buttons")
+        assert actions("shop-web") == [], "a reader's buttons"
         kept = browser.run(
             "return JSON.stringify([document.cookie, localStorage, sessionStorage, history.state, "
             "location, "
             "document.documentElement.outerHTML, performance.getEntries()]);"
         )
         (cookie,) = browser.devtools("Storage.getCookies")["cookies"]
-        expect(reader not in kept + cookie["value"], "the token is stored")
-        expect(cookie["value"] not in kept, "scripts can read the cookie")
+        assert reader not in kept + cookie["value"], "the token is stored"
+        assert cookie["value"] not in kept, "scripts can read the cookie"
 
-        expect_equal(
-            cluster.run("token", "revoke", "ann").returncode, 0, "exit code of token revoke"
-        )
+        assert cluster.run("token", "revoke", "ann").returncode == 0
         sign_in(operator)
         shows("#live", "Live")
-        expect_equal(
-            (actions("mail"), actions("shop-web")),
-            ([], ["Stop", "Restart", "Move"]),
-            "an operator's buttons",
-        )
+        assert (actions("mail"), actions("shop-web")) == (
+            [],
+            ["Stop", "Restart", "Move"],
+        ), "an operator's buttons"
         cluster.api("PATCH", "/v1/cluster", {"name": "production"})
         shows("#cluster-name", "production")
         browser.click("[data-action=stop]")
@@ -212,9 +208,13 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
         browser.run("document.getElementById('sign-out').click();")
         shows("#dialog[open]", "requires a token")
         left = [each["name"] for each in browser.devtools("Storage.getCookies")["cookies"]]
-        expect_equal(left, [cookie["name"]], "cookies: only that of the revoked token is left")
+        assert left == [cookie["name"]], "cookies: only that of the revoked token is left"
         sign_in(cluster.token)
         shows("#live", "Live")
-        expect_equal(
-            actions("mail"), ["Drain", "Stop", "Restart", "Move", "Remove"], "an admin's buttons"
-        )
+        assert actions("mail") == [
+            "Drain",
+            "Stop",
+            "Restart",
+            "Move",
+            "Remove",
+        ], "an admin's buttons"

@@ -2,8 +2,7 @@
 
 import pytest
 
-from tests.lib.harness import expect
-from tests.system.web.test_dashboard import Trial
+from tests.system.web.test_dashboard import View
 from tests.system.web.webdriver import Browser
 
 
@@ -12,42 +11,42 @@ from tests.system.web.webdriver import Browser
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
 def test_the_dashboard_reports_a_lost_node_and_a_lost_server(cluster, screenshots):
     def shows(selector, text):
-        trial.wait_text(selector, text)
+        view.wait_text(selector, text)
 
     cluster.put({"name": "db", "command": ["/bin/sleep", "1000"]})
     cluster.put({"name": "done", "command": ["/bin/true"], "restart": "temporary"}, "completed")
     with Browser() as browser:
-        trial = Trial(None, browser, screenshots)
+        view = View(None, browser, screenshots)
         browser.open(cluster.url())
         shows("#count-children", "2")
         shows("#job-list", "succeeded")
         shows("#health-facts", "1/1 children running")
-        trial.go("#/child/db/logs")
+        view.go("#/child/db/logs")
         shows(".log-status", "Live")
 
         cluster.kill_node("n1")
         shows(".log-status", "Its node is not responding")
-        trial.go("#/children")
+        view.go("#/children")
         shows('#problem-list [data-key="node/n1"] .problem-title', "n1")
         cluster.api("POST", "/v1/nodes/n1/confirm-dead")
         shows('#problem-list [data-key="node/n1"]', "are down: db")
-        trial.shot("node-lost")
-        trial.click('#problem-list [data-key="node/n1"] .problem-title')
+        view.shot("node-lost")
+        view.click('#problem-list [data-key="node/n1"] .problem-title')
         shows("#drawer .drawer-state", "lost")
         shows("#drawer .graphs", "Usage is not available")
-        trial.shot("node-lost-page")
-        trial.go("#/child/db/logs")
+        view.shot("node-lost-page")
+        view.go("#/child/db/logs")
         shows(".log-status", "the agent cannot be reached")
         placeholder = browser.run(
             "return getComputedStyle(document.querySelector('.log'), '::before').content;"
         )
-        expect("No output" not in placeholder, "a log that cannot be read is called empty")
+        assert "No output" not in placeholder, "a log that cannot be read is called empty"
 
-        trial.go("#/children")
+        view.go("#/children")
         cluster.kill("server-1")
         shows("#problem-list", "The state of the cluster is unknown")
         shows("#problem-list", "no other server")
         shows("#health-facts", "last response at")
         shows("#server-list .state", "unknown")
         shows("#node-list .state", "unknown")
-        trial.shot("server-down")
+        view.shot("server-down")

@@ -5,9 +5,8 @@ import pathlib
 
 import pytest
 
-from tests.lib.harness import expect_equal
 from tests.system.openapi.test_openapi import install
-from tests.system.web.test_dashboard import Trial
+from tests.system.web.test_dashboard import View
 from tests.system.web.webdriver import Browser
 
 pytestmark = pytest.mark.needs("chromedriver", "npm")
@@ -39,7 +38,7 @@ def axe(options):
     return pathlib.Path("node_modules/axe-core/axe.min.js").read_text(encoding="utf-8")
 
 
-class Page(Trial):
+class Page(View):
     def audit(self, name):
         for device, width, height, scheme in (
             ("phone", 400, 860, "dark"),
@@ -55,7 +54,7 @@ class Page(Trial):
                 what=f"{name} fits a {device}",
             )
             self.shot(f"release-{name}-{device}")
-            expect_equal(self.browser.run(SERIOUS_VIOLATIONS), [], f"{name} on a {device}")
+            assert self.browser.run(SERIOUS_VIOLATIONS) == [], f"{name} on a {device}"
 
     def manifest(self):
         return self.browser.wait("return document.querySelector('textarea:enabled')?.value;")
@@ -97,7 +96,7 @@ def test_a_service_is_created_edited_promoted_and_rolled_back(axe, cluster, scre
         page.audit("editor")
         page.review(MANIFEST)
         page.confirm("Create web: 2 replicas")
-        page.wait_text("#drawer .deployment", "succeeded")
+        page.wait_text("#drawer .rollout", "succeeded")
 
         # A colleague scales the service after the plan was made.
         page.click("#tab-spec")
@@ -118,33 +117,40 @@ def test_a_service_is_created_edited_promoted_and_rolled_back(axe, cluster, scre
             page.wait_text("#drawer .log", f"{replica} | serving blue")
         page.audit("log")
         page.click("#tab-spec")
-        expect_equal(page.manifest(), edited, "the text after a visit to another tab")
+        assert page.manifest() == edited, "the text after a visit to another tab"
         page.review(edited)
         page.wait_text("#dialog[open] .plan", "Update web: 2 replicas, with a restart")
-        expect_equal(browser.texts("#dialog .diff li *"), ["env/COLOUR", "blue", "green"], "plan")
+        assert browser.texts("#dialog .diff li *") == ["env/COLOUR", "blue", "green"], "plan"
         page.audit("plan")
-        expect_equal(colours(), ["blue", "blue"], "the replicas before the confirmation")
+        assert colours() == ["blue", "blue"], "the replicas before the confirmation"
         page.confirm()
 
-        page.wait_text("#drawer .deployment", "awaits promotion")
+        page.wait_text("#drawer .rollout", "awaits promotion")
         page.wait_text(".replicas", "canary")
-        (canary,) = browser.texts(".replicas tr:has(.tag) a")
-        expect_equal(cluster.child(canary)["spec"]["env"], {"COLOUR": "green"}, "the canary")
-        expect_equal(colours(), ["blue", "green"], "the replicas before the promotion")
+        (canary,) = browser.texts(".replicas td:has(.tag) a")
+        assert cluster.child(canary)["spec"]["env"] == {"COLOUR": "green"}
+        assert colours() == ["blue", "green"], "the replicas before the promotion"
         page.wait_text("#drawer .graph[data-field=memory_bytes]", "MiB")
         page.audit("canary")
         page.click("#drawer [data-action=promote]")
-        page.wait_text("#drawer .deployment", "succeeded")
-        expect_equal(colours(), ["green", "green"], "the replicas after the promotion")
+        page.wait_text("#drawer .rollout", "succeeded")
+        assert colours() == ["green", "green"], "the replicas after the promotion"
 
-        page.click("#tab-revisions")
-        page.wait_text('[data-revision="1"]', "First release")
-        page.wait_text('[data-revision="2"] .diff', "env/COLOURbluegreen")
-        page.audit("revisions")
+        page.click(".workload > p a")
+        page.wait_text(".application-details", "release 2")
+        page.audit("application")
+        page.click("#tab-secrets")
+        page.wait_text(".application-details", "PASSWORD")
+        page.audit("secrets")
+        page.click("#tab-releases")
+        page.wait_text('[data-release="1"]', "First release")
+        page.click('[data-release="2"] summary')
+        page.wait_text('[data-release="2"] .diff', "env/COLOURbluegreen")
+        page.audit("history")
         page.click(".drawer-buttons [data-action=rollback]")
-        page.confirm("back to revision 1, 2 replicas, with a restartenv/COLOURgreenblue")
-        page.wait_text("#deployment-list", "websucceededrollback")
-        expect_equal(colours(), ["blue", "blue"], "the replicas after the rollback")
+        page.confirm("2 replicas, with a restartenv/COLOURgreenblue")
+        page.wait_text("#rollout-list", "websucceededrollback")
+        assert colours() == ["blue", "blue"], "the replicas after the rollback"
         page.go("#/")
         browser.find("#drawer[hidden]")
         page.audit("overview")

@@ -3,8 +3,7 @@
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import expect_equal
-from tests.system.web.test_dashboard import Trial
+from tests.system.web.test_dashboard import View
 from tests.system.web.webdriver import Browser
 
 
@@ -17,7 +16,7 @@ def test_seven_open_logs_do_not_use_up_the_connections(cluster, kind):
     """A tab hides the others, whereas all windows are visible."""
     cluster.put({"name": "db", "command": ["/bin/sh", "-c", "echo hello; exec sleep 1000"]})
     with Browser() as browser:
-        shows, handles = Trial(None, browser, None).wait_text, []
+        shows, handles = View(None, browser, None).wait_text, []
         for _ in range(7):
             handles.append(browser.new_window(kind))
             browser.open(f"{cluster.url()}/#/child/db/logs")
@@ -31,4 +30,4 @@ def test_seven_open_logs_do_not_use_up_the_connections(cluster, kind):
             browser.click(".log")
             shows(".log-status", "Live")
             shows(".log", "hello")
-            expect_equal(len(browser.texts(".log-line")), 1, "lines after the log has resumed")
+            assert len(browser.texts(".log-line")) == 1, "lines after the log has resumed"

@@ -1,5 +1,5 @@
 #include "tests/unit/agent/checks_rig.h"
-#include "agent/start/runner_order.h"
+#include "agent/start/runner_request.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/folder.h"
 #include "tests/lib/stepped_clock.h"
@@ -21,7 +21,7 @@ Brood__Assignment assignment;
 Brood__ChildStatus status;
 Brood__PortEntry port;
 static Brood__PortEntry *ports[1] = {&port};
-struct supervisor_watched watched;
+struct manager_watched watched;
 unsigned ready_count, unhealthy_count, text_count;
 char last[512];
 /* What is the loop's must outlive a test that an assertion has left from within the loop: where
@@ -33,15 +33,15 @@ const char *expected_host; /* NULL: localhost, with the port */
 unsigned resets;           /* askers that hung up before they had read all */
 unsigned requests;
 
-static struct supervisor_watched watched_of(const char *name, void *data)
+static struct manager_watched watched_of(const char *name, void *data)
 {
     (void)name;
     (void)data;
     return watched;
 }
 
-/* As the agent does: what the supervisor makes of it is looked at in the same step. */
-static void on_event(const struct supervisor_event *event, void *data)
+/* As the agent does: what the manager makes of it is looked at in the same step. */
+static void on_event(const struct manager_event *event, void *data)
 {
     (void)data;
     ck_assert_str_eq(event->name, "web");
@@ -72,7 +72,7 @@ void checks_rig_set_up(void)
     struct child_checks_hooks hooks = {.watched = watched_of, .feed = on_event};
     directory = g_dir_make_tmp("brood-checks-XXXXXX", NULL);
     uv_loop_init(&loop);
-    runner_order_locate(WARDEN_PATH); /* no cgroups here, so a runner starts each command */
+    runner_request_locate(WARDEN_PATH); /* no cgroups here, so a runner starts each command */
     launch = launch_new("n1", directory, PORT_RANGE_DEFAULT);
     checks = child_checks_open(&loop, launch, &hooks);
     brood__child_spec__init(&spec);
@@ -89,12 +89,12 @@ void checks_rig_set_up(void)
     status.n_ports = 1;
     status.pid = getpid();
     status.incarnation = 1;
-    watched = (struct supervisor_watched){.watch = WATCH_READINESS,
-                                          .epoch = 5,
-                                          .incarnation = 1,
-                                          .started_ms = clock_boot_ms(),
-                                          .assignment = &assignment,
-                                          .status = &status};
+    watched = (struct manager_watched){.watch = WATCH_READINESS,
+                                       .epoch = 5,
+                                       .incarnation = 1,
+                                       .started_ms = clock_boot_ms(),
+                                       .assignment = &assignment,
+                                       .status = &status};
     ready_count = unhealthy_count = text_count = 0;
     last[0] = '\0';
     response = expected_host = NULL;
@@ -136,7 +136,7 @@ static void on_gone(uv_handle_t *handle)
     g_free(handle);
 }
 
-static void on_room(uv_handle_t *handle, size_t size, uv_buf_t *buffer)
+static void on_capacity(uv_handle_t *handle, size_t size, uv_buf_t *buffer)
 {
     static char bytes[4096];
     (void)handle;
@@ -171,7 +171,7 @@ static void on_connection(uv_stream_t *server, int failed)
     ck_assert_int_eq(failed, 0);
     uv_tcp_init(&loop, connection);
     ck_assert_int_eq(uv_accept(server, (uv_stream_t *)connection), 0);
-    uv_read_start((uv_stream_t *)connection, on_room, on_request);
+    uv_read_start((uv_stream_t *)connection, on_capacity, on_request);
 }
 
 /* False: this machine has no such address. */

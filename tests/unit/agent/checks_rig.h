@@ -17,7 +17,7 @@ extern Brood__Health health;
 extern Brood__Assignment assignment;
 extern Brood__ChildStatus status;
 extern Brood__PortEntry port;
-extern struct supervisor_watched watched;
+extern struct manager_watched watched;
 extern unsigned ready_count, unhealthy_count, text_count; /* what was told of it */
 extern char last[512];                                    /* the reason, or the text */
 

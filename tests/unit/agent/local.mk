@@ -6,7 +6,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/lib/cases.c tests/lib/cases.h \
 	tests/lib/ports.c tests/lib/ports.h \
 	tests/lib/stepped_clock.c tests/lib/stepped_clock.h \
-	tests/lib/terms.c tests/lib/terms.h \
+	tests/lib/lease_parameters.c tests/lib/lease_parameters.h \
 	tests/unit/agent/checks_rig.c tests/unit/agent/checks_rig.h \
 	tests/unit/agent/fake_server.c tests/unit/agent/fake_server.h \
 	tests/unit/agent/suites.h \
@@ -34,20 +34,20 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/decide/test_handoff.c \
 	tests/unit/agent/decide/test_state_writer.c \
 	tests/unit/agent/decide/test_http_response.c \
-	tests/unit/agent/decide/test_last_words.c \
+	tests/unit/agent/decide/test_error_line.c \
 	tests/unit/agent/decide/test_lease.c \
 	tests/unit/agent/decide/test_local_status.c \
 	tests/unit/agent/decide/test_notify_message.c \
 	tests/unit/agent/decide/test_reports.c \
 	tests/unit/agent/decide/test_child_exit.c \
 	tests/unit/agent/decide/test_secret_mask.c \
-	tests/unit/agent/decide/test_supervisor.c \
-	tests/unit/agent/decide/test_supervisor_adoption.c \
-	tests/unit/agent/decide/test_supervisor_assignments.c \
-	tests/unit/agent/decide/test_supervisor_checks.c \
-	tests/unit/agent/decide/test_supervisor_delay.c \
-	tests/unit/agent/decide/test_supervisor_life.c \
-	tests/unit/agent/decide/test_supervisor_walk.c \
+	tests/unit/agent/decide/test_manager.c \
+	tests/unit/agent/decide/test_manager_adoption.c \
+	tests/unit/agent/decide/test_manager_assignments.c \
+	tests/unit/agent/decide/test_manager_checks.c \
+	tests/unit/agent/decide/test_manager_delay.c \
+	tests/unit/agent/decide/test_manager_life.c \
+	tests/unit/agent/decide/test_manager_walk.c \
 	tests/unit/agent/decide/test_usage.c \
 	tests/unit/agent/decide/test_vouches.c \
 	tests/unit/agent/decide/test_witness_packet.c
@@ -56,5 +56,10 @@ tests_unit_agent_test_agent_CPPFLAGS = $(AM_CPPFLAGS) -DENDINGS=\"$(abs_top_srcd
 EXTRA_tests_unit_agent_test_agent_DEPENDENCIES = brood-runner
 tests_unit_agent_test_agent_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=job_pool_wait
 tests_unit_agent_test_agent_LDADD = $(AGENT_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/agent/test_private_tmp
+tests_unit_agent_test_private_tmp_SOURCES = tests/unit/agent/test_private_tmp.c \
+	agent/runner/exec_context.c agent/runner/private_tmp.c
+tests_unit_agent_test_private_tmp_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=flock
+tests_unit_agent_test_private_tmp_LDADD = $(brood_runner_LDADD) $(CHECK_LIBS)
 endif
 EXTRA_DIST += tests/unit/agent/decide/endings.txt

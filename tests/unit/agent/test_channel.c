@@ -82,11 +82,11 @@ static void listen_to(int fd)
         }                                                                                          \
     } while (0)
 
-static struct channel_order order_of(const char *type, const char *key, const char *value,
-                                     struct result *result)
+static struct channel_request order_of(const char *type, const char *key, const char *value,
+                                       struct result *result)
 {
     *result = (struct result){.outcome = NONE};
-    return (struct channel_order){
+    return (struct channel_request){
         .name = "web",
         .epoch = 5,
         .type = type,
@@ -100,9 +100,9 @@ static struct channel_order order_of(const char *type, const char *key, const ch
 
 static struct channel_call *call(const char *body, struct result *result)
 {
-    struct channel_order order = order_of("message", "body", body, result);
+    struct channel_request request = order_of("message", "body", body, result);
     enum channel_outcome refusal = CHANNEL_DONE;
-    struct channel_call *call = channel_call(channels, &order, &refusal);
+    struct channel_call *call = channel_call(channels, &request, &refusal);
     ck_assert_ptr_nonnull(call);
     return call;
 }
@@ -134,9 +134,9 @@ static void reply(uint64_t id, const char *body)
 START_TEST(a_message_is_done_once_it_was_given_to_the_socket)
 {
     static struct result result;
-    struct channel_order order = order_of("message", "body", "{\"a\":1}", &result);
+    struct channel_request request = order_of("message", "body", "{\"a\":1}", &result);
     enum channel_outcome refusal;
-    ck_assert_ptr_nonnull(channel_send(channels, &order, &refusal));
+    ck_assert_ptr_nonnull(channel_send(channels, &request, &refusal));
     ck_assert_int_eq(result.outcome, NONE); /* never before the function has returned */
     UNTIL(result.outcome != NONE);
     ck_assert_int_eq(result.outcome, CHANNEL_DONE);
@@ -168,9 +168,9 @@ END_TEST
 START_TEST(a_question_takes_the_next_answer_of_its_types)
 {
     static struct result result, called;
-    struct channel_order order = order_of("begin_handoff", NULL, NULL, &result);
+    struct channel_request request = order_of("begin_handoff", NULL, NULL, &result);
     enum channel_outcome refusal;
-    ck_assert_ptr_nonnull(channel_request(channels, &order, responses, &refusal));
+    ck_assert_ptr_nonnull(channel_request(channels, &request, responses, &refusal));
     call("0", &called);
     UNTIL(strstr(received->str, "\"body\":0}\n") != NULL);
     write_text("{\"type\":\"other\"}\nnothing\n{\"type\":\"resume\",\"id\":1,\"state\":0}\n");
@@ -186,11 +186,11 @@ END_TEST
 START_TEST(a_child_that_does_not_answer_is_not_waited_for)
 {
     static struct result result, next;
-    struct channel_order order = order_of("message", "body", "1", &result);
+    struct channel_request request = order_of("message", "body", "1", &result);
     enum channel_outcome refusal;
     stepped_clock_begin();
-    order.timeout_ms = 500;
-    ck_assert_ptr_nonnull(channel_call(channels, &order, &refusal));
+    request.timeout_ms = 500;
+    ck_assert_ptr_nonnull(channel_call(channels, &request, &refusal));
     UNTIL(strstr(received->str, "\"body\":1}\n") != NULL); /* it is not told what comes too late */
     UNTIL(result.outcome != NONE);
     ck_assert_int_eq(result.outcome, CHANNEL_TIMEOUT);
@@ -213,9 +213,9 @@ START_TEST(a_child_that_does_not_read_gets_no_more_than_the_bound)
     enum channel_outcome refusal = CHANNEL_DONE;
     stepped_clock_begin();
     for (; taken < MANY; taken++) {
-        struct channel_order order = order_of("message", "body", body, &result[taken]);
-        order.timeout_ms = 500;
-        if (channel_send(channels, &order, &refusal) == NULL) break;
+        struct channel_request request = order_of("message", "body", body, &result[taken]);
+        request.timeout_ms = 500;
+        if (channel_send(channels, &request, &refusal) == NULL) break;
         uv_run(&loop, UV_RUN_NOWAIT);
     }
     ck_assert_uint_lt(taken, MANY);
@@ -229,8 +229,8 @@ START_TEST(a_child_that_does_not_read_gets_no_more_than_the_bound)
     ck_assert_int_eq(result[taken - 1].outcome, CHANNEL_TIMEOUT);
     /* It reads again: whole lines only, and none of those that were dropped. */
     static struct result last;
-    struct channel_order order = order_of("message", "body", "\"last\"", &last);
-    ck_assert_ptr_nonnull(channel_send(channels, &order, &refusal));
+    struct channel_request request = order_of("message", "body", "\"last\"", &last);
+    ck_assert_ptr_nonnull(channel_send(channels, &request, &refusal));
     UNTIL(g_str_has_suffix(received->str, "\"last\"}\n"));
     g_auto(GStrv) lines = g_strsplit(received->str, "\n", -1);
     unsigned count = g_strv_length(lines) - 1;
@@ -244,18 +244,18 @@ START_TEST(a_refused_call_returns_the_reason)
 {
     static struct result result;
     g_autofree char *large = g_strnfill(LIMIT_MESSAGE_BYTES + 1, '1');
-    struct channel_order order = order_of("message", "body", "1", &result);
+    struct channel_request request = order_of("message", "body", "1", &result);
     enum channel_outcome refusal = CHANNEL_DONE;
-    order.epoch = 4;
-    ck_assert_ptr_null(channel_call(channels, &order, &refusal));
+    request.epoch = 4;
+    ck_assert_ptr_null(channel_call(channels, &request, &refusal));
     ck_assert_int_eq(refusal, CHANNEL_NONE);
-    order.epoch = 0;
-    ck_assert_ptr_nonnull(channel_call(channels, &order, &refusal));
-    order.name = "db";
-    ck_assert_ptr_null(channel_call(channels, &order, &refusal));
+    request.epoch = 0;
+    ck_assert_ptr_nonnull(channel_call(channels, &request, &refusal));
+    request.name = "db";
+    ck_assert_ptr_null(channel_call(channels, &request, &refusal));
     ck_assert_int_eq(refusal, CHANNEL_NONE);
-    order = order_of("message", "body", large, &result);
-    ck_assert_ptr_null(channel_call(channels, &order, &refusal));
+    request = order_of("message", "body", large, &result);
+    ck_assert_ptr_null(channel_call(channels, &request, &refusal));
     ck_assert_int_eq(refusal, CHANNEL_TOO_LARGE);
 }
 END_TEST
@@ -284,9 +284,9 @@ START_TEST(calls_fail_after_the_child_closes_its_channel)
     child = -1;
     UNTIL(result.outcome != NONE);
     ck_assert_int_eq(result.outcome, CHANNEL_CLOSED); /* it was never written */
-    struct channel_order order = order_of("message", "body", "1", &result);
+    struct channel_request request = order_of("message", "body", "1", &result);
     enum channel_outcome refusal;
-    ck_assert_ptr_null(channel_send(channels, &order, &refusal));
+    ck_assert_ptr_null(channel_send(channels, &request, &refusal));
     ck_assert_int_eq(refusal, CHANNEL_NONE);
 }
 END_TEST
@@ -300,10 +300,10 @@ START_TEST(the_channel_of_a_new_process_replaces_the_old_one)
     ck_assert_int_eq(result.outcome, CHANNEL_CLOSED); /* it was never written */
     close(former);
     channels_end(channels, "web", 5, 1); /* late news */
-    struct channel_order order = order_of("message", "body", "2", &next);
+    struct channel_request request = order_of("message", "body", "2", &next);
     enum channel_outcome refusal;
-    order.epoch = 6;
-    ck_assert_ptr_nonnull(channel_send(channels, &order, &refusal));
+    request.epoch = 6;
+    ck_assert_ptr_nonnull(channel_send(channels, &request, &refusal));
     UNTIL(next.outcome == CHANNEL_DONE);
 }
 END_TEST
@@ -313,11 +313,11 @@ START_TEST(a_line_that_was_cut_off_by_the_death_of_an_agent_ends)
     static struct result result;
     close(child);
     child = attach("db", 9, true);
-    struct channel_order order = order_of("message", "body", "1", &result);
+    struct channel_request request = order_of("message", "body", "1", &result);
     enum channel_outcome refusal;
-    order.name = "db";
-    order.epoch = 9;
-    ck_assert_ptr_nonnull(channel_send(channels, &order, &refusal));
+    request.name = "db";
+    request.epoch = 9;
+    ck_assert_ptr_nonnull(channel_send(channels, &request, &refusal));
     UNTIL(result.outcome == CHANNEL_DONE);
     UNTIL(received->len > 1);
     ck_assert_str_eq(received->str, "\n{\"type\":\"message\",\"body\":1}\n");

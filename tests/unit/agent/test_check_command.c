@@ -1,4 +1,5 @@
 /* Commands that check a child, as real processes. */
+#include "tests/lib/skip.h"
 #include "tests/unit/agent/checks_rig.h"
 #include "tests/unit/agent/suites.h"
 #include <errno.h>
@@ -62,7 +63,7 @@ START_TEST(a_command_runs_as_the_childs_user)
 {
     char *testing[] = {(char[]){"/bin/sh"}, (char[]){"-c"},
                        (char[]){"test $(id -u):$(id -g) = 4000123456:7"}};
-    if (geteuid() != 0) return;
+    if (geteuid() != 0) SKIP("needs root");
     ck_assert_int_eq(chmod(directory, 0711), 0);
     spec.user = (char[]){"4000123456:7"};
     readiness.command = testing;

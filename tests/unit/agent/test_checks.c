@@ -1,4 +1,5 @@
 /* The shell of checks on a real loop: sockets and notices of this very process. */
+#include "tests/lib/skip.h"
 #include "tests/unit/agent/checks_rig.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
@@ -40,7 +41,10 @@ START_TEST(a_port_is_checked_where_its_clients_connect)
 {
     static char number[8];
     child_checks_set_address(checks, addresses[_i].node);
-    if (!serve_at(addresses[_i].listener, "")) return;
+    if (!serve_at(addresses[_i].listener, "")) {
+        ck_assert_ptr_nonnull(strchr(addresses[_i].listener, ':'));
+        SKIP("needs IPv6");
+    }
     spec.local_ports = &port.key;
     spec.n_local_ports = addresses[_i].scope == LOCAL;
     status.n_ports = addresses[_i].scope != UNDECLARED;

@@ -70,7 +70,7 @@ START_TEST(a_port_is_kept_over_restarts_and_given_back_at_the_end)
     status.ports = ports, status.n_ports = 1;
     ck_assert_uint_eq(choose("web port=http"), one);
     status.n_ports = 0;
-    launch_release(launch, "web");
+    launch_return_ports(launch, "web");
     ck_assert_uint_ne(choose("web port=http"), one);
 }
 END_TEST
@@ -91,8 +91,8 @@ START_TEST(the_port_that_has_been_free_longest_is_chosen)
         port_pool_take(pool, owners[i], numbers[i]);
     }
     ck_assert_uint_eq(port_pool_choose(pool, is_any_port), 0);
-    port_pool_release(pool, "b/");
-    port_pool_release(pool, "a/");
+    port_pool_return(pool, "b/");
+    port_pool_return(pool, "a/");
     ck_assert_uint_eq(port_pool_choose(pool, is_any_port), numbers[2]);
     ck_assert_uint_eq(port_pool_choose(pool, is_any_port), numbers[0]);
     ck_assert_uint_eq(port_pool_find(pool, "ab/"), numbers[1]);
@@ -148,25 +148,25 @@ START_TEST(a_port_conflict_names_the_owner_of_the_port)
 }
 END_TEST
 
-START_TEST(a_launch_order_is_built_from_the_assignment)
+START_TEST(a_launch_request_is_built_from_the_assignment)
 {
     Brood__Assignment *assignment = assignment_of("web epoch=7 revision=3 shutdown=-1", 1);
-    struct launch_order order;
-    ck_assert(launch_prepare(launch, assignment, &status, NULL, &order, &failure));
-    ck_assert_str_eq(order.message.identity.name, "web");
-    ck_assert_uint_eq(order.message.identity.epoch, 7);
-    ck_assert_uint_eq(order.message.identity.incarnation, 2);
-    ck_assert_str_eq(order.arguments[0], "/bin/true");
-    ck_assert_uint_eq(order.message.umask, 022);
-    ck_assert_int_eq(order.message.stop_signal, 15);
-    ck_assert_int_eq(order.message.shutdown_ms, -1);
-    ck_assert(order.message.ends_with_lease && !order.message.set_user &&
-              !order.message.has_nofile);
+    struct launch_request request;
+    ck_assert(launch_prepare(launch, assignment, &status, NULL, &request, &failure));
+    ck_assert_str_eq(request.message.identity.name, "web");
+    ck_assert_uint_eq(request.message.identity.epoch, 7);
+    ck_assert_uint_eq(request.message.identity.incarnation, 2);
+    ck_assert_str_eq(request.arguments[0], "/bin/true");
+    ck_assert_uint_eq(request.message.umask, 022);
+    ck_assert_int_eq(request.message.stop_signal, 15);
+    ck_assert_int_eq(request.message.shutdown_ms, -1);
+    ck_assert(request.message.ends_with_lease && !request.message.set_user &&
+              !request.message.has_nofile);
     g_autofree char *own = g_build_filename(directory, "data", "web", NULL);
     struct stat found;
     ck_assert_int_eq(stat(own, &found), 0);
     ck_assert_uint_eq(found.st_mode & 0777, 0700);
-    launch_order_clear(&order);
+    launch_request_clear(&request);
     brood__assignment__free_unpacked(assignment, NULL);
 }
 END_TEST
@@ -176,10 +176,10 @@ START_TEST(a_umask_keeps_only_its_permission_bits)
 {
     Brood__Assignment *assignment = assignment_of("web", 1);
     assignment->spec->umask = g_strdup("7027");
-    struct launch_order order;
-    ck_assert(launch_prepare(launch, assignment, &status, NULL, &order, &failure));
-    ck_assert_uint_eq(order.message.umask, 027);
-    launch_order_clear(&order);
+    struct launch_request request;
+    ck_assert(launch_prepare(launch, assignment, &status, NULL, &request, &failure));
+    ck_assert_uint_eq(request.message.umask, 027);
+    launch_request_clear(&request);
     brood__assignment__free_unpacked(assignment, NULL);
 }
 END_TEST
@@ -279,7 +279,7 @@ Suite *suite_launch(void)
     tcase_add_test(orders, a_port_is_kept_over_restarts_and_given_back_at_the_end);
     tcase_add_test(orders, a_port_that_something_listens_on_is_passed_over);
     tcase_add_test(orders, a_port_conflict_names_the_owner_of_the_port);
-    tcase_add_test(orders, a_launch_order_is_built_from_the_assignment);
+    tcase_add_test(orders, a_launch_request_is_built_from_the_assignment);
     tcase_add_test(orders, a_umask_keeps_only_its_permission_bits);
     tcase_add_test(orders, a_user_is_a_name_or_a_number_with_or_without_a_group);
     tcase_add_test(orders, an_unknown_user_is_named_in_the_error);

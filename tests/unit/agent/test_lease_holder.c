@@ -2,9 +2,10 @@
  * leader and their wardens. It backdates grants instead of waiting for them to become overdue. */
 #include "agent/session/lease_holder.h"
 #include "lib/base/clock.h"
+#include "tests/lib/lease_parameters.h"
 #include "tests/lib/ports.h"
+#include "tests/lib/skip.h"
 #include "tests/lib/stepped_clock.h"
-#include "tests/lib/terms.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>
@@ -25,13 +26,13 @@ static struct node {
 } nodes[NODES];
 static struct node *const a = &nodes[0], *const b = &nodes[1];
 static uv_loop_t loop;
-static Brood__LeaseTerms *terms;
+static Brood__LeaseParameters *parameters;
 
 static void set_up(void)
 {
     stepped_clock_begin();
     ck_assert_int_eq(uv_loop_init(&loop), 0);
-    terms = terms_new(LEASE_MS, "abc", NULL);
+    parameters = parameters_new(LEASE_MS, "abc", NULL);
     for (struct node *node = nodes; node < nodes + NODES; node++) {
         *node = (struct node){.name = {(char)('a' + (node - nodes))}};
         ck_assert_int_eq(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, node->warden), 0);
@@ -48,7 +49,7 @@ static void tear_down(void)
     }
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    message_free(terms);
+    message_free(parameters);
 }
 
 #define UNTIL(condition)                                                                           \
@@ -87,14 +88,14 @@ static struct witness_socket *open_socket(const char *host, const char *advertis
     return socket;
 }
 
-/* Enters their addresses and keys into the terms. */
+/* Enters their addresses and keys into the parameters. */
 static void open_nodes(const char *host, const char *advertise)
 {
     for (unsigned i = 0; i < NODES; i++) {
         struct witness_socket *socket = open_socket(host, advertise, NULL);
-        message_free(terms->witnesses->members[i]);
-        terms->witnesses->members[i] = message_copy(&witness_socket_identity(socket)->base);
-        terms->witnesses->members[i]->name = g_strdup(nodes[i].name);
+        message_free(parameters->witnesses->members[i]);
+        parameters->witnesses->members[i] = message_copy(&witness_socket_identity(socket)->base);
+        parameters->witnesses->members[i]->name = g_strdup(nodes[i].name);
         open_holder(&nodes[i], socket);
     }
 }
@@ -102,7 +103,7 @@ static void open_nodes(const char *host, const char *advertise)
 static void grant(struct node *node, uint64_t age_ms, int64_t duration_ms)
 {
     const Brood__LeaseGrant message = {
-        .duration_ms = duration_ms, .terms = terms, .term = 7, .stamp_ms = 99};
+        .duration_ms = duration_ms, .parameters = parameters, .term = 7, .stamp_ms = 99};
     ck_assert(lease_holder_apply_grant(node->holder, &message, clock_boot_ms() - age_ms));
 }
 
@@ -158,9 +159,10 @@ static bool has_ipv6(void)
 
 START_TEST(nodes_without_a_leader_extend_each_others_leases)
 {
-    if (networks[_i].host[0] == '[' && !has_ipv6()) return;
+    if (networks[_i].host[0] == '[' && !has_ipv6()) SKIP("needs IPv6");
     open_nodes(networks[_i].host, networks[_i].advertise);
-    ck_assert(g_str_has_prefix(lease_terms_witness(terms, 0)->address, networks[_i].address));
+    ck_assert(
+        g_str_has_prefix(lease_parameters_witness(parameters, 0)->address, networks[_i].address));
     uint64_t opened_ms = clock_boot_ms();
     for (unsigned i = 0; i < NODES; i++)
         grant(&nodes[i], OVERDUE_MS, LEASE_MS);
@@ -208,8 +210,8 @@ END_TEST
 
 START_TEST(a_sole_witness_needs_no_socket)
 {
-    message_free(terms);
-    terms = terms_new(LEASE_MS, "a", NULL);
+    message_free(parameters);
+    parameters = parameters_new(LEASE_MS, "a", NULL);
     open_holder(a, NULL);
     grant(a, OVERDUE_MS, LEASE_MS);
     ck_assert(is_extended(a));
@@ -219,7 +221,7 @@ END_TEST
 START_TEST(a_witness_with_another_key_is_reported_as_unreachable)
 {
     open_nodes("127.0.0.1", NULL);
-    char *key = lease_terms_witness(terms, 1)->key;
+    char *key = lease_parameters_witness(parameters, 1)->key;
     key[0] = key[0] == 'A' ? 'B' : 'A';
     for (unsigned i = 0; i < NODES; i++)
         grant(&nodes[i], OVERDUE_MS, LEASE_MS);
@@ -300,10 +302,10 @@ END_TEST
 
 START_TEST(in_a_large_cluster_only_witnesses_renew_often)
 {
-    message_free(terms);
-    terms = terms_new(10000, "a", NULL);
-    terms->renew_ms = 2000;
-    lease_terms_raise_longest(terms);
+    message_free(parameters);
+    parameters = parameters_new(10000, "a", NULL);
+    parameters->renew_ms = 2000;
+    lease_parameters_raise_longest(parameters);
     for (struct node *node = a; node <= b; node++) {
         open_holder(node, NULL);
         grant(node, 0, 11500);
@@ -313,24 +315,24 @@ START_TEST(in_a_large_cluster_only_witnesses_renew_often)
 }
 END_TEST
 
-START_TEST(terms_are_acknowledged_when_the_warden_has_acted_on_them)
+START_TEST(parameters_are_acknowledged_when_the_warden_has_acted_on_them)
 {
     open_holder(a, NULL);
-    for (terms->version = 1; terms->version <= 2; terms->version++) {
+    for (parameters->version = 1; parameters->version <= 2; parameters->version++) {
         struct warden_lease message;
-        int64_t duration_ms = LEASE_MS / (int64_t)terms->version;
+        int64_t duration_ms = LEASE_MS / (int64_t)parameters->version;
         grant(a, 0, duration_ms);
         ck_assert_int_eq(recv(a->warden[1], &message, sizeof message, 0), sizeof message);
         ck_assert_uint_le(message.end_ms, clock_boot_ms() + (uint64_t)duration_ms);
-        ck_assert_uint_eq(request_of(a).terms_version, terms->version);
-        ck_assert(!request_of(a).terms_applied);
+        ck_assert_uint_eq(request_of(a).parameters_version, parameters->version);
+        ck_assert(!request_of(a).parameters_applied);
         read_warden(a);
-        ck_assert(request_of(a).terms_applied);
+        ck_assert(request_of(a).parameters_applied);
     }
 }
 END_TEST
 
-START_TEST(the_first_grant_of_a_session_must_carry_valid_terms)
+START_TEST(the_first_grant_of_a_session_must_carry_valid_parameters)
 {
     const Brood__LeaseGrant plain = {.duration_ms = LEASE_MS};
     uint64_t sent_ms = clock_boot_ms();
@@ -338,12 +340,13 @@ START_TEST(the_first_grant_of_a_session_must_carry_valid_terms)
     ck_assert(!lease_holder_apply_grant(a->holder, &plain, sent_ms));
     grant(a, 0, LEASE_MS);
     ck_assert(lease_holder_apply_grant(a->holder, &plain, sent_ms));
-    ck_assert(!lease_holder_apply_grant(a->holder, &(Brood__LeaseGrant){.terms = terms}, sent_ms));
+    ck_assert(!lease_holder_apply_grant(a->holder, &(Brood__LeaseGrant){.parameters = parameters},
+                                        sent_ms));
     lease_holder_new_session(a->holder);
-    ck_assert(!request_of(a).has_terms_version);
+    ck_assert(!request_of(a).has_parameters_version);
     ck_assert(!lease_holder_apply_grant(a->holder, &plain, sent_ms));
-    terms->renew_ms = 0;
-    const Brood__LeaseGrant invalid = {.duration_ms = LEASE_MS, .terms = terms};
+    parameters->renew_ms = 0;
+    const Brood__LeaseGrant invalid = {.duration_ms = LEASE_MS, .parameters = parameters};
     ck_assert(!lease_holder_apply_grant(a->holder, &invalid, sent_ms));
     ck_assert_uint_ge(lease_holder_lease(a->holder)->end_ms, sent_ms + LEASE_MS);
 }
@@ -361,23 +364,23 @@ START_TEST(a_lease_that_was_given_up_is_not_continued)
 }
 END_TEST
 
-START_TEST(the_largest_terms_fit_into_the_note)
+START_TEST(the_largest_parameters_fit_into_the_note)
 {
-    message_free(terms);
-    terms = terms_new(LIMIT_LEASE_MAX_MS, "bcdef", "ghijk");
+    message_free(parameters);
+    parameters = parameters_new(LIMIT_LEASE_MAX_MS, "bcdef", "ghijk");
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
-        Brood__Witness *witness = lease_terms_witness(terms, slot);
+        Brood__Witness *witness = lease_parameters_witness(parameters, slot);
         g_free(witness->name);
         g_free(witness->address);
         witness->name = g_strnfill(WARDEN_NAME_SIZE - 1, (char)('b' + slot));
         witness->address = g_strdup_printf("%.*s:65535", WITNESS_ADDRESS_SIZE - 7, witness->name);
     }
-    g_free(terms->request_key);
-    terms->request_key = g_strnfill(64, 'k');
+    g_free(parameters->request_key);
+    parameters->request_key = g_strnfill(64, 'k');
     open_holder(a, open_socket("127.0.0.1", NULL, NULL));
     grant(a, 0, LEASE_MS);
     message_autofree Brood__LeaseNote *note = lease_note_unpack(&a->view.message);
-    ck_assert(message_equal(&note->terms->base, &terms->base));
+    ck_assert(message_equal(&note->parameters->base, &parameters->base));
 }
 END_TEST
 
@@ -399,10 +402,10 @@ Suite *suite_lease_holder(void)
     tcase_add_test(tests, an_agent_whose_predecessor_had_no_socket_uses_its_configured_port);
     tcase_add_test(tests, a_new_agent_assumes_that_its_predecessor_has_just_vouched);
     tcase_add_test(tests, in_a_large_cluster_only_witnesses_renew_often);
-    tcase_add_test(tests, terms_are_acknowledged_when_the_warden_has_acted_on_them);
-    tcase_add_test(tests, the_first_grant_of_a_session_must_carry_valid_terms);
+    tcase_add_test(tests, parameters_are_acknowledged_when_the_warden_has_acted_on_them);
+    tcase_add_test(tests, the_first_grant_of_a_session_must_carry_valid_parameters);
     tcase_add_test(tests, a_lease_that_was_given_up_is_not_continued);
-    tcase_add_test(tests, the_largest_terms_fit_into_the_note);
+    tcase_add_test(tests, the_largest_parameters_fit_into_the_note);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -451,14 +451,14 @@ START_TEST(the_last_output_of_a_process_is_drained_and_returned_once)
     ck_assert_int_eq(write(err_fd, "no database\n", 12), 12); /* the loop has not read it yet */
     close(err_fd);
     err_fd = -1;
-    ck_assert_ptr_null(logs_last_words(logs, "web", 5, 2));
-    ck_assert_ptr_null(logs_last_words(logs, "db", 5, 1));
-    g_autofree char *words = logs_last_words(logs, "web", 5, 1);
+    ck_assert_ptr_null(logs_error_line(logs, "web", 5, 2));
+    ck_assert_ptr_null(logs_error_line(logs, "db", 5, 1));
+    g_autofree char *words = logs_error_line(logs, "web", 5, 1);
     ck_assert_str_eq(words, "no database");
-    ck_assert_ptr_null(logs_last_words(logs, "web", 5, 1));
+    ck_assert_ptr_null(logs_error_line(logs, "web", 5, 1));
     close(out_fd);
     attach("web", 6); /* the next one has none of them */
-    ck_assert_ptr_null(logs_last_words(logs, "web", 6, 1));
+    ck_assert_ptr_null(logs_error_line(logs, "web", 6, 1));
 }
 END_TEST
 

@@ -5,7 +5,7 @@ int main(void)
 {
     Suite *(*const suites[])(void) = {
         suite_life,           suite_child_exit,
-        suite_lease,          suite_supervisor,
+        suite_lease,          suite_manager,
         suite_wanted,         suite_handoff,
         suite_state_writer,   suite_walk,
         suite_adoption,       suite_stop_delay,
@@ -18,7 +18,7 @@ int main(void)
         suite_launch,         suite_tree,
         suite_exit_reason,    suite_port_owner,
         suite_http_response,  suite_start_diagnosis,
-        suite_last_words,     suite_local_status,
+        suite_error_line,     suite_local_status,
         suite_secret_mask,    suite_session,
         suite_lease_holder,   suite_usage,
         suite_vouches,        suite_witness_packet,

@@ -1,4 +1,5 @@
 #include "agent/start/port_owner.h"
+#include "tests/lib/skip.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>
 #include <glib.h>
@@ -34,12 +35,13 @@ START_TEST(a_port_bound_on_one_address_is_neither_taken_nor_free)
     static const char *const hosts[] = {"127.0.0.53", "127.0.0.1", "::1"};
     unsigned number = 0;
     int fd = listen_at(hosts[_i], &number);
-    if (fd < 0) return;
+    if (fd < 0 && hosts[_i][0] == ':') SKIP("needs IPv6");
+    ck_assert_int_ge(fd, 0);
     ck_assert(!port_is_taken(number));
-    ck_assert(!port_is_whole(number));
+    ck_assert(!port_is_bindable(number));
     ck_assert(!port_is_free(number));
     close(fd);
-    ck_assert(port_is_whole(number));
+    ck_assert(port_is_bindable(number));
 }
 END_TEST
 

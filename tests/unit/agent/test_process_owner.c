@@ -9,7 +9,7 @@ static const struct process_owner web = {.cgroup = "/sys/fs/cgroup/unified/sub/b
                                          .name = "web",
                                          .epoch = 812,
                                          .incarnation = 2,
-                                         .prefix = WARDEN_FENCED_PREFIX};
+                                         .ends_with_lease = true};
 
 static const struct {
     const char *path;
@@ -34,7 +34,7 @@ START_TEST(a_cgroup_path_matches_only_one_incarnation_of_one_child)
     ck_assert_msg(process_owner_has_cgroup(&web, paths[_i].path) == paths[_i].inside, "%s",
                   paths[_i].path);
     struct process_owner held = web;
-    held.prefix = "";
+    held.ends_with_lease = false;
     ck_assert(process_owner_has_cgroup(&held, "/sub/brood-7/web.812.2"));
 }
 END_TEST
@@ -43,9 +43,6 @@ START_TEST(the_cgroup_path_follows_the_layout_of_the_warden)
 {
     g_autofree char *directory = process_owner_cgroup(&web);
     ck_assert_str_eq(directory, "/sys/fs/cgroup/unified/sub/brood-7/fenced@web.812.2");
-    struct process_owner older = web; /* a warden outlives an upgrade */
-    older.prefix = warden_fenced_prefix(3);
-    ck_assert(process_owner_has_cgroup(&older, "/sub/brood-7/fenced/web.812.2"));
 }
 END_TEST
 

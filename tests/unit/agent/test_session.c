@@ -19,7 +19,7 @@ struct control_plane {
     _Atomic unsigned first_index, next_index; /* of the assignments: to index=0, and then */
     _Atomic unsigned registrations, renewals, reports, leavings;
     _Atomic uint64_t first_renewal_ms; /* when it arrived */
-    _Atomic unsigned terms_sent;
+    _Atomic unsigned parameters_sent;
     char *last_report;
     _Atomic bool holds_renewals, holds_assignments; /* it responds to none for now */
     const char *other;                              /* another server's address, or NULL */
@@ -38,7 +38,7 @@ static uint64_t lease_end_ms, first_lease_end_ms;
 static unsigned unread;           /* by the warden, which reads one message per call */
 static _Atomic unsigned lease_ms; /* that is granted */
 static _Atomic bool says_pending; /* the last renewal, to any server */
-static uint64_t longest_lease_ms; /* of all terms that the node has applied */
+static uint64_t longest_lease_ms; /* of all parameters that the node has applied */
 static _Atomic bool holds_first_report;
 static _Atomic unsigned reports_received;
 
@@ -81,7 +81,7 @@ static void wait_while(const _Atomic bool *holds)
         g_usleep(1000);
 }
 
-/* The length of the lease also serves as the version of the terms. */
+/* The length of the lease also serves as the version of the parameters. */
 static struct fake_response renew(struct control_plane *p, const char *body)
 {
     unsigned ms = lease_ms;
@@ -92,16 +92,16 @@ static struct fake_response renew(struct control_plane *p, const char *body)
     if (refuses(p, status))
         return respond_with(status, "{%s}", status == 421 ? "\"code\":\"wrong_cluster\"" : "");
     p->renewals += 1;
-    g_autofree char *known = g_strdup_printf("\"terms_version\":%u,", ms);
-    p->terms_sent += strstr(body, known) == NULL;
-    g_autofree char *terms = g_strdup_printf(
-        "\"terms\":{\"version\":%u,\"lease_ms\":%u,\"kill_budget_ms\":500,\"renew_ms\":%u,"
+    g_autofree char *known = g_strdup_printf("\"parameters_version\":%u,", ms);
+    p->parameters_sent += strstr(body, known) == NULL;
+    g_autofree char *parameters = g_strdup_printf(
+        "\"parameters\":{\"version\":%u,\"lease_ms\":%u,\"kill_budget_ms\":500,\"renew_ms\":%u,"
         "\"longest\":{\"lease_ms\":%u}},",
         ms, ms, MIN(ms / 20, 2000), ms);
     return respond_with(200,
                         "{\"duration_ms\":%u,%s\"assignments_index\":1,"
                         "\"servers\":[],\"leader\":\"%s\"}",
-                        ms, strstr(body, known) == NULL ? terms : "",
+                        ms, strstr(body, known) == NULL ? parameters : "",
                         p->leader != NULL ? p->leader : "");
 }
 
@@ -212,10 +212,11 @@ static void on_servers(const char *servers, void *data)
 
 static void open_session(const char *servers)
 {
-    struct session_hooks hooks = {
-        NULL,    describe,   on_registered,   on_lease,     on_assignments, on_ended_known,
-        on_left, on_servers, warden_has_read, on_announced, NULL,           on_wrong_cluster,
-        NULL,    NULL};
+    struct session_hooks hooks = {NULL,         describe,       on_registered,
+                                  on_lease,     on_assignments, on_ended_known,
+                                  on_left,      on_servers,     warden_has_read,
+                                  on_announced, NULL,           on_wrong_cluster,
+                                  NULL,         NULL,           NULL};
     session =
         session_open(&loop, servers, NULL, "n1", lease_sockets[0], reports, states, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
@@ -292,7 +293,7 @@ START_TEST(a_session_registers_renews_and_fetches_assignments)
     ck_assert(g_str_has_prefix(hook_log->str, "registered 10; "));
     ck_assert_uint_ge(lease_end_ms, before_ms + 4000);
     ck_assert_uint_le(lease_end_ms, clock_boot_ms() + 4000);
-    UNTIL(plane.renewals >= 7); /* at once, to acknowledge the terms, and then every T/20 */
+    UNTIL(plane.renewals >= 7); /* at once, to acknowledge the parameters, and then every T/20 */
     ck_assert_uint_ge(clock_boot_ms() - before_ms, 3 * 4000 / 20);
     ck_assert_ptr_nonnull(strstr(known_servers, "127.0.0.1:")); /* to be kept for its next start */
 }
@@ -396,11 +397,11 @@ START_TEST(a_slow_server_grants_the_lease_and_gets_one_request_at_a_time)
     UNTIL(lease_end_ms != 0);
     ck_assert_uint_le(first_lease_end_ms, plane.first_renewal_ms + lease_ms);
     UNTIL(plane.renewals >= 2);
-    ck_assert_uint_eq(plane.terms_sent, 1); /* a hedge would have asked for them as well */
+    ck_assert_uint_eq(plane.parameters_sent, 1); /* a hedge would have asked for them as well */
 }
 END_TEST
 
-START_TEST(a_late_grant_does_not_bring_former_terms_back)
+START_TEST(a_late_grant_does_not_bring_former_parameters_back)
 {
     struct pair pair;
     pair_open(&pair, 0);
@@ -417,7 +418,7 @@ START_TEST(a_late_grant_does_not_bring_former_terms_back)
 }
 END_TEST
 
-START_TEST(new_terms_shorten_the_lease)
+START_TEST(new_parameters_shorten_the_lease)
 {
     lease_ms = 20000;
     open_session(fake_server_address(plane.server));
@@ -720,8 +721,8 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_slow_renewal_is_sent_to_a_second_server_as_well);
     tcase_add_test(servers, the_first_request_still_counts_after_the_second_has_left);
     tcase_add_test(servers, a_slow_server_grants_the_lease_and_gets_one_request_at_a_time);
-    tcase_add_test(servers, a_late_grant_does_not_bring_former_terms_back);
-    tcase_add_test(servers, new_terms_shorten_the_lease);
+    tcase_add_test(servers, a_late_grant_does_not_bring_former_parameters_back);
+    tcase_add_test(servers, new_parameters_shorten_the_lease);
     tcase_add_test(servers, renewals_go_to_the_leader_that_a_grant_names);
     tcase_add_test(servers, a_leader_is_tried_so_early_that_the_hedged_request_is_on_time);
     tcase_add_test(servers, only_a_lease_that_has_ended_waits_for_the_warden_to_read);

@@ -1,4 +1,4 @@
-#include "agent/start/runner_order.h"
+#include "agent/start/runner_request.h"
 #include "agent/store/store.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
@@ -280,26 +280,26 @@ static void save_cleanup(void)
                                "\"hooks\":{\"after_stop\":[{\"command\":[\"/bin/true\"]}]}}";
     message_autofree Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_text(
         &brood__child_spec__descriptor, text, strlen(text), NULL);
-    struct launch_order order = {.message.identity = {.epoch = 5, .incarnation = 2},
-                                 .variables = (char *[]){"A=1", "KEY=" PASSWORD, NULL}};
-    message_autofree Brood__OwedCleanup *owed = runner_order_owed_cleanup(&order, spec);
+    struct launch_request order = {.message.identity = {.epoch = 5, .incarnation = 2},
+                                   .variables = (char *[]){"A=1", "KEY=" PASSWORD, NULL}};
+    message_autofree Brood__OwedCleanup *owed = runner_request_owed_cleanup(&order, spec);
     ck_assert(store_save_cleanup(store, owed, NULL));
 }
 
-static void note_cleanup(const Brood__OwedCleanup *owed, void *data)
+static void record_cleanup(const Brood__OwedCleanup *owed, void *data)
 {
-    const Brood__ChildSpec *spec = owed->order->spec;
+    const Brood__ChildSpec *spec = owed->request->spec;
     g_autofree char *secret =
         secrets_find_missing(spec) == NULL ? secret_text(secrets_find(spec, "KEY")) : NULL;
     g_string_append_printf(data, "%s:%u.%u %s %s", spec->name, (unsigned)owed->epoch,
-                           owed->incarnation, owed->order->variables[0],
+                           owed->incarnation, owed->request->variables[0],
                            secret != NULL ? secret : "missing");
 }
 
 static void expect_cleanups(const char *expected)
 {
     g_autoptr(GString) found = g_string_new(NULL);
-    store_each_cleanup(store, note_cleanup, found);
+    store_each_cleanup(store, record_cleanup, found);
     ck_assert_str_eq(found->str, expected);
 }
 
@@ -384,8 +384,8 @@ static void empty_disk(const struct rlimit *before)
     ck_assert_int_eq(setrlimit(RLIMIT_FSIZE, before), 0);
 }
 
-static bool note_end(const char *name, uint64_t epoch, Brood__ChildState state,
-                     Brood__ChildStatus__Failure failure, bool limit_reached)
+static bool record_end(const char *name, uint64_t epoch, Brood__ChildState state,
+                       Brood__ChildStatus__Failure failure, bool limit_reached)
 {
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
     status.name = (char *)(uintptr_t)name;
@@ -394,7 +394,7 @@ static bool note_end(const char *name, uint64_t epoch, Brood__ChildState state,
     status.state = state;
     status.failure = failure;
     status.limit_reached = limit_reached;
-    return store_note_end(store, &status, NULL);
+    return store_record_end(store, &status, NULL);
 }
 
 static void describe(const Brood__AgentRecord *record, void *data)
@@ -435,15 +435,15 @@ START_TEST(an_end_is_noted_on_a_full_disk_and_keeps_its_incarnation)
     save("db epoch=3 incarnation=2"), save("old epoch=4 incarnation=7");
     save("web epoch=5 incarnation=1");
     fill_disk(&before);
-    ck_assert(note_end("db", 3, BROOD__CHILD_STATE__COMPLETED, BROOD__CHILD_STATUS__FAILURE__NONE,
-                       false));
-    ck_assert(note_end("web", 5, BROOD__CHILD_STATE__BACKOFF,
-                       BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY, true));
+    ck_assert(record_end("db", 3, BROOD__CHILD_STATE__COMPLETED, BROOD__CHILD_STATUS__FAILURE__NONE,
+                         false));
+    ck_assert(record_end("web", 5, BROOD__CHILD_STATE__BACKOFF,
+                         BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY, true));
     /* What was to be kept of a newer epoch never was: the older one is over all the same. */
-    ck_assert(
-        note_end("old", 9, BROOD__CHILD_STATE__STOPPED, BROOD__CHILD_STATUS__FAILURE__NONE, false));
-    ck_assert(note_end("none", 1, BROOD__CHILD_STATE__STOPPED, BROOD__CHILD_STATUS__FAILURE__NONE,
-                       false));
+    ck_assert(record_end("old", 9, BROOD__CHILD_STATE__STOPPED, BROOD__CHILD_STATUS__FAILURE__NONE,
+                         false));
+    ck_assert(record_end("none", 1, BROOD__CHILD_STATE__STOPPED, BROOD__CHILD_STATUS__FAILURE__NONE,
+                         false));
     g_autofree char *expected = g_strdup_printf(
         "db 3.2 state %d failure 0 ended; web 5.1 state %d failure %d ended limit; ",
         BROOD__CHILD_STATE__COMPLETED, BROOD__CHILD_STATE__BACKOFF,

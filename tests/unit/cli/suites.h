@@ -1,6 +1,7 @@
 #ifndef BROOD_TESTS_UNIT_CLI_SUITES_H
 #define BROOD_TESTS_UNIT_CLI_SUITES_H
 
+#include "lib/base/message.h"
 #include <check.h>
 
 Suite *api_suite(void);
@@ -15,5 +16,8 @@ Suite *release_suite(void);
 Suite *services_suite(void);
 Suite *dev_suite(void);
 Suite *config_file_suite(void);
+
+/* Decodes a response whose JSON has ' in place of ". The caller frees it with message_free. */
+void *decode_response(const ProtobufCMessageDescriptor *type, const char *text);
 
 #endif

@@ -1,6 +1,8 @@
 /* Requests to servers: failover, and the exit code of each outcome. */
 #include "cli/api.h"
 #include "cli/command.h"
+#include "cli/output/field_text.h"
+#include "cli/pages.h"
 #include "cli/wait/job.h"
 #include "lib/base/message.h"
 #include "tests/lib/stepped_clock.h"
@@ -245,7 +247,7 @@ START_TEST(a_job_s_output_is_shown_whole)
 {
     char shown[64] = "";
     struct api *api = open_api(true);
-    struct api_response response = {0};
+    struct api_response response = {.json = cJSON_Parse("{\"name\":\"late\",\"spec\":{}}")};
     FILE *file = tmpfile();
     int before = dup(STDOUT_FILENO);
     fflush(stdout);
@@ -284,6 +286,14 @@ static struct api_response response_of(const char *text)
     return (struct api_response){.body = body, .size = strlen(body), .json = cJSON_Parse(body)};
 }
 
+void *decode_response(const ProtobufCMessageDescriptor *type, const char *text)
+{
+    g_auto(api_response) response = response_of(text);
+    void *message = api_decode(&response, type);
+    ck_assert_msg(message != NULL, "%s", response.error);
+    return message;
+}
+
 #define LATER_CHILD                                                                                \
     "{'name':'web','new':[1],'state':'hibernating','pid':null,'epoch':7,"                          \
     "'spec':{'new':{},'secrets':{'A':{'set':true,'new':1}}}}"
@@ -297,6 +307,38 @@ START_TEST(decoding_ignores_the_additions_of_a_later_release)
     ck_assert_uint_eq(child->epoch, 7);
     ck_assert(!child->has_state && !child->has_pid);
     ck_assert_uint_eq(child->spec->n_secrets, 1);
+}
+END_TEST
+
+START_TEST(an_unknown_enum_value_is_not_taken_for_a_known_one)
+{
+    message_autofree Brood__Selection *required =
+        decode_response(&brood__selection__descriptor, "{'kind':'volume','name':'a'}");
+    ck_assert_str_eq(ENUM_TEXT(required, kind), "?");
+    message_autofree Brood__Child *child =
+        decode_response(&brood__child__descriptor, "{'name':'a','spec':{'restart':'often'}}");
+    ck_assert_str_eq(ENUM_TEXT(child->spec, restart), "?");
+    ck_assert_str_eq(ENUM_TEXT(child->spec, partition), "auto");
+    ck_assert_str_eq(ENUM_TEXT(child, failure), "");
+}
+END_TEST
+
+START_TEST(a_huge_counter_does_not_make_a_response_unreadable)
+{
+    message_autofree Brood__Node *node = decode_response(
+        &brood__node__descriptor, "{'resources':{'total_inodes':18446744073709551615}}");
+    ck_assert_uint_eq(node->resources->total_inodes, UINT64_MAX);
+}
+END_TEST
+
+START_TEST(a_malformed_page_is_an_error_and_not_an_empty_list)
+{
+    g_auto(api_response) no_list = response_of("{}");
+    ck_assert_ptr_null(page_decode(&no_list, &brood__child__descriptor));
+    ck_assert_int_eq(no_list.exit_code, EXIT_FAILED);
+    g_auto(api_response) no_spec = response_of("{'items':[{'name':'a'}]}");
+    ck_assert_ptr_null(page_decode(&no_spec, &brood__child__descriptor));
+    ck_assert_ptr_nonnull(strstr(no_spec.error, "/spec"));
 }
 END_TEST
 
@@ -341,6 +383,9 @@ Suite *api_suite(void)
     tcase_add_test(all, a_job_s_output_is_shown_whole);
     tcase_add_test(all, fields_of_another_type_count_as_absent);
     tcase_add_test(all, decoding_ignores_the_additions_of_a_later_release);
+    tcase_add_test(all, an_unknown_enum_value_is_not_taken_for_a_known_one);
+    tcase_add_test(all, a_huge_counter_does_not_make_a_response_unreadable);
+    tcase_add_test(all, a_malformed_page_is_an_error_and_not_an_empty_list);
     tcase_add_test(all, a_decoding_error_names_the_field);
     tcase_add_test(all, decoding_keeps_the_exit_code_of_a_failed_request);
     suite_add_tcase(suite, all);

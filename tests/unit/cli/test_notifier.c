@@ -33,20 +33,27 @@ static void tear_down(void)
 /* `children`: the names of those that are down, separated by spaces, or OUTAGE. */
 static void observe(const char *children)
 {
-    g_autoptr(cJSON) problems = cJSON_CreateArray();
+    message_autofree Brood__ClusterProblems *problems =
+        message_new(&brood__cluster_problems__descriptor);
     g_auto(GStrv) names = g_strsplit(children != OUTAGE ? children : "", " ", 0);
     for (char **name = names; *name != NULL; name++) {
-        g_autofree char *text =
-            g_strdup_printf("{\"id\":\"child/%s\",\"code\":\"child_down\",\"subject\":\"%s\","
-                            "\"subject_type\":\"child\",\"detail\":\"exit\\n1\"}",
-                            *name, *name);
-        cJSON_AddItemToArray(problems, cJSON_Parse(text));
+        Brood__ClusterProblem *problem = message_new(&brood__cluster_problem__descriptor);
+        problem->id = g_strconcat("child/", *name, NULL);
+        problem->code = g_strdup("child_down");
+        problem->subject_type = g_strdup("child");
+        problem->subject = g_strdup(*name);
+        problem->detail = g_strdup("exit\n1");
+        MESSAGE_APPEND(problems, items, problem);
     }
-    if (children == OUTAGE) notifier_add_own_problem(problems, NOTIFIER_OUTAGE_ID, "out", "", "");
-    g_autoptr(cJSON) counts = cJSON_CreateObject();
-    cJSON_AddNumberToObject(counts, "child_down", g_strv_length(names) + omitted);
-    notifier_observe(notifier, problems, children != OUTAGE ? counts : NULL, now_ms,
-                     WALL_MS + now_ms);
+    if (children == OUTAGE) {
+        notifier_add_own_problem(problems, NOTIFIER_OUTAGE_ID, "out", "", "");
+    } else {
+        Brood__CountEntry *count = message_new(&brood__count_entry__descriptor);
+        count->key = g_strdup("child_down");
+        count->value = g_strv_length(names) + omitted;
+        MESSAGE_APPEND(problems, counts, count);
+    }
+    notifier_observe(notifier, problems, children != OUTAGE, now_ms, WALL_MS + now_ms);
 }
 
 static void run_for(int seconds, const char *children)
@@ -78,7 +85,7 @@ static void expect_sent(const char *expected)
 static void restart(void)
 {
     g_autoptr(cJSON) body = cJSON_Parse("{\"address\":\"a\"}");
-    const cJSON *saved = json_put(body, "meta", notifier_save(notifier));
+    json_put(body, "meta", notifier_save(notifier));
     g_autofree char *text = cJSON_PrintUnformatted(body);
     struct fault fault;
     message_autofree Brood__NameSpec *spec = (Brood__NameSpec *)json_decode_tolerant(
@@ -86,7 +93,7 @@ static void restart(void)
     ck_assert_msg(spec != NULL && name_spec_check(spec, &fault), "%s", fault.detail);
     notifier_free(notifier);
     notifier = notifier_new(REPORT_S * 1000, RESOLVE_S * 1000);
-    ck_assert(notifier_restore(notifier, saved));
+    ck_assert(notifier_restore(notifier, spec->meta, spec->n_meta));
 }
 
 static char *many_children(int count)
@@ -242,10 +249,11 @@ END_TEST
 
 START_TEST(malformed_lines_of_the_state_are_skipped)
 {
-    g_autoptr(cJSON) saved =
-        cJSON_Parse("{\"a\":\"r\\nr\\t99999999999999999\\ta\\tb\\tc\\td\\nx\\t1\\ta\\tb\\tc\\td\\n"
-                    "r\\t1\\tchild/web\\tchild_down\\tchild\\tweb\"}");
-    ck_assert(!notifier_restore(notifier, saved));
+    Brood__StringEntry entry = BROOD__STRING_ENTRY__INIT;
+    entry.value = "r\nr\t99999999999999999\ta\tb\tc\td\nx\t1\ta\tb\tc\td\n"
+                  "r\t1\tchild/web\tchild_down\tchild\tweb";
+    Brood__StringEntry *saved[] = {&entry};
+    ck_assert(!notifier_restore(notifier, saved, 1));
     run_for(120, "");
     expect_sent(WEB_UP);
 }

@@ -51,11 +51,11 @@ START_TEST(a_variable_is_filled_in_or_named_in_an_error)
     struct fault fault;
     bool good = manifest_vars_declare(vars, manifest, &fault) &&
                 manifest_vars_set(vars, assignments, &fault);
-    g_autoptr(GArray) mistakes = mistakes_new();
-    if (good) manifest_vars_fill(vars, manifest, mistakes);
-    if (good) reader_convert(manifest, &reader_manifest, mistakes);
-    if (mistakes->len > 0) fault = g_array_index(mistakes, struct mistake, 0).fault;
-    good = good && mistakes->len == 0;
+    g_autoptr(GArray) diagnostics = diagnostics_new();
+    if (good) manifest_vars_fill(vars, manifest, diagnostics);
+    if (good) reader_convert(manifest, &reader_manifest, diagnostics);
+    if (diagnostics->len > 0) fault = g_array_index(diagnostics, struct diagnostic, 0).fault;
+    good = good && diagnostics->len == 0;
     g_autofree char *outcome = good ? cJSON_PrintUnformatted(manifest)
                                     : g_strconcat(fault.field, ": ", fault.detail, NULL);
     ck_assert_msg(strstr(outcome, fillings[_i].outcome) != NULL, "%s: %s", text, outcome);
@@ -77,9 +77,9 @@ START_TEST(escaped_text_survives_variable_expansion)
         cJSON *member = cJSON_AddNullToObject(cJSON_AddObjectToObject(spec, "meta"), text->str);
         cJSON_AddItemReferenceToArray(cJSON_AddArrayToObject(manifest, "children"), spec);
         manifest_vars_escape(manifest);
-        g_autoptr(GArray) mistakes = mistakes_new();
-        manifest_vars_fill(vars, manifest, mistakes);
-        if (mistakes->len > 0 || strcmp(word->valuestring, text->str) != 0)
+        g_autoptr(GArray) diagnostics = diagnostics_new();
+        manifest_vars_fill(vars, manifest, diagnostics);
+        if (diagnostics->len > 0 || strcmp(word->valuestring, text->str) != 0)
             ck_abort_msg("%s has become %s", text->str, word->valuestring);
         if (strcmp(member->string, text->str) != 0)
             ck_abort_msg("the key %s has become %s", text->str, member->string);
@@ -91,28 +91,35 @@ START_TEST(replicas_are_shown_together_and_no_value_leaves_its_line)
 {
 #define UPDATE                                                                                     \
     "'action':'update','restarts':true,'diff':[{'field':'/env/A','from':1,'to':'\\n```'}]"
-    g_autoptr(cJSON) report =
-        parse("{'supervisors':[],'plan':[{'name':'a'," UPDATE "},{'name':'b'," UPDATE "},"
-              "{'name':'c','action':'none'},{'name':'d','action':'delete'}]}");
-    g_autofree char *text = plan_text(report, PLAN_MARKDOWN);
+    message_autofree Brood__ApplyResponse *report =
+        decode_response(&brood__apply_response__descriptor,
+                        "{'changed':true,'plan_id':'p','index':1,"
+                        "'supervisors':[],'plan':[{'name':'a'," UPDATE "},{'name':'b'," UPDATE "},"
+                        "{'name':'c','action':'none'},{'name':'d','action':'delete'}]}");
+    g_autofree char *text = plan_text(report, NULL, PLAN_MARKDOWN);
     ck_assert_str_eq(
         text, "```diff\n! a, b: update, restart\n-     env/A: 1\n+     env/A: \"\\n```\"\n"
               "- d: delete\n```\n\n**0 to create, 2 to update, 1 to delete, 1 unchanged**\n");
 }
 END_TEST
 
-START_TEST(only_the_outcome_succeeded_exits_with_0)
+START_TEST(only_succeeded_and_not_tried_exit_with_0)
 {
     for (unsigned i = 0; i <= brood__verdict__outcome__descriptor.n_values; i++)
-        ck_assert_int_eq(exit_code_of_outcome(i) == EXIT_DONE, i == OUTCOME(SUCCEEDED));
+        ck_assert_int_eq(exit_code_of_outcome(i) == EXIT_DONE,
+                         i == OUTCOME(SUCCEEDED) || i == OUTCOME(NOT_TRIED));
 }
 END_TEST
 
 START_TEST(a_child_s_output_cannot_drive_the_terminal)
 {
-    g_autoptr(cJSON) deployment =
-        parse("{'failing':[{'name':'a','reason':'why','log_tail':'one\\r\\n\\u001b[1mtwo'}]}");
-    g_autofree char *text = rollout_failures(deployment);
+    message_autofree Brood__FailingChild *child =
+        decode_response(&brood__failing_child__descriptor,
+                        "{'name':'a','reason':'why','log_tail':'one\\r\\n\\u001b[1mtwo'}");
+    Brood__Rollout rollout = BROOD__ROLLOUT__INIT;
+    rollout.failing = &child;
+    rollout.n_failing = 1;
+    g_autofree char *text = rollout_failures(&rollout);
     ck_assert_str_eq(text, "a failed: why\n  | one\n  | \uFFFD[1mtwo\n");
 }
 END_TEST
@@ -126,7 +133,7 @@ Suite *release_suite(void)
                         G_N_ELEMENTS(fillings));
     tcase_add_test(all, escaped_text_survives_variable_expansion);
     tcase_add_test(all, replicas_are_shown_together_and_no_value_leaves_its_line);
-    tcase_add_test(all, only_the_outcome_succeeded_exits_with_0);
+    tcase_add_test(all, only_succeeded_and_not_tried_exit_with_0);
     tcase_add_test(all, a_child_s_output_cannot_drive_the_terminal);
     suite_add_tcase(suite, all);
     return suite;

@@ -22,10 +22,10 @@ static void expect_json(const cJSON *json, const char *wanted)
     ck_assert_str_eq(text, wanted);
 }
 
-START_TEST(only_d_and_a_number_is_a_deployment)
+START_TEST(only_d_and_a_number_is_a_rollout)
 {
-    ck_assert(is_deployment_id("d-17"));
-    ck_assert(!is_deployment_id("d-") && !is_deployment_id("d-1x") && !is_deployment_id("db-1"));
+    ck_assert(is_rollout_id("d-17"));
+    ck_assert(!is_rollout_id("d-") && !is_rollout_id("d-1x") && !is_rollout_id("db-1"));
 }
 END_TEST
 
@@ -45,11 +45,13 @@ END_TEST
 
 START_TEST(a_plan_shows_count_and_policy_changes)
 {
-    g_autoptr(cJSON) report =
-        parse("{'plan':[{'name':'a','action':'update','service':true,'count':5,'previous_count':3,"
-              "'changes':['count','update']},"
-              "{'name':'b','action':'create','service':true,'count':2,'previous_count':0}]}");
-    g_autofree char *text = plan_text(report, PLAN_PLAIN);
+    message_autofree Brood__ApplyResponse *report = decode_response(
+        &brood__apply_response__descriptor,
+        "{'changed':true,'plan_id':'p','index':1,"
+        "'plan':[{'name':'a','action':'update','service':true,'count':5,'previous_count':3,"
+        "'changes':['count','update']},"
+        "{'name':'b','action':'create','service':true,'count':2,'previous_count':0}]}");
+    g_autofree char *text = plan_steps_text(report->plan, report->n_plan);
     ck_assert_str_eq(text, "! a: update (replicas: 3 -> 5)\n!     the update policy changes\n"
                            "+ b: create (replicas: 2)\n");
 }
@@ -57,7 +59,7 @@ END_TEST
 
 START_TEST(canaries_that_await_promotion_are_neither_success_nor_failure)
 {
-    g_autofree char *next = advice_for_paused_deployment("d-4", true);
+    g_autofree char *next = advice_for_paused_rollout("d-4", true);
     ck_assert_str_eq(next, "brood rollout promote d-4, or brood rollback d-4");
     ck_assert_int_eq(exit_code_worse(EXIT_DONE, EXIT_AWAITS_PROMOTION), EXIT_AWAITS_PROMOTION);
     ck_assert_int_eq(exit_code_worse(EXIT_AWAITS_PROMOTION, EXIT_ROLLED_BACK), EXIT_ROLLED_BACK);
@@ -67,8 +69,11 @@ END_TEST
 
 START_TEST(a_finished_rollback_does_not_look_unfinished)
 {
-    g_autoptr(cJSON) ended = parse("{'state':'rolled_back','done':1,'total':3}");
-    g_autofree char *text = rollout_progress(ended);
+    Brood__Rollout ended = BROOD__ROLLOUT__INIT;
+    ended.state = BROOD__ROLLOUT__STATE__ROLLED_BACK;
+    ended.done = 1;
+    ended.total = 3;
+    g_autofree char *text = rollout_progress(&ended);
     ck_assert_str_eq(text, "undo 1/1");
 }
 END_TEST
@@ -77,7 +82,7 @@ Suite *services_suite(void)
 {
     Suite *suite = suite_create("services");
     TCase *all = tcase_create("all");
-    tcase_add_test(all, only_d_and_a_number_is_a_deployment);
+    tcase_add_test(all, only_d_and_a_number_is_a_rollout);
     tcase_add_test(all, a_service_as_the_api_shows_it_is_read_as_a_service);
     tcase_add_test(all, a_plan_shows_count_and_policy_changes);
     tcase_add_test(all, canaries_that_await_promotion_are_neither_success_nor_failure);

@@ -71,35 +71,38 @@ END_TEST
 
 START_TEST(maps_and_words_are_written_on_one_line)
 {
-    cJSON *map = cJSON_Parse("{\"http\":31001,\"admin\":2,\"zone\":\"a\",\"no\":null}");
-    cJSON *words = cJSON_Parse("[\"/bin/sh\",\"-c\",\"echo $X\",\"\"]");
-    g_autofree char *pairs = pairs_text(map);
-    g_autofree char *line = words_text(words);
-    g_autofree char *nothing = pairs_text(NULL);
-    ck_assert_str_eq(pairs, "http=31001 admin=2 zone=a");
+    message_autofree Brood__ChildSpec *spec =
+        decode_response(&brood__child_spec__descriptor,
+                        "{'ports':{'http':31001,'admin':2},'meta':{'zone':'a'},"
+                        "'limits':{'pids':5},'command':['/bin/sh','-c','echo $X','']}");
+    g_autofree char *ports = ports_text(spec->ports, spec->n_ports);
+    g_autofree char *pairs = pairs_text(spec->meta, spec->n_meta);
+    g_autofree char *limits = settings_text(spec->limits);
+    g_autofree char *line = words_text(spec->command, spec->n_command);
+    g_autofree char *nothing = pairs_text(NULL, 0);
+    ck_assert_str_eq(ports, "admin=2 http=31001");
+    ck_assert_str_eq(pairs, "zone=a");
+    ck_assert_str_eq(limits, "pids=5");
     ck_assert_str_eq(line, "/bin/sh -c 'echo $X' ''");
     ck_assert_str_eq(nothing, "");
-    cJSON_Delete(map);
-    cJSON_Delete(words);
 }
 END_TEST
 
 START_TEST(an_event_is_a_line)
 {
-    cJSON *event =
-        cJSON_Parse("{\"index\":12,\"at\":\"2026-01-31T12:00:00.250Z\",\"topic\":\"child\","
-                    "\"type\":\"state\",\"name\":\"web\",\"state\":\"backoff\","
-                    "\"previous_state\":\"running\",\"node\":\"n1\",\"reason\":\"exit "
-                    "code 1\\nboom\",\"pid\":null}");
+    message_autofree Brood__Event *event =
+        decode_response(&brood__event__descriptor,
+                        "{\"index\":12,\"at\":\"2026-01-31T12:00:00.250Z\",\"topic\":\"child\","
+                        "\"type\":\"state\",\"name\":\"web\",\"state\":\"backoff\","
+                        "\"previous_state\":\"running\",\"node\":\"n1\",\"reason\":\"exit "
+                        "code 1\\nboom\",\"pid\":null}");
     g_autofree char *line = event_line(event);
     ck_assert_str_eq(line,
                      "2026-01-31T12:00:00.250Z       12  child      web                  state  "
                      "running -> backoff on n1: exit code 1 boom");
-    cJSON_Delete(event);
-    cJSON *empty = cJSON_Parse("{}");
+    message_autofree Brood__Event *empty = decode_response(&brood__event__descriptor, "{}");
     g_autofree char *other = event_line(empty);
     ck_assert_ptr_nonnull(other);
-    cJSON_Delete(empty);
 }
 END_TEST
 
@@ -116,8 +119,8 @@ END_TEST
 
 START_TEST(ages_count_from_the_time_given)
 {
-    g_autofree char *age = age_text("1970-01-01T00:00:10.000Z", 15500);
-    g_autofree char *none = age_text(NULL, 15500);
+    g_autofree char *age = age_text(10000, 15500);
+    g_autofree char *none = age_text(0, 15500);
     ck_assert_str_eq(age, "5s");
     ck_assert_str_eq(none, "");
 }
@@ -125,17 +128,18 @@ END_TEST
 
 START_TEST(uptime_is_shown_only_for_running_children)
 {
-    static const char *const others[] = {"stopped", "pending", "failed"};
-    cJSON *child = cJSON_Parse("{\"started_at\":\"1970-01-01T00:00:10.000Z\"}");
-    cJSON *state = cJSON_AddStringToObject(child, "state", "running");
+    static const Brood__ChildState others[] = {
+        BROOD__CHILD_STATE__STOPPED, BROOD__CHILD_STATE__PENDING, BROOD__CHILD_STATE__FAILED};
+    message_autofree Brood__Child *child = message_new(&brood__child__descriptor);
+    child->started_at = 10000;
+    child->state = BROOD__CHILD_STATE__RUNNING;
     g_autofree char *running = running_text(child, 15500);
     ck_assert_str_eq(running, "5s");
     for (size_t i = 0; i < G_N_ELEMENTS(others); i++) {
-        cJSON_SetValuestring(state, others[i]);
+        child->state = others[i];
         g_autofree char *text = running_text(child, 15500);
         ck_assert_str_eq(text, "");
     }
-    cJSON_Delete(child);
 }
 END_TEST
 

@@ -39,6 +39,6 @@ TCase *reconciler_tests(void);
 TCase *replica_tests(void);
 TCase *schedule_tests(void);
 TCase *scheduler_tests(void);
-TCase *terms_planner_tests(void);
+TCase *lease_planner_tests(void);
 
 #endif

@@ -144,14 +144,14 @@ static int wire_send(struct raft_io *io, struct raft_io_send *request,
 
 /* ---- the cluster */
 
-void note_frozen(void *data, const char *why)
+void record_frozen(void *data, const char *why)
 {
     unsigned i = (unsigned)(uintptr_t)data;
     ck_assert_ptr_null(frozen[i]); /* once */
     frozen[i] = strdup(why);
 }
 
-static void note_installing(void *data, uint64_t term, uint64_t index)
+static void record_installing(void *data, uint64_t term, uint64_t index)
 {
     ck_assert_uint_gt(term, 0);
     wires[(uintptr_t)data].installing = index;
@@ -186,8 +186,8 @@ static void wire_up(unsigned i)
 static void guard_up(unsigned i)
 {
     struct raft_guard_hooks hooks = {.data = (void *)(uintptr_t)i,
-                                     .frozen = note_frozen,
-                                     .installing = note_installing,
+                                     .frozen = record_frozen,
+                                     .installing = record_installing,
                                      .turn_ms = turn_ms};
     guards[i] = raft_guard_new(raft_of(i), &fixture.servers[i].io, &hooks);
 }
@@ -248,6 +248,12 @@ void restart(unsigned i)
     raft->tracer = &fixture.servers[i].tracer;
     guard_up(i);
     ck_assert_int_eq(raft_start(raft), 0);
+}
+
+void set_election_timeout(unsigned i, unsigned ms)
+{
+    raft_set_election_timeout(raft_of(i), ms);
+    raft_fixture_set_randomized_election_timeout(&fixture, i, ms);
 }
 
 void pass(unsigned ms)

@@ -67,11 +67,14 @@ void open_cluster(unsigned count);
 /* The same, but those behind the first `voters` are standbys. */
 void open_cluster_of(unsigned voters, unsigned count);
 void close_cluster(void);
-void note_frozen(void *data, const char *why);
+void record_frozen(void *data, const char *why);
 /* Closes server `i`, which must be dead and idle, and lets it begin again with what its disk has.
  */
 void restart(unsigned i);
 
+/* Sets the election timeout of server `i`, and also the fixture's constant "random" timeout, which
+ * libraft requires to be between one and two election timeouts. */
+void set_election_timeout(unsigned i, unsigned ms);
 void pass(unsigned ms);
 /* Lets `i` win; the present leader must be dead or gone. */
 void await_leader(unsigned i);

@@ -16,7 +16,7 @@ tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/controlplane/test_schedules.c \
 	tests/unit/controlplane/test_token_review.c \
 	tests/unit/controlplane/test_reconciler.c tests/unit/controlplane/test_scheduler.c \
-	tests/unit/controlplane/test_terms_planner.c tests/lib/terms.c tests/lib/terms.h \
+	tests/unit/controlplane/test_lease_planner.c tests/lib/lease_parameters.c tests/lib/lease_parameters.h \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
 tests_unit_controlplane_test_decisions_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=g_strcmp0
 tests_unit_controlplane_test_decisions_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
@@ -39,9 +39,15 @@ tests_unit_controlplane_test_rotation_SOURCES = \
 	tests/unit/controlplane/test_rotation.c
 tests_unit_controlplane_test_rotation_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/controlplane/test_key_steps
+tests_unit_controlplane_test_key_steps_SOURCES = \
+	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h \
+	tests/unit/controlplane/test_key_steps.c
+tests_unit_controlplane_test_key_steps_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/controlplane/test_leases
 tests_unit_controlplane_test_leases_SOURCES = tests/unit/controlplane/test_leases.c \
-	tests/lib/terms.c tests/lib/terms.h tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
+	tests/lib/lease_parameters.c tests/lib/lease_parameters.h tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
 tests_unit_controlplane_test_leases_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_tolerance
@@ -64,9 +70,9 @@ tests_unit_controlplane_test_raft_guard_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIB
 check_PROGRAMS += tests/unit/controlplane/test_loop_watch
 tests_unit_controlplane_test_loop_watch_SOURCES = tests/unit/controlplane/test_loop_watch.c
 tests_unit_controlplane_test_loop_watch_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/controlplane/test_aio_release
-tests_unit_controlplane_test_aio_release_SOURCES = tests/unit/controlplane/test_aio_release.c
-tests_unit_controlplane_test_aio_release_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/controlplane/test_aio_destroy
+tests_unit_controlplane_test_aio_destroy_SOURCES = tests/unit/controlplane/test_aio_destroy.c
+tests_unit_controlplane_test_aio_destroy_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_bootstrap
 tests_unit_controlplane_test_bootstrap_SOURCES = tests/unit/controlplane/test_bootstrap.c \
 	tests/unit/controlplane/bootstrap_rig.c tests/unit/controlplane/bootstrap_rig.h

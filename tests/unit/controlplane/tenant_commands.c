@@ -2,7 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/tokens.h"
 
 #define PICK(draw, pool) ((pool)[below(draw, G_N_ELEMENTS(pool))])
@@ -20,6 +20,8 @@ static const char *const groups[] = {"pay",    "web",  "idle",    "tier-0",   "s
 static const char *const supervisors[] = {"shop",      "default",   "bank",     "bank-new",
                                           "shop-lent", "shop-idle", "shop-own", "bank-empty",
                                           "shop-solo", "shop-bare"};
+static const char *const secrets[] = {"'OWN':'y'",  "'OWN':null",   "'ROOTS':'y'",
+                                      "'ROOTS':{}", "'ROOTS':null", "'ALIAS':{'name':'ROOTS'}"};
 
 static size_t below(const struct draw *draw, size_t limit)
 {
@@ -56,6 +58,7 @@ static void append_entry(const struct draw *draw, GString *text, const char *sup
         g_string_append_printf(text, ",'placement':{'same_node_as':'%s'}", any_name(draw));
     else if (one_in(draw, 8))
         g_string_append(text, ",'placement':{'apart_from':['ledger','group:pay']}");
+    if (one_in(draw, 8)) g_string_append_printf(text, ",'secrets':{%s}", PICK(draw, secrets));
     if (one_in(draw, 6)) g_string_append(text, ",'start_first':true");
     if (is_service)
         g_string_append_printf(text, ",'count':%s",
@@ -133,6 +136,25 @@ static Brood__Command *random_child_request(const struct draw *draw)
     return command;
 }
 
+static Brood__ChildSpec *random_secrets(const struct draw *draw, const char *name)
+{
+    g_autofree char *text = g_strdup_printf("{'secrets':{%s}}", PICK(draw, secrets));
+    Brood__ChildSpec *spec = message_of(&brood__child_spec__descriptor, text);
+    spec->name = g_strdup(name);
+    return spec;
+}
+
+static Brood__Command *random_put_secrets(const struct draw *draw)
+{
+    const char *name = one_in(draw, 2) ? any_supervisor(draw) : any_name(draw);
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_PUT_SECRETS;
+    command->put_secrets = message_new(&brood__put_secrets__descriptor);
+    command->put_secrets->name = g_strdup(name);
+    command->put_secrets->spec = random_secrets(draw, name);
+    return command;
+}
+
 static void collect_service(const struct service_record *service, void *names)
 {
     g_ptr_array_add(names, (char *)service->name);
@@ -148,39 +170,49 @@ static Brood__Command *random_service_request(const struct draw *draw)
     Brood__ServiceRequest *request = command->service_request;
     request->kind =
         (Brood__ServiceRequest__Kind)any_value(draw, &brood__service_request__kind__descriptor);
-    if (one_in(draw, 4)) request->kind = BROOD__SERVICE_REQUEST__KIND__ROLLBACK;
-    else if (one_in(draw, 4)) request->kind = BROOD__SERVICE_REQUEST__KIND__SCALE;
+    if (one_in(draw, 4)) request->kind = BROOD__SERVICE_REQUEST__KIND__SCALE;
     if (request->kind == BROOD__SERVICE_REQUEST__KIND__REMOVE)
         MESSAGE_SET(request, purge, one_in(draw, 2));
     if (request->kind == BROOD__SERVICE_REQUEST__KIND__SIGNAL) request->signal = g_strdup("SIGHUP");
     if (request->kind == BROOD__SERVICE_REQUEST__KIND__SCALE)
         MESSAGE_SET(request, count, (uint32_t)below(draw, 3));
-    if (request->kind == BROOD__SERVICE_REQUEST__KIND__SECRETS) {
-        request->spec = message_of(&brood__child_spec__descriptor, "{'secrets':{'OWN':'x'}}");
-        request->spec->name = g_strdup(name);
-    }
+    if (request->kind == BROOD__SERVICE_REQUEST__KIND__SECRETS)
+        request->spec = random_secrets(draw, name);
     return command;
 }
 
-static void collect_deployment(const struct deployment *deployment, void *numbers)
+static void collect_rollout(const struct rollout *rollout, void *numbers)
 {
-    g_array_append_val(numbers, deployment->head->create_index);
+    g_array_append_val(numbers, rollout->head->create_index);
 }
 
-static Brood__Command *random_deployment_request(const struct draw *draw)
+static Brood__Command *random_rollback(const struct draw *draw)
 {
+    g_autoptr(GPtrArray) names = g_ptr_array_new();
+    EACH_SERVICE (service, draw->state, NULL)
+        collect_service(service, names);
+    const char *name = one_in(draw, 3) ? any_name(draw) : names->pdata[below(draw, names->len)];
+    const char *subject = one_in(draw, 4) ? PICK(draw, supervisors) : name;
+    Brood__Command *command = rollback_request(subject, one_in(draw, 2) ? below(draw, 6) : 0);
+    if (one_in(draw, 4)) MESSAGE_APPEND(command->rollout_request, only, g_strdup(name));
+    return command;
+}
+
+static Brood__Command *random_rollout_request(const struct draw *draw)
+{
+    if (one_in(draw, 3)) return random_rollback(draw);
     g_autoptr(GArray) numbers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
-    EACH_DEPLOYMENT (deployment, draw->state, UINT64_MAX)
-        collect_deployment(deployment, numbers);
+    EACH_ROLLOUT (rollout, draw->state, UINT64_MAX)
+        collect_rollout(rollout, numbers);
     size_t position = below(draw, numbers->len);
-    int kind = any_value(draw, &brood__deployment_request__kind__descriptor);
-    if (kind == BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK && one_in(draw, 4)) {
-        Brood__Command *latest = deployment_request(0, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK);
-        latest->deployment_request->owner = g_strdup("ci");
+    int kind = any_value(draw, &brood__rollout_request__kind__descriptor);
+    if (kind == BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK && one_in(draw, 4)) {
+        Brood__Command *latest = rollout_request(0, BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK);
+        latest->rollout_request->owner = g_strdup("ci");
         return latest;
     }
-    return deployment_request(g_array_index(numbers, uint64_t, position),
-                              (Brood__DeploymentRequest__Kind)kind);
+    return rollout_request(g_array_index(numbers, uint64_t, position),
+                           (Brood__RolloutRequest__Kind)kind);
 }
 
 /* ------------------------------------------------------------------ other kinds */
@@ -190,6 +222,16 @@ static Brood__Command *random_put_supervisor(const struct draw *draw)
     Brood__Command *command = put_supervisor(PICK(draw, supervisors), -1);
     MESSAGE_SET(command->put_supervisor->spec, strategy,
                 BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ALL);
+    return command;
+}
+
+static Brood__Command *random_remove_workloads(const struct draw *draw)
+{
+    Brood__Command *command = remove_workloads("{}");
+    Brood__RemoveWorkloads *removal = command->remove_workloads;
+    for (size_t i = below(draw, 3); i > 0; i--)
+        MESSAGE_APPEND(removal, names, g_strdup(any_name(draw)));
+    if (removal->n_names == 0) removal->application = g_strdup(PICK(draw, supervisors));
     return command;
 }
 
@@ -234,7 +276,7 @@ static Brood__Command *random_worker_request(const struct draw *draw)
 static Brood__Command *random_put_blob(const struct draw *draw)
 {
     g_autofree char *sum = g_strnfill(64, one_in(draw, 2) ? 'a' : 'b');
-    return put_blob(sum, state_revision(draw->state));
+    return put_blob(sum, state_index(draw->state));
 }
 
 static Brood__Command *random_create_token(const struct draw *draw)
@@ -276,9 +318,11 @@ static const struct {
     {KIND(CHILD_REQUEST), 2, random_child_request},
     {KIND(SERVICE_REQUEST), 8, random_service_request},
     {KIND(WORKER_REQUEST), 2, random_worker_request},
-    {KIND(DEPLOYMENT_REQUEST), 6, random_deployment_request},
+    {KIND(ROLLOUT_REQUEST), 6, random_rollout_request},
     {KIND(PUT_SUPERVISOR), 1, random_put_supervisor},
     {KIND(DELETE_SUPERVISOR), 1, random_delete_supervisor},
+    {KIND(REMOVE_WORKLOADS), 1, random_remove_workloads},
+    {KIND(PUT_SECRETS), 2, random_put_secrets},
     {KIND(PUT_MEMBER), 2, random_put_member},
     {KIND(PUT_NAME), 2, random_put_name},
     {KIND(DELETE_NAME), 2, random_delete_name},

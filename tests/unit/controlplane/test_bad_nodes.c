@@ -20,8 +20,8 @@ static void run_on(const char *name, const char *node)
     apply_code(state, report(state, name, BROOD__CHILD_STATE__RUNNING, false));
 }
 
-/* Applies what is judged at `at_ms`. */
-static guint judge(uint64_t at_ms)
+/* Applies what is evaluated at `at_ms`. */
+static guint evaluate(uint64_t at_ms)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     struct leases *leases = leases_new();
@@ -37,14 +37,14 @@ START_TEST(a_node_on_which_three_children_fail_is_avoided_temporarily)
     add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a");
     fail_on("a", "n1"), fail_on("b", "n1"), fail_on("c", "n1");
     run_on("a", "n2"), run_on("b", "n3");
-    ck_assert_uint_eq(judge(120000), 0); /* c has not run anywhere yet */
+    ck_assert_uint_eq(evaluate(120000), 0); /* c has not run anywhere yet */
     run_on("c", "n2");
-    ck_assert_uint_eq(judge(105000), 0); /* too early to say */
-    ck_assert_uint_eq(judge(120000), 1);
+    ck_assert_uint_eq(evaluate(105000), 0); /* too early to say */
+    ck_assert_uint_eq(evaluate(120000), 1);
     const struct node_record *node = state_node(state, "n1");
     ck_assert_int_eq(node->condition, MACHINE(CHILDREN_FAIL));
-    ck_assert_uint_eq(judge(130000), 0);
-    ck_assert_uint_eq(judge(100000 + 2 * PENALTY_HALF_MS), 1); /* 12 points are left */
+    ck_assert_uint_eq(evaluate(130000), 0);
+    ck_assert_uint_eq(evaluate(100000 + 2 * PENALTY_HALF_MS), 1); /* 12 points are left */
     ck_assert(!node_is_avoided(state_node(state, "n1")));
 }
 END_TEST
@@ -58,12 +58,12 @@ START_TEST(one_supervisor_does_not_spoil_a_node_for_the_others)
     put->put_child->spec->supervisor = g_strdup("bank");
     ck_assert_int_eq(apply_code(state, put_supervisor("bank", -1)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, put), FAULT_NONE);
-    ck_assert_uint_eq(judge(120000), 0);
+    ck_assert_uint_eq(evaluate(120000), 0);
 
     run_on("ledger", "n1");
     ck_assert_int_eq(apply_code(state, report_spent(state, "ledger")), FAULT_NONE);
     run_on("ledger", "n3");
-    ck_assert_uint_eq(judge(120000), 1);
+    ck_assert_uint_eq(evaluate(120000), 1);
 }
 END_TEST
 
@@ -74,7 +74,7 @@ START_TEST(children_that_fail_everywhere_are_no_fault_of_a_node)
     run_on("a", "n2"), run_on("b", "n2"), run_on("c", "n2");
     /* Started a second time: they crash there, too. */
     apply_code(state, report(state, "a", BROOD__CHILD_STATE__RUNNING, false));
-    ck_assert_uint_eq(judge(120000), 0);
+    ck_assert_uint_eq(evaluate(120000), 0);
 }
 END_TEST
 
@@ -86,9 +86,9 @@ START_TEST(failures_on_most_nodes_count_against_none)
         fail_on(one, "n1"), fail_on(two, "n2");
         run_on(one, "n3"), run_on(two, "n3");
     }
-    ck_assert_uint_eq(judge(120000), 0);
+    ck_assert_uint_eq(evaluate(120000), 0);
     add_node("n4", "a");
-    ck_assert_uint_eq(judge(120000), 2);
+    ck_assert_uint_eq(evaluate(120000), 2);
 }
 END_TEST
 
@@ -104,7 +104,7 @@ START_TEST(a_child_that_fails_on_several_nodes_counts_against_none)
         apply_code(state, command);
         run_on(names[i], "n3");
     }
-    ck_assert_uint_eq(judge(120000), 0);
+    ck_assert_uint_eq(evaluate(120000), 0);
 }
 END_TEST
 
@@ -116,10 +116,10 @@ START_TEST(a_node_is_reinstated_when_its_failed_children_get_new_specs)
         fail_on(names[i], "n1");
         run_on(names[i], "n2");
     }
-    ck_assert_uint_eq(judge(120000), 1);
+    ck_assert_uint_eq(evaluate(120000), 1);
     for (int i = 0; i < 3; i++)
         apply_code(state, put_child(names[i], "/bin/mended"));
-    ck_assert_uint_eq(judge(120000), 1);
+    ck_assert_uint_eq(evaluate(120000), 1);
     ck_assert(!node_is_avoided(state_node(state, "n1")));
 }
 END_TEST

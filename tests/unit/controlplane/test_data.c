@@ -233,7 +233,7 @@ START_TEST(a_new_constraint_does_not_move_a_bound_child)
 }
 END_TEST
 
-START_TEST(a_bound_follower_moves_only_with_rebind)
+START_TEST(a_bound_sidecar_moves_only_with_rebind)
 {
     add_node("n1", "a"), add_node("n2", "b");
     run_child(state, "web", "n1");
@@ -486,7 +486,7 @@ static void register_with_db(const char *node, uint64_t epoch)
 START_TEST(a_recovery_learns_of_a_rebind_that_the_copy_has_missed)
 {
     start_on_n1(STATE_DIRECTORY);
-    uint64_t later_epoch = state_revision(state) + 10;
+    uint64_t later_epoch = state_index(state) + 10;
     must(era_command_new(state, state_steady_ms(state) + 60000, NULL));
     register_with_db("n2", later_epoch);
     must(register_node("n1", "n1", "boot"));
@@ -518,7 +518,7 @@ START_TEST(a_recovery_learns_where_a_child_ran_that_the_copy_lacks)
 {
     enum { CREATED_EARLY, CREATED_LATE, WITHOUT_DATA };
     add_node("n1", "a"), add_node("n2", "b");
-    uint64_t later_epoch = state_revision(state) + 10;
+    uint64_t later_epoch = state_index(state) + 10;
     must(era_command_new(state, state_steady_ms(state) + 60000, NULL));
     if (_i == CREATED_EARLY) put(STATE_DIRECTORY);
     register_with_db("n2", later_epoch);
@@ -574,11 +574,10 @@ START_TEST(a_rollback_that_would_rename_a_bound_child_is_rejected)
 {
     add_node("n1", "a");
     must(manifest("db", "", STATE_DIRECTORY));
-    uint64_t first = state_revision(state);
     must(REQUEST(REMOVE));
     must(manifest("db", "'count':1,", STATE_DIRECTORY));
     round_at(0);
-    ck_refused(deployment_request(first, BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE), "'count'");
+    ck_refused(rollback_request("db", 1), "'count'");
 }
 END_TEST
 
@@ -592,17 +591,17 @@ START_TEST(a_bound_child_is_not_renamed_by_pruning)
 }
 END_TEST
 
-#define FOLLOWER                                                                                   \
+#define SIDECAR                                                                                    \
     "{'name':'db','command':['/bin/db'],'placement':{'same_node_as':'web'}," STATE_DIRECTORY "}"
 #define TARGET "{'name':'web','command':['/bin/web']}"
 #define ORDERED(children)                                                                          \
     apply_manifest("{'supervisor':'s','strategy':'rest_for_one','children':[" children "]}")
 
-START_TEST(a_follower_is_not_bound_before_its_target_has_a_node)
+START_TEST(a_sidecar_is_not_bound_before_its_target_has_a_node)
 {
     add_node("n1", "a"), add_node("n2", "b");
-    ck_refused(ORDERED(FOLLOWER "," TARGET), "list it after 'web'");
-    must(ORDERED(FOLLOWER));
+    ck_refused(ORDERED(SIDECAR "," TARGET), "list it after 'web'");
+    must(ORDERED(SIDECAR));
     must(ORDERED(TARGET));
     ck_assert_str_eq(place(), "nowhere");
     ck_assert_ptr_nonnull(strstr(db()->reason, "it follows 'web'"));
@@ -631,7 +630,7 @@ TCase *data_tests(void)
     tcase_add_test(tests, a_child_does_not_return_to_deliberately_abandoned_data);
     tcase_add_test(tests, a_release_that_ends_a_crash_loop_binds_it_where_it_ran_last);
     tcase_add_test(tests, a_new_constraint_does_not_move_a_bound_child);
-    tcase_add_loop_test(tests, a_bound_follower_moves_only_with_rebind, 0, 2);
+    tcase_add_loop_test(tests, a_bound_sidecar_moves_only_with_rebind, 0, 2);
     tcase_add_test(tests, a_binding_survives_a_release_without_a_state_directory);
     tcase_add_test(tests, a_first_start_that_fails_binds_nothing_but_a_later_one_stays);
     tcase_add_test(tests, a_node_that_is_lost_before_its_first_report_may_have_data);
@@ -652,6 +651,6 @@ TCase *data_tests(void)
     tcase_add_loop_test(tests, a_count_that_would_rename_a_bound_child_is_rejected, 0, 9);
     tcase_add_test(tests, a_rollback_that_would_rename_a_bound_child_is_rejected);
     tcase_add_loop_test(tests, a_bound_child_is_not_renamed_by_pruning, 0, 2);
-    tcase_add_test(tests, a_follower_is_not_bound_before_its_target_has_a_node);
+    tcase_add_test(tests, a_sidecar_is_not_bound_before_its_target_has_a_node);
     return tests;
 }

@@ -119,7 +119,7 @@ int main(void)
     suite_add_tcase(suite, rebalance_tests());
     suite_add_tcase(suite, replica_tests());
     suite_add_tcase(suite, schedule_tests());
-    suite_add_tcase(suite, terms_planner_tests());
+    suite_add_tcase(suite, lease_planner_tests());
     suite_add_tcase(suite, waiting_tests());
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

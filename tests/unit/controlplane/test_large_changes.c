@@ -4,7 +4,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/child/moves.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/services.h"
 #include "tests/unit/controlplane/decisions.h"
 
@@ -53,13 +53,13 @@ END_TEST
 START_TEST(a_step_does_not_miss_its_deadline_while_it_is_deferred)
 {
     DO(entries("web", 2, ",'count':600"));
-    uint64_t number = state_revision(state);
-    DO(deployment_timeout(number, 0, number));
+    uint64_t number = state_index(state);
+    DO(rollout_timeout(number, 0, number));
     ck_assert(continue_work());
     ck_assert_uint_eq(state_child_count(state), 1200);
-    ck_assert_uint_eq(state_deployment(state, number)->head->n_failing, 0);
-    DO(deployment_timeout(number, 0, state_revision(state)));
-    ck_assert_uint_gt(state_deployment(state, number)->head->n_failing, 0);
+    ck_assert_uint_eq(state_rollout(state, number)->head->n_failing, 0);
+    DO(rollout_timeout(number, 0, state_index(state)));
+    ck_assert_uint_gt(state_rollout(state, number)->head->n_failing, 0);
 }
 END_TEST
 

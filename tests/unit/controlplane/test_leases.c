@@ -2,7 +2,7 @@
 #include "controlplane/decide/leases.h"
 #include "controlplane/decide/witness_reports.h"
 #include "raft_fsm/store/era.h"
-#include "tests/lib/terms.h"
+#include "tests/lib/lease_parameters.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <stdlib.h>
 
@@ -23,9 +23,9 @@ static void change(Brood__Command *command)
     leases_configure(leases, state, now_ms);
 }
 
-static void store(Brood__LeaseTerms *terms)
+static void store(Brood__LeaseParameters *parameters)
 {
-    change(put_terms(state, terms));
+    change(put_parameters(state, parameters));
 }
 
 static void set_up(void)
@@ -35,7 +35,7 @@ static void set_up(void)
     now_ms = START_MS;
     for (const char *name = "abcdex"; *name != '\0'; name++)
         change(register_node((char[]){*name, '\0'}, "id", "boot"));
-    store(terms_new(10000, NULL, NULL));
+    store(parameters_new(10000, NULL, NULL));
 }
 
 static void tear_down(void)
@@ -44,14 +44,14 @@ static void tear_down(void)
     state_free(state);
 }
 
-/* Of an agent that has applied the current terms, and last vouched at `vouched_ms`. */
+/* Of an agent that has applied the current parameters, and last vouched at `vouched_ms`. */
 static struct lease_renewal renewal_of(char node, uint64_t vouched_ms)
 {
     return (struct lease_renewal){
         .node = {node},
         .session = SESSION,
-        .terms_version = state_lease_terms(state)->version,
-        .terms_applied = true,
+        .parameters_version = state_lease_parameters(state)->version,
+        .parameters_applied = true,
         .witness = {.term = TERM, .stamp_ms = now_ms, .since_vouch_ms = now_ms - vouched_ms}};
 }
 
@@ -71,7 +71,7 @@ static void tick(const char *reporters, uint64_t vouched_ms)
     leases_tick(leases, now_ms);
 }
 
-static void note_x(const char *node, uint64_t session, enum lease_state lease, void *data)
+static void record_x(const char *node, uint64_t session, enum lease_state lease, void *data)
 {
     (void)session;
     if (node[0] == 'x') *(int *)data = (int)lease;
@@ -80,7 +80,7 @@ static void note_x(const char *node, uint64_t session, enum lease_state lease, v
 static int look(void)
 {
     int seen = -1;
-    leases_each(leases, now_ms, note_x, &seen);
+    leases_each(leases, now_ms, record_x, &seen);
     return seen;
 }
 
@@ -216,7 +216,7 @@ END_TEST
 
 START_TEST(a_refused_node_gets_another_grant_if_its_loss_cannot_be_confirmed)
 {
-    store(terms_new(10000, "abc", NULL));
+    store(parameters_new(10000, "abc", NULL));
     struct lease_renewal renewal = join_x();
     repeat(renewal, DEAF, 0, 10000);
     ck_assert_uint_eq(repeat(renewal, DEAF, 0, OVER_MS + 10000), 1);
@@ -332,21 +332,21 @@ START_TEST(lease_scans_are_skipped_until_a_lease_can_be_silent)
     ck_assert(!leases_all_run(leases, now_ms));
     look();
     ck_assert(leases_all_run(leases, now_ms + 4999) && !leases_all_run(leases, now_ms + 5000));
-    store(terms_new(2000, NULL, NULL));
+    store(parameters_new(2000, NULL, NULL));
     leases_grant(leases, "a", SESSION, now_ms);
     ck_assert(leases_all_run(leases, now_ms + 999) && !leases_all_run(leases, now_ms + 1000));
 }
 END_TEST
 
-/* ---------------------------------------------------------------- terms that change */
+/* ---------------------------------------------------------------- parameters that change */
 
-START_TEST(a_grant_carries_the_terms_unless_the_node_has_them)
+START_TEST(a_grant_carries_the_parameters_unless_the_node_has_them)
 {
     struct lease_renewal renewal = renewal_of('x', 0);
-    renewal.terms_version -= (unsigned)_i;
+    renewal.parameters_version -= (unsigned)_i;
     renewal.unreachable = 5;
     message_autofree Brood__LeaseGrant *grant = leases_renew(leases, &renewal, TERM, now_ms, 0);
-    ck_assert_int_eq(grant->terms != NULL, _i);
+    ck_assert_int_eq(grant->parameters != NULL, _i);
     ck_assert_uint_eq(grant->term, TERM);
     ck_assert_uint_eq(grant->stamp_ms, now_ms);
     ck_assert_int_eq(leases_all_acknowledged(leases), !_i);
@@ -354,7 +354,7 @@ START_TEST(a_grant_carries_the_terms_unless_the_node_has_them)
 }
 END_TEST
 
-/* The first leader names the cluster, which changes the terms but not yet their version. */
+/* The first leader names the cluster, which changes the parameters but not yet their version. */
 START_TEST(the_first_grants_of_a_cluster_follow_its_settings)
 {
     state_free(state);
@@ -366,14 +366,14 @@ START_TEST(the_first_grants_of_a_cluster_follow_its_settings)
 }
 END_TEST
 
-START_TEST(a_lease_is_shortened_only_when_the_node_has_applied_the_new_terms)
+START_TEST(a_lease_is_shortened_only_when_the_node_has_applied_the_new_parameters)
 {
     struct lease_renewal renewal = renewal_of('x', 0);
     renew(renewal);
-    store(terms_new(2000, NULL, NULL));
+    store(parameters_new(2000, NULL, NULL));
     ck_assert_int_eq(renew(renewal), 2000);
     renewal = renewal_of('x', 0);
-    renewal.terms_applied = false;
+    renewal.parameters_applied = false;
     renew(renewal);
     ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + OVER_MS);
     ck_assert(!leases_all_acknowledged(leases));
@@ -385,11 +385,11 @@ START_TEST(a_lease_is_shortened_only_when_the_node_has_applied_the_new_terms)
 }
 END_TEST
 
-START_TEST(a_node_turns_silent_by_the_terms_that_it_holds)
+START_TEST(a_node_turns_silent_by_the_parameters_that_it_holds)
 {
     struct lease_renewal renewal = renewal_of('x', 0);
     renew(renewal);
-    store(terms_new(_i == 0 ? 2000 : 300000, NULL, NULL));
+    store(parameters_new(_i == 0 ? 2000 : 300000, NULL, NULL));
     if (_i == 2) renew(renewal); /* the grant with the longer lease is lost */
     for (; now_ms <= START_MS + 5000; tick("", 0))
         ck_assert_int_eq(look(), now_ms < START_MS + 5000 ? LEASE_RUNS : LEASE_SILENT);
@@ -402,10 +402,10 @@ END_TEST
 
 START_TEST(a_new_leader_assumes_the_longest_lease_that_a_node_may_hold)
 {
-    Brood__LeaseTerms *terms = terms_new(2000, NULL, NULL);
-    terms->longest->lease_ms = 10000;
-    terms->longest->maintenance_ms = 50000;
-    store(terms);
+    Brood__LeaseParameters *parameters = parameters_new(2000, NULL, NULL);
+    parameters->longest->lease_ms = 10000;
+    parameters->longest->maintenance_ms = 50000;
+    store(parameters);
     leases_assume(leases, "x", SESSION, now_ms);
     ck_assert_uint_eq(over_after_ms("", 0), 51000 + OVER_MS);
     ck_assert(leases_all_acknowledged(leases)); /* it holds no lease any more */
@@ -414,11 +414,11 @@ END_TEST
 
 START_TEST(a_grant_covers_the_rest_of_the_maintenance_window)
 {
-    Brood__LeaseTerms *terms = terms_new(10000, NULL, NULL);
-    MESSAGE_SET(terms, maintenance_ms, 50000);
-    MESSAGE_SET(terms, maintenance_until, now_ms + 60000); /* by a clock that is ahead */
-    lease_terms_raise_longest(terms);
-    store(terms);
+    Brood__LeaseParameters *parameters = parameters_new(10000, NULL, NULL);
+    MESSAGE_SET(parameters, maintenance_ms, 50000);
+    MESSAGE_SET(parameters, maintenance_until, now_ms + 60000); /* by a clock that is ahead */
+    lease_parameters_raise_longest(parameters);
+    store(parameters);
     ck_assert_int_eq(renew(renewal_of('x', 0)), 10000 + 50000);
     now_ms += 40000;
     ck_assert_int_eq(renew(renewal_of('x', 0)), 10000 + 20000);
@@ -430,7 +430,7 @@ START_TEST(a_grant_covers_the_rest_of_the_maintenance_window)
     ck_assert_int_eq(grant->duration_ms, 10000);
     ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + 20400 + OVER_MS);
 
-    store(terms_new(10000, NULL, NULL));
+    store(parameters_new(10000, NULL, NULL));
     renew(renewal_of('x', 0));
     ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + OVER_MS);
 }
@@ -439,11 +439,11 @@ END_TEST
 START_TEST(a_shorter_maintenance_window_replaces_a_longer_one)
 {
     for (int64_t window_ms = 5000000; window_ms >= 50000; window_ms /= 100) {
-        Brood__LeaseTerms *terms = terms_new(10000, NULL, NULL);
-        MESSAGE_SET(terms, maintenance_ms, window_ms);
-        MESSAGE_SET(terms, maintenance_until, now_ms + (uint64_t)window_ms);
-        lease_terms_raise_longest(terms);
-        store(terms);
+        Brood__LeaseParameters *parameters = parameters_new(10000, NULL, NULL);
+        MESSAGE_SET(parameters, maintenance_ms, window_ms);
+        MESSAGE_SET(parameters, maintenance_until, now_ms + (uint64_t)window_ms);
+        lease_parameters_raise_longest(parameters);
+        store(parameters);
         renew(renewal_of('x', 0));
     }
     ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + 51000 + OVER_MS);
@@ -467,9 +467,9 @@ static const struct {
 
 START_TEST(a_lease_is_over_only_when_enough_witnesses_have_not_vouched)
 {
-    store(terms_new(10000, quorums[_i].witnesses, quorums[_i].next));
+    store(parameters_new(10000, quorums[_i].witnesses, quorums[_i].next));
     struct lease_renewal renewal = renewal_of('x', 0);
-    renewal.terms_applied = quorums[_i].acknowledged;
+    renewal.parameters_applied = quorums[_i].acknowledged;
     renew(renewal);
     ck_assert_uint_eq(over_after_ms(quorums[_i].reporters, 0), quorums[_i].over ? OVER_MS : NEVER);
     ck_assert_int_eq(renew(renewal), quorums[_i].over ? 0 : 10000);
@@ -478,11 +478,12 @@ END_TEST
 
 START_TEST(a_witness_that_has_vouched_counts_a_whole_lease_later)
 {
-    Brood__LeaseTerms *terms = terms_new(10000, "abc", NULL);
-    terms->longest->lease_ms = 20000; /* of the former terms, which the node may still hold */
-    store(terms);
+    Brood__LeaseParameters *parameters = parameters_new(10000, "abc", NULL);
+    parameters->longest->lease_ms =
+        20000; /* of the former parameters, which the node may still hold */
+    store(parameters);
     struct lease_renewal renewal = renewal_of('x', 0);
-    renewal.terms_applied = _i == 0;
+    renewal.parameters_applied = _i == 0;
     renew(renewal);
     while (now_ms < START_MS + 5000)
         tick("", 0);
@@ -493,7 +494,7 @@ END_TEST
 
 START_TEST(a_delayed_report_or_one_for_another_leader_proves_nothing)
 {
-    store(terms_new(10000, "abc", NULL));
+    store(parameters_new(10000, "abc", NULL));
     renew(renewal_of('x', 0));
     struct lease_renewal delayed = renewal_of('a', 0);
     now_ms += 30000;
@@ -511,13 +512,13 @@ END_TEST
 START_TEST(a_lost_witness_counts_from_when_the_leader_knows_of_it)
 {
     bool returns = _i == 1;
-    store(terms_new(10000, "bcdx", NULL));
+    store(parameters_new(10000, "bcdx", NULL));
     renew(renewal_of('x', 0));
     while (now_ms < START_MS + 5000)
         tick("c", 0);
     change(node_change("b", BROOD__NODE_CHANGE__KIND__LOST));
     tick("c", 0);
-    store(terms_new(10000, "abcdx", NULL)); /* which moves it to another slot */
+    store(parameters_new(10000, "abcdx", NULL)); /* which moves it to another slot */
     if (returns) change(register_node("b", "id", "boot"));
     ck_assert_uint_eq(over_after_ms("c", 0), returns ? NEVER : 5000 + OVER_MS);
 }
@@ -525,14 +526,14 @@ END_TEST
 
 START_TEST(without_reports_a_lease_is_over_after_the_longest_outage)
 {
-    Brood__LeaseTerms *terms = terms_new(10000, "abc", NULL);
-    terms->max_outage_ms = 0;
-    terms->longest->max_outage_ms = 50000;
-    store(terms);
+    Brood__LeaseParameters *parameters = parameters_new(10000, "abc", NULL);
+    parameters->max_outage_ms = 0;
+    parameters->longest->max_outage_ms = 50000;
+    store(parameters);
     renew(renewal_of('x', 0));
     look();
     now_ms += 5000; /* a pause of the leader does not prolong the outage */
-    ck_assert_uint_eq(over_after_ms("", 0), 51000 + TERMS_KILL_BUDGET_MS);
+    ck_assert_uint_eq(over_after_ms("", 0), 51000 + PARAMETERS_KILL_BUDGET_MS);
 }
 END_TEST
 
@@ -570,7 +571,7 @@ static struct era_watch watch;
 
 static void begin_era(const char *witnesses, const char *next)
 {
-    store(terms_new(10000, witnesses, next));
+    store(parameters_new(10000, witnesses, next));
     change(era_command_new(state, 5000, NULL));
     watch = (struct era_watch){.number = 0};
 }
@@ -611,14 +612,14 @@ START_TEST(an_era_settles_a_lease_after_a_witness_is_confirmed_dead)
 }
 END_TEST
 
-START_TEST(longer_terms_from_before_a_recovery_extend_assumed_leases)
+START_TEST(longer_parameters_from_before_a_recovery_extend_assumed_leases)
 {
     begin_era(NULL, NULL);
     leases_assume(leases, "x", SESSION, now_ms);
     Brood__Command *command = register_node("a", "id", "boot");
     Brood__AgentPast *past = message_new(&brood__agent_past__descriptor);
-    past->terms = terms_new(20000, NULL, NULL);
-    past->terms->version = state_lease_terms(state)->version + 1;
+    past->parameters = parameters_new(20000, NULL, NULL);
+    past->parameters->version = state_lease_parameters(state)->version + 1;
     command->register_node->registration->past = past;
     change(command);
     ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), START_MS + 10200 + OVER_MS);
@@ -630,7 +631,7 @@ END_TEST
 
 START_TEST(a_node_counts_as_isolated_only_after_a_whole_lease)
 {
-    store(terms_new(10000, "abc", NULL));
+    store(parameters_new(10000, "abc", NULL));
     for (; now_ms <= START_MS + 10000; tick("", 0)) {
         struct lease_renewal renewal = renewal_of('x', 0);
         renewal.unreachable = 0x2;
@@ -644,7 +645,7 @@ END_TEST
 
 START_TEST(an_unconfirmed_lease_counts_as_stuck_only_after_a_whole_lease)
 {
-    store(terms_new(10000, "abc", NULL));
+    store(parameters_new(10000, "abc", NULL));
     renew(renewal_of('x', 0));
     for (; now_ms < START_MS + OVER_MS + 10000; tick("", 0))
         ck_assert(!status_of_x().stuck);
@@ -674,10 +675,10 @@ int main(void)
     tcase_add_test(tests, only_lasting_slowness_and_recent_fences_are_reported);
     tcase_add_test(tests, waiting_for_a_commit_extends_no_lease);
     tcase_add_test(tests, lease_scans_are_skipped_until_a_lease_can_be_silent);
-    tcase_add_loop_test(tests, a_grant_carries_the_terms_unless_the_node_has_them, 0, 2);
+    tcase_add_loop_test(tests, a_grant_carries_the_parameters_unless_the_node_has_them, 0, 2);
     tcase_add_test(tests, the_first_grants_of_a_cluster_follow_its_settings);
-    tcase_add_test(tests, a_lease_is_shortened_only_when_the_node_has_applied_the_new_terms);
-    tcase_add_loop_test(tests, a_node_turns_silent_by_the_terms_that_it_holds, 0, 3);
+    tcase_add_test(tests, a_lease_is_shortened_only_when_the_node_has_applied_the_new_parameters);
+    tcase_add_loop_test(tests, a_node_turns_silent_by_the_parameters_that_it_holds, 0, 3);
     tcase_add_test(tests, a_new_leader_assumes_the_longest_lease_that_a_node_may_hold);
     tcase_add_test(tests, a_grant_covers_the_rest_of_the_maintenance_window);
     tcase_add_test(tests, a_shorter_maintenance_window_replaces_a_longer_one);
@@ -692,7 +693,7 @@ int main(void)
     tcase_add_loop_test(tests, an_era_settles_when_each_set_of_witnesses_has_reported, 0,
                         G_N_ELEMENTS(eras));
     tcase_add_test(tests, an_era_settles_a_lease_after_a_witness_is_confirmed_dead);
-    tcase_add_test(tests, longer_terms_from_before_a_recovery_extend_assumed_leases);
+    tcase_add_test(tests, longer_parameters_from_before_a_recovery_extend_assumed_leases);
     tcase_add_test(tests, a_node_counts_as_isolated_only_after_a_whole_lease);
     tcase_add_test(tests, an_unconfirmed_lease_counts_as_stuck_only_after_a_whole_lease);
     suite_add_tcase(suite, tests);

@@ -8,8 +8,8 @@
 static unsigned warnings;
 static char *last_warning;
 
-static GLogWriterOutput note_warning(GLogLevelFlags level, const GLogField *fields, gsize count,
-                                     gpointer data)
+static GLogWriterOutput record_warning(GLogLevelFlags level, const GLogField *fields, gsize count,
+                                       gpointer data)
 {
     (void)data;
     for (gsize i = 0; i < count && level == G_LOG_LEVEL_WARNING; i++) {
@@ -72,7 +72,7 @@ static uint64_t run_turns(uint64_t wait_ms, unsigned work_ms, unsigned limit_ms,
 START_TEST(a_slow_loop_iteration_is_logged_with_its_activities)
 {
     uint64_t longest_us = 0;
-    g_log_set_writer_func(note_warning, NULL, NULL);
+    g_log_set_writer_func(record_warning, NULL, NULL);
     run_turns(0, 60, 20, &longest_us);
     ck_assert_uint_ge(warnings, 1);
     ck_assert_ptr_nonnull(strstr(last_warning, "the event loop was blocked for "));
@@ -84,7 +84,7 @@ END_TEST
 START_TEST(a_wait_for_events_is_no_long_turn)
 {
     uint64_t longest_us = 0;
-    g_log_set_writer_func(note_warning, NULL, NULL);
+    g_log_set_writer_func(record_warning, NULL, NULL);
     uint64_t awake_us = run_turns(300, 0, 100, &longest_us);
     ck_assert_uint_le(longest_us, awake_us);
     ck_assert_uint_le(warnings, awake_us / 100000);

@@ -1,5 +1,6 @@
 /* What two servers say before libraft sees a byte: every wrong byte is refused, and of Raft's own
  * messages no length is believed. */
+#include "controlplane/peers/peer_addresses.h"
 #include "controlplane/peers/peer_frame.h"
 #include "controlplane/peers/peer_hello.h"
 
@@ -12,14 +13,14 @@
 
 static struct peer_hello a_hello(void)
 {
-    struct peer_hello hello = {.from = 2, .to = 1, .address = "[2001:db8::1]:4701"};
+    struct peer_hello hello = {.from = 2, .to = 1, .era_id = 7, .address = "[2001:db8::1]:4701"};
     peer_cluster_digest("1=a\n2=b\n", hello.cluster);
     return hello;
 }
 
 static struct peer_self a_self(void)
 {
-    struct peer_self self = {.id = 1};
+    struct peer_self self = {.id = 1, .era_id = 7};
     peer_cluster_digest("1=a\n2=b\n", self.cluster);
     return self;
 }
@@ -91,6 +92,32 @@ START_TEST(a_hello_with_bad_padding_or_version_is_rejected)
 }
 END_TEST
 
+static void expect_next(struct peer_addresses *addresses, uint64_t id, const char *expected)
+{
+    g_autofree char *next = peer_addresses_next(addresses, id);
+    ck_assert_pstr_eq(next, expected);
+}
+
+START_TEST(the_addresses_of_a_peer_are_tried_in_turn)
+{
+    struct peer_addresses *addresses = peer_addresses_new();
+    peer_addresses_record(addresses, 1, PEER_ADDRESS_CONFIGURED, "moved-1");
+    expect_next(addresses, 1, NULL);
+    peer_addresses_record(addresses, 1, PEER_ADDRESS_CONFIGURED, "a:1");
+    peer_addresses_record(addresses, 1, PEER_ADDRESS_RECORDED, "b:1");
+    expect_next(addresses, 1, "b:1");
+    peer_addresses_record(addresses, 1, PEER_ADDRESS_CONFIRMED, "c:1");
+    expect_next(addresses, 1, "c:1");
+    expect_next(addresses, 1, "b:1");
+    expect_next(addresses, 1, "a:1");
+    for (uint64_t id = 2; id < 2 + PEER_ADDRESSES_MAX; id++)
+        peer_addresses_record(addresses, id, PEER_ADDRESS_CONFIRMED, "d:1");
+    expect_next(addresses, 1, NULL);
+    expect_next(addresses, 2, "d:1");
+    peer_addresses_free(addresses);
+}
+END_TEST
+
 START_TEST(each_invalid_hello_gets_its_own_refusal_code)
 {
     struct peer_self self = a_self();
@@ -99,6 +126,11 @@ START_TEST(each_invalid_hello_gets_its_own_refusal_code)
     ck_assert_int_eq(peer_hello_check(&self, &hello, "10.0.0.2:1"), PEER_REFUSED_ADDRESS);
     hello.to = 3;
     ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_OTHER_ID);
+    hello = a_hello();
+    hello.era_id = 6;
+    ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_EARLIER_ERA);
+    hello.era_id = 8;
+    ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_LATER_ERA);
     hello = a_hello();
     hello.from = 1;
     ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_SAME_ID);
@@ -310,6 +342,7 @@ int main(void)
     tcase_add_test(hello, every_wrong_byte_of_a_hello_is_refused);
     tcase_add_test(hello, a_hello_with_bad_padding_or_version_is_rejected);
     tcase_add_test(hello, each_invalid_hello_gets_its_own_refusal_code);
+    tcase_add_test(hello, the_addresses_of_a_peer_are_tried_in_turn);
     tcase_add_test(frames, fixed_size_messages_of_the_wrong_size_are_rejected);
     tcase_add_test(frames, entry_sizes_must_match_the_message_header);
     tcase_add_test(frames, snapshot_members_must_fit_the_message_header);

@@ -1,11 +1,11 @@
-/* Memory limits against the memory of nodes, followers, and warnings about a placement. */
+/* Memory limits against the memory of nodes, sidecars, and warnings about a placement. */
 #include "controlplane/decide/rebalance.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/replica.h"
 #include "raft_fsm/child/moves.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/rollouts.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 
@@ -287,7 +287,7 @@ START_TEST(a_surge_replica_that_does_not_fit_leaves_the_old_one_running)
 }
 END_TEST
 
-/* --------------------------------------------------------------- followers */
+/* --------------------------------------------------------------- sidecars */
 
 static void run_pair(void)
 {
@@ -297,7 +297,7 @@ static void run_pair(void)
     EXPECT("db:n1 vip:n1");
 }
 
-START_TEST(a_follower_waits_for_a_target_that_has_no_node)
+START_TEST(a_sidecar_waits_for_a_target_that_has_no_node)
 {
     boot("n1", 4, "boot");
     deploy(MANIFEST(ENTRY("vip", FOLLOWS("db"))));
@@ -312,7 +312,7 @@ START_TEST(a_follower_waits_for_a_target_that_has_no_node)
 }
 END_TEST
 
-START_TEST(a_follower_runs_on_while_its_target_restarts_stops_or_is_removed)
+START_TEST(a_sidecar_runs_on_while_its_target_restarts_stops_or_is_removed)
 {
     static const Brood__ChildRequest__Kind kinds[] = {REQUEST(RESTART), REQUEST(STOP),
                                                       REQUEST(REMOVE)};
@@ -359,7 +359,7 @@ START_TEST(replicas_follow_within_their_budget)
 }
 END_TEST
 
-START_TEST(a_drain_leaves_a_follower_with_a_target_that_waits_for_its_budget)
+START_TEST(a_drain_leaves_a_sidecar_with_a_target_that_waits_for_its_budget)
 {
     boot("n1", 4, "boot");
     deploy(MANIFEST(ENTRY("web", ",'count':2"), ENTRY("vip", FOLLOWS("web-1"))));
@@ -371,7 +371,7 @@ START_TEST(a_drain_leaves_a_follower_with_a_target_that_waits_for_its_budget)
 }
 END_TEST
 
-START_TEST(a_forced_drain_overrides_the_budget_of_followers_too)
+START_TEST(a_forced_drain_overrides_the_budget_of_sidecars_too)
 {
     boot("n1", 4, "boot");
     deploy(MANIFEST(ENTRY("web", ",'count':1"), ENTRY("aux", ",'count':2" FOLLOWS("web-0"))));
@@ -383,7 +383,7 @@ START_TEST(a_forced_drain_overrides_the_budget_of_followers_too)
 }
 END_TEST
 
-START_TEST(a_follower_of_a_replica_for_each_node_does_not_hold_up_a_drain)
+START_TEST(a_sidecar_of_a_replica_for_each_node_does_not_hold_up_a_drain)
 {
     boot("n1", 4, "boot");
     deploy(MANIFEST(ENTRY("log", ",'count':'per_node'"), ENTRY("tail", FOLLOWS("log-n1"))));
@@ -393,7 +393,7 @@ START_TEST(a_follower_of_a_replica_for_each_node_does_not_hold_up_a_drain)
 }
 END_TEST
 
-START_TEST(a_follower_that_does_not_fit_waits_and_does_not_block_its_target)
+START_TEST(a_sidecar_that_does_not_fit_waits_and_does_not_block_its_target)
 {
     boot("n1", 4, "boot");
     deploy(MANIFEST(ENTRY("db", GIB_1), ENTRY("vip", GIB_3 FOLLOWS("db"))));
@@ -408,7 +408,7 @@ START_TEST(a_follower_that_does_not_fit_waits_and_does_not_block_its_target)
 }
 END_TEST
 
-START_TEST(a_target_prefers_memory_for_the_followers_of_its_own_supervisor)
+START_TEST(a_target_prefers_memory_for_the_sidecars_of_its_own_supervisor)
 {
     boot("n1", 2, "boot");
     boot("n2", 4, "boot");
@@ -420,7 +420,7 @@ START_TEST(a_target_prefers_memory_for_the_followers_of_its_own_supervisor)
 }
 END_TEST
 
-START_TEST(a_rebalance_counts_a_target_with_its_followers)
+START_TEST(a_rebalance_counts_a_target_with_its_sidecars)
 {
     run_pair();
     ck_assert_uint_eq(count_rebalance_moves(), 0);
@@ -430,7 +430,7 @@ START_TEST(a_rebalance_counts_a_target_with_its_followers)
 }
 END_TEST
 
-START_TEST(a_new_target_moves_the_follower_but_a_job_stays)
+START_TEST(a_new_target_moves_the_sidecar_but_a_job_stays)
 {
     run_pair();
     deploy(
@@ -446,7 +446,7 @@ START_TEST(a_new_target_moves_the_follower_but_a_job_stays)
 }
 END_TEST
 
-START_TEST(a_follower_may_come_before_its_target_in_a_supervisors_order)
+START_TEST(a_sidecar_may_come_before_its_target_in_a_supervisors_order)
 {
     boot("n1", 4, "boot");
     boot("n2", 4, "boot");
@@ -457,7 +457,7 @@ START_TEST(a_follower_may_come_before_its_target_in_a_supervisors_order)
 }
 END_TEST
 
-START_TEST(a_follower_that_cannot_be_started_fails_without_trying_other_nodes)
+START_TEST(a_sidecar_that_cannot_be_started_fails_without_trying_other_nodes)
 {
     run_pair();
     must(MANIFEST(ENTRY("bad", FOLLOWS("db"))));
@@ -507,7 +507,7 @@ START_TEST(a_bound_child_keeps_its_memory_while_it_waits_or_is_stopped)
 }
 END_TEST
 
-START_TEST(a_follower_waits_out_a_drain_with_its_bound_target)
+START_TEST(a_sidecar_waits_out_a_drain_with_its_bound_target)
 {
     boot("n1", 4, "boot");
     boot("n2", 4, "boot");
@@ -519,7 +519,7 @@ START_TEST(a_follower_waits_out_a_drain_with_its_bound_target)
 }
 END_TEST
 
-START_TEST(a_bound_follower_that_starts_first_returns_to_a_node_that_is_avoided)
+START_TEST(a_bound_sidecar_that_starts_first_returns_to_a_node_that_is_avoided)
 {
     boot("n1", 4, "boot");
     deploy(apply_manifest("{'supervisor':'ha','children':[" ENTRY(
@@ -536,7 +536,7 @@ START_TEST(a_bound_follower_that_starts_first_returns_to_a_node_that_is_avoided)
 }
 END_TEST
 
-START_TEST(a_rebalance_does_not_take_a_target_from_its_bound_follower)
+START_TEST(a_rebalance_does_not_take_a_target_from_its_bound_sidecar)
 {
     boot("n1", 4, "boot");
     deploy(MANIFEST(ENTRY("web", ""), ENTRY("db", BOUND(",'same_node_as':'web'")),
@@ -552,19 +552,19 @@ END_TEST
 
 /* ------------------------------------------------- checking before stopping */
 
-#define ROLLOUT(update, entries) apply_manifest("{'update':{" update "},'children':[" entries "]}")
+#define APPLY(update, entries) apply_manifest("{'update':{" update "},'children':[" entries "]}")
 #define QUICK "'stable_ms':0"
 
-static const Brood__Deployment *deployment_of(const char *name)
+static const Brood__Rollout *rollout_of(const char *name)
 {
-    return state_change(state, name)->deployment->head;
+    return state_change(state, name)->rollout->head;
 }
 
 START_TEST(a_rollout_frees_memory_before_it_uses_it)
 {
     boot("n1", 4, "boot");
-    deploy(ROLLOUT(QUICK, ENTRY("a", GIB_1) "," ENTRY("b", GIB_3)));
-    must(ROLLOUT(QUICK, ENTRY("a", GIB_3) "," ENTRY("b", GIB_1)));
+    deploy(APPLY(QUICK, ENTRY("a", GIB_1) "," ENTRY("b", GIB_3)));
+    must(APPLY(QUICK, ENTRY("a", GIB_3) "," ENTRY("b", GIB_1)));
     EXPECT("a:n1 b:n1!");
     settle();
     EXPECT("a:n1 b:n1");
@@ -575,14 +575,14 @@ END_TEST
 START_TEST(a_rollout_waits_for_a_node_without_stopping_the_child)
 {
     boot("n1", 4, "boot");
-    deploy(ROLLOUT(QUICK, ENTRY("a", "")));
+    deploy(APPLY(QUICK, ENTRY("a", "")));
     uint64_t epoch = child("a")->epoch;
-    deploy(ROLLOUT(QUICK, ENTRY("a", GIB_8)));
-    const Brood__Deployment *head = deployment_of("a");
+    deploy(APPLY(QUICK, ENTRY("a", GIB_8)));
+    const Brood__Rollout *head = rollout_of("a");
     ck_assert_pstr_eq(head->unplaced, "a");
-    deploy(deployment_timeout(head->create_index, 0, state_revision(state)));
-    ck_assert(head->state == DEPLOYMENT(ROLLED_BACK) && head->failing[0]->unplaced);
-    deploy(ROLLOUT(QUICK, ENTRY("a", GIB_8)));
+    deploy(rollout_timeout(head->create_index, 0, state_index(state)));
+    ck_assert(head->state == ROLLOUT(ROLLED_BACK) && head->failing[0]->unplaced);
+    deploy(APPLY(QUICK, ENTRY("a", GIB_8)));
     ck_assert_uint_eq(child("a")->epoch, epoch);
     boot("n2", 8, "boot");
     settle();
@@ -593,10 +593,10 @@ END_TEST
 START_TEST(two_replacements_do_not_rely_on_the_same_memory)
 {
     boot("n1", 4, "boot");
-    deploy(ROLLOUT(QUICK, ENTRY("web", ",'count':2" GIB_1)));
-    must(ROLLOUT(QUICK ",'max_parallel':2", ENTRY("web", ",'count':2" GIB_3)));
+    deploy(APPLY(QUICK, ENTRY("web", ",'count':2" GIB_1)));
+    must(APPLY(QUICK ",'max_parallel':2", ENTRY("web", ",'count':2" GIB_3)));
     EXPECT("web-0:n1! web-1:n1");
-    deploy(ROLLOUT(QUICK, ENTRY("late", GIB_2)));
+    deploy(APPLY(QUICK, ENTRY("late", GIB_2)));
     EXPECT("late:- web-0:n1 web-1:n1");
 }
 END_TEST
@@ -617,8 +617,8 @@ static void expect_drain_plan(bool force, const char *expected)
 START_TEST(a_drain_stops_only_what_fits_elsewhere_as_its_plan_says)
 {
     boot("n1", 8, "boot");
-    deploy(ROLLOUT(QUICK, ENTRY("a", GIB_3) "," ENTRY("b", GIB_3) "," ENTRY(
-                              "db", BOUND("")) "," ENTRY("vip", FOLLOWS("b"))));
+    deploy(APPLY(QUICK, ENTRY("a", GIB_3) "," ENTRY("b", GIB_3) "," ENTRY(
+                            "db", BOUND("")) "," ENTRY("vip", FOLLOWS("b"))));
     boot("n2", 4, "boot");
     expect_drain_plan(false, "a:move b:blocked db:stop vip:blocked");
     expect_drain_plan(true, "a:move b:stop db:stop vip:stop");
@@ -677,8 +677,8 @@ START_TEST(two_drains_do_not_rely_on_one_node_for_children_that_keep_apart)
 {
     boot("n1", 4, "boot");
     boot("n2", 4, "boot");
-    deploy(ROLLOUT(QUICK, ENTRY("a", ",'placement':{'apart_from':['b']}") "," ENTRY(
-                              "b", ",'placement':{'apart_from':['a']}")));
+    deploy(APPLY(QUICK, ENTRY("a", ",'placement':{'apart_from':['b']}") "," ENTRY(
+                            "b", ",'placement':{'apart_from':['a']}")));
     boot("n3", 4, "boot");
     must(node_change("n1", NODE(DRAIN)));
     deploy(node_change("n2", NODE(DRAIN)));
@@ -692,16 +692,15 @@ START_TEST(a_new_revision_that_has_lost_two_nodes_gets_no_third_until_it_is_resu
     boot("n2", 4, "boot");
     boot("n3", 4, "boot");
     const char *name = _i == 0 ? "a" : "a-0";
-    deploy(_i == 0 ? ROLLOUT("", ENTRY("a", "")) : ROLLOUT("", ENTRY("a", ",'count':1")));
+    deploy(_i == 0 ? APPLY("", ENTRY("a", "")) : APPLY("", ENTRY("a", ",'count':1")));
     deploy(node_change("n1", NODE(LOST)));
     deploy(node_change("n2", NODE(LOST)));
-    ck_assert(child(name)->node == NULL && deployment_of("a")->halt == HALT(NODES_LOST));
+    ck_assert(child(name)->node == NULL && rollout_of("a")->halt == HALT(NODES_LOST));
     boot("n2", 4, "second");
     settle();
     ck_assert_pstr_eq(child(name)->node, "n2");
     deploy(node_change("n2", NODE(LOST)));
-    deploy(deployment_request(deployment_of("a")->create_index,
-                              BROOD__DEPLOYMENT_REQUEST__KIND__RESUME));
+    deploy(rollout_request(rollout_of("a")->create_index, BROOD__ROLLOUT_REQUEST__KIND__RESUME));
     ck_assert_pstr_eq(child(name)->node, "n3");
 }
 END_TEST
@@ -733,6 +732,25 @@ START_TEST(an_unsatisfiable_placement_gives_a_warning_and_a_reason)
 }
 END_TEST
 
+#define IN_ZONE(zone) ",'placement':{'require':['zone == " zone "']}"
+
+START_TEST(a_release_that_starts_nothing_warns_if_no_node_matches)
+{
+    add_node("n1", "a");
+    struct apply_result result =
+        apply(state, MANIFEST(ENTRY("fits", ",'count':'on_demand'" IN_ZONE("a")),
+                              ENTRY("keys", ",'count':'on_demand'" IN_ZONE("b")),
+                              ENTRY("none", ",'count':0" IN_ZONE("b"))));
+    ck_assert_uint_eq(result.plan->len, 3);
+    EACH_POINTER (const Brood__PlanStep, step, result.plan) {
+        bool fits = strcmp(step->name, "fits") == 0;
+        ck_assert_uint_eq(step->n_warnings, fits ? 0 : 1);
+        if (!fits) ck_assert_str_eq(step->warnings[0], "no node satisfies 'placement.require'");
+    }
+    apply_result_clear(&result);
+}
+END_TEST
+
 TCase *placement_tests(void)
 {
     TCase *tests = tcase_create("placement");
@@ -749,26 +767,27 @@ TCase *placement_tests(void)
     tcase_add_test(tests, a_rebalance_moves_only_what_fits);
     tcase_add_test(tests, a_replica_for_each_node_comes_before_pending_children);
     tcase_add_test(tests, a_surge_replica_that_does_not_fit_leaves_the_old_one_running);
-    tcase_add_test(tests, a_follower_waits_for_a_target_that_has_no_node);
-    tcase_add_test(tests, a_follower_runs_on_while_its_target_restarts_stops_or_is_removed);
+    tcase_add_test(tests, a_sidecar_waits_for_a_target_that_has_no_node);
+    tcase_add_test(tests, a_sidecar_runs_on_while_its_target_restarts_stops_or_is_removed);
     tcase_add_test(tests, a_chain_follows_a_move_a_drain_and_a_loss);
     tcase_add_test(tests, replicas_follow_within_their_budget);
-    tcase_add_test(tests, a_drain_leaves_a_follower_with_a_target_that_waits_for_its_budget);
-    tcase_add_test(tests, a_forced_drain_overrides_the_budget_of_followers_too);
-    tcase_add_test(tests, a_follower_of_a_replica_for_each_node_does_not_hold_up_a_drain);
-    tcase_add_test(tests, a_follower_that_does_not_fit_waits_and_does_not_block_its_target);
-    tcase_add_loop_test(tests, a_target_prefers_memory_for_the_followers_of_its_own_supervisor, 0,
+    tcase_add_test(tests, a_drain_leaves_a_sidecar_with_a_target_that_waits_for_its_budget);
+    tcase_add_test(tests, a_forced_drain_overrides_the_budget_of_sidecars_too);
+    tcase_add_test(tests, a_sidecar_of_a_replica_for_each_node_does_not_hold_up_a_drain);
+    tcase_add_test(tests, a_sidecar_that_does_not_fit_waits_and_does_not_block_its_target);
+    tcase_add_loop_test(tests, a_target_prefers_memory_for_the_sidecars_of_its_own_supervisor, 0,
                         2);
-    tcase_add_test(tests, a_rebalance_counts_a_target_with_its_followers);
-    tcase_add_test(tests, a_new_target_moves_the_follower_but_a_job_stays);
-    tcase_add_test(tests, a_follower_may_come_before_its_target_in_a_supervisors_order);
-    tcase_add_test(tests, a_follower_that_cannot_be_started_fails_without_trying_other_nodes);
+    tcase_add_test(tests, a_rebalance_counts_a_target_with_its_sidecars);
+    tcase_add_test(tests, a_new_target_moves_the_sidecar_but_a_job_stays);
+    tcase_add_test(tests, a_sidecar_may_come_before_its_target_in_a_supervisors_order);
+    tcase_add_test(tests, a_sidecar_that_cannot_be_started_fails_without_trying_other_nodes);
     tcase_add_test(tests, cycles_and_services_are_refused_as_targets);
     tcase_add_test(tests, an_unsatisfiable_placement_gives_a_warning_and_a_reason);
+    tcase_add_test(tests, a_release_that_starts_nothing_warns_if_no_node_matches);
     tcase_add_test(tests, a_bound_child_keeps_its_memory_while_it_waits_or_is_stopped);
-    tcase_add_test(tests, a_follower_waits_out_a_drain_with_its_bound_target);
-    tcase_add_test(tests, a_bound_follower_that_starts_first_returns_to_a_node_that_is_avoided);
-    tcase_add_test(tests, a_rebalance_does_not_take_a_target_from_its_bound_follower);
+    tcase_add_test(tests, a_sidecar_waits_out_a_drain_with_its_bound_target);
+    tcase_add_test(tests, a_bound_sidecar_that_starts_first_returns_to_a_node_that_is_avoided);
+    tcase_add_test(tests, a_rebalance_does_not_take_a_target_from_its_bound_sidecar);
     tcase_add_test(tests, a_rollout_frees_memory_before_it_uses_it);
     tcase_add_test(tests, a_rollout_waits_for_a_node_without_stopping_the_child);
     tcase_add_test(tests, two_replacements_do_not_rely_on_the_same_memory);

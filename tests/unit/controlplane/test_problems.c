@@ -5,7 +5,7 @@
 #include "lib/base/message.h"
 #include "lib/base/time_zone.h"
 #include "raft_fsm/snapshot/snapshot.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/state_internal.h"
 #include "tests/unit/controlplane/decisions.h"
@@ -87,7 +87,7 @@ static void exit_with(const char *name, int code)
     const struct child_record *child = state_child(state, name);
     bool has_failed = code != 0 || child->state == CHILD(STARTING);
     if (has_failed) MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
-    else MESSAGE_SET(status, failures, child->rare->ends);
+    else MESSAGE_SET(status, failures, child->rare->failed_exits);
     if (has_failed && status->ran_ms >= 10 * SECOND) MESSAGE_SET(status, streak, 1);
     submit(command);
 }
@@ -312,36 +312,36 @@ START_TEST(only_a_job_with_a_schedule_is_a_problem_when_it_fails)
 }
 END_TEST
 
-START_TEST(a_deployment_is_a_problem_if_a_failure_has_paused_it)
+START_TEST(a_rollout_is_a_problem_if_a_failure_has_paused_it)
 {
     submit(apply_manifest("{'update':{'on_failure':'pause'},"
                           "'children':[{'name':'a','restart':'temporary','command':['/bin/a']}]}"));
-    uint64_t number = state_revision(state);
+    uint64_t number = state_index(state);
     submit(assign(state, "a", "n1"));
-    if (_i == 0) submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE));
+    if (_i == 0) submit(rollout_request(number, BROOD__ROLLOUT_REQUEST__KIND__PAUSE));
     else submit(report(state, "a", CHILD(FAILED), true));
-    ck_assert_int_eq(state_deployment(state, number)->head->state, DEPLOYMENT(PAUSED));
-    g_autofree char *wanted = g_strdup_printf(
-        "deployment/d-%" G_GUINT64_FORMAT "/deployment_paused=deployment_paused", number);
+    ck_assert_int_eq(state_rollout(state, number)->head->state, ROLLOUT(PAUSED));
+    g_autofree char *wanted =
+        g_strdup_printf("rollout/d-%" G_GUINT64_FORMAT "/rollout_paused=rollout_paused", number);
     ck_problems(_i == 0 ? "" : wanted);
 }
 END_TEST
 
-START_TEST(a_deployment_is_a_problem_if_the_end_of_its_token_has_paused_it)
+START_TEST(a_rollout_is_a_problem_if_the_end_of_its_token_has_paused_it)
 {
     submit(create_token("{'name':'ci','rules':[{'right':'admin','scope':'all'}]}"));
-    g_autofree char *id = g_strdup_printf("t-%" G_GUINT64_FORMAT, state_revision(state));
+    g_autofree char *id = g_strdup_printf("t-%" G_GUINT64_FORMAT, state_index(state));
     submit(
         by_token(id, apply_manifest("{'update':{},'children':[{'name':'a','command':['/bin/a']},"
                                     "{'name':'b','command':['/bin/a'],'after':{'a':'ready'}}]}")));
-    uint64_t number = state_revision(state);
-    if (_i == 0) submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE));
+    uint64_t number = state_index(state);
+    if (_i == 0) submit(rollout_request(number, BROOD__ROLLOUT_REQUEST__KIND__PAUSE));
     submit(revoke_token(id));
-    ck_assert_int_eq(state_deployment(state, number)->head->state, DEPLOYMENT(PAUSED));
-    g_autofree char *wanted = g_strdup_printf(
-        "deployment/d-%" G_GUINT64_FORMAT "/deployment_paused=deployment_paused", number);
+    ck_assert_int_eq(state_rollout(state, number)->head->state, ROLLOUT(PAUSED));
+    g_autofree char *wanted =
+        g_strdup_printf("rollout/d-%" G_GUINT64_FORMAT "/rollout_paused=rollout_paused", number);
     ck_problems(_i == 0 ? "" : wanted);
-    submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__RESUME));
+    submit(rollout_request(number, BROOD__ROLLOUT_REQUEST__KIND__RESUME));
     ck_problems("");
 }
 END_TEST
@@ -356,12 +356,12 @@ static Brood__Command *release_of_members(const char *program)
 START_TEST(a_stopped_member_is_a_problem_unless_its_service_is_stopped)
 {
     submit(release_of_members("/bin/a"));
-    uint64_t number = state_revision(state);
+    uint64_t number = state_index(state);
     submit(assign(state, "db-0", "n1"));
     submit(assign(state, "db-1", "n1"));
     submit(start("db-0", CHILD(RUNNING)));
     submit(start("db-1", CHILD(RUNNING)));
-    submit(deployment_timeout(number, state_revision(state), 0));
+    submit(rollout_timeout(number, state_index(state), 0));
     submit(REQUEST("db-0", STOP));
     submit(report(state, "db-0", CHILD(STOPPED), true));
     ck_problems("service/db/child_down=child_down[db-0]");
@@ -379,15 +379,15 @@ static Brood__Command *release_of(const char *program)
 START_TEST(a_service_on_mixed_revisions_is_a_problem_with_a_remedy)
 {
     submit(release_of("/bin/a"));
-    uint64_t number = state_revision(state);
+    uint64_t number = state_index(state);
     round_at(now_ms);
     submit(start("web-0", CHILD(RUNNING)));
     submit(start("web-1", CHILD(RUNNING)));
-    submit(deployment_timeout(number, state_revision(state), 0));
+    submit(rollout_timeout(number, state_index(state), 0));
     submit(release_of("/bin/b"));
-    number = state_revision(state);
+    number = state_index(state);
     ck_problems("");
-    submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__ABORT));
+    submit(rollout_request(number, BROOD__ROLLOUT_REQUEST__KIND__ABORT));
     ck_problems("service/web/service_mixed=service_mixed");
     message_autofree Brood__ClusterProblems *problems = find();
     ck_assert_ptr_nonnull(strstr(problems->items[0]->advice, "brood rollback web --to 2"));
@@ -435,7 +435,7 @@ END_TEST
 
 /* ---- the general rule, without problems.c and without any reported cause */
 
-static enum difference overdue(const char *name)
+static enum drift overdue(const char *name)
 {
     return convergence_of_child(state, state_child(state, name), now_ms);
 }
@@ -443,16 +443,15 @@ static enum difference overdue(const char *name)
 static const struct {
     const char *fields;
     Brood__ChildState reported;
-    enum difference difference;
+    enum drift difference;
     uint64_t seconds;
 } allowances[] = {
-    {"", CHILD(STOPPING), DIFFERENCE_STOPPING, 35}, /* dead, but its exit is never reported */
-    {",'shutdown_ms':600000,'stop_delay_ms':7000", CHILD(STOPPING), DIFFERENCE_STOPPING, 607},
-    {"", CHILD(STARTING), DIFFERENCE_STARTING, 30},
-    {",'ready':{'type':'notify','timeout_ms':900000}", CHILD(STARTING), DIFFERENCE_STARTING, 900},
-    {",'hooks':{'before_start':[{'command':['/bin/a']}]}", CHILD(STARTING), DIFFERENCE_STARTING,
-     120},
-    {",'restart':'temporary','time_limit_ms':9000", CHILD(RUNNING), DIFFERENCE_WORKING, 9},
+    {"", CHILD(STOPPING), DRIFT_STOPPING, 35}, /* dead, but its exit is never reported */
+    {",'shutdown_ms':600000,'stop_delay_ms':7000", CHILD(STOPPING), DRIFT_STOPPING, 607},
+    {"", CHILD(STARTING), DRIFT_STARTING, 30},
+    {",'ready':{'type':'notify','timeout_ms':900000}", CHILD(STARTING), DRIFT_STARTING, 900},
+    {",'hooks':{'before_start':[{'command':['/bin/a']}]}", CHILD(STARTING), DRIFT_STARTING, 120},
+    {",'restart':'temporary','time_limit_ms':9000", CHILD(RUNNING), DRIFT_WORKING, 9},
 };
 
 START_TEST(a_difference_is_overdue_after_the_time_that_its_spec_allows)
@@ -520,10 +519,10 @@ END_TEST
 START_TEST(a_service_that_runs_nowhere_is_incomplete)
 {
     submit(apply_manifest("{'children':[{'name':'lb','count':'per_node','command':['/bin/a']}]}"));
-    uint64_t number = state_revision(state);
+    uint64_t number = state_index(state);
     submit(assign(state, "lb-n1", "n1"));
     submit(start("lb-n1", CHILD(RUNNING)));
-    submit(deployment_timeout(number, state_revision(state), 0));
+    submit(rollout_timeout(number, state_index(state), 0));
     ck_problems("");
     submit(NODE_CHANGE("n1", SILENT));
     message_autofree Brood__Service *shown = service_describe(state, state_service(state, "lb"));
@@ -628,7 +627,7 @@ START_TEST(only_the_sibling_that_others_wait_for_is_a_problem)
 }
 END_TEST
 
-START_TEST(a_stop_without_a_limit_and_the_followers_behind_it_become_warnings)
+START_TEST(a_stop_without_a_limit_and_the_sidecars_behind_it_become_warnings)
 {
     place("a", ",'shutdown_ms':-1");
     submit(start("a", CHILD(RUNNING)));
@@ -692,11 +691,11 @@ END_TEST
 START_TEST(replicas_on_one_node_are_noted_if_another_node_fits)
 {
     submit(release_of("/bin/a"));
-    uint64_t number = state_revision(state);
+    uint64_t number = state_index(state);
     round_at(now_ms);
     submit(start("web-0", CHILD(RUNNING)));
     submit(start("web-1", CHILD(RUNNING)));
-    submit(deployment_timeout(number, state_revision(state), 0));
+    submit(rollout_timeout(number, state_index(state), 0));
     lowest = SEVERITY(INFO);
     ck_problems("");
     submit(register_node("n2", "n2", "boot"));
@@ -755,9 +754,8 @@ TCase *problem_tests(void)
     tcase_add_test(tests, starts_that_time_out_are_a_crash_loop);
     tcase_add_test(tests, a_missing_node_names_the_children_that_are_down);
     tcase_add_loop_test(tests, only_a_job_with_a_schedule_is_a_problem_when_it_fails, 0, 2);
-    tcase_add_loop_test(tests, a_deployment_is_a_problem_if_a_failure_has_paused_it, 0, 2);
-    tcase_add_loop_test(tests, a_deployment_is_a_problem_if_the_end_of_its_token_has_paused_it, 0,
-                        2);
+    tcase_add_loop_test(tests, a_rollout_is_a_problem_if_a_failure_has_paused_it, 0, 2);
+    tcase_add_loop_test(tests, a_rollout_is_a_problem_if_the_end_of_its_token_has_paused_it, 0, 2);
     tcase_add_test(tests, a_service_on_mixed_revisions_is_a_problem_with_a_remedy);
     tcase_add_test(tests, a_token_sees_only_the_children_in_its_scope);
     tcase_add_test(tests, the_work_of_a_step_and_the_result_are_bounded);
@@ -776,7 +774,7 @@ TCase *problem_tests(void)
     tcase_add_test(tests, a_child_that_exits_with_code_0_before_it_is_ready_is_down);
     tcase_add_test(tests, a_schedule_without_due_times_is_a_problem_of_its_job);
     tcase_add_test(tests, a_server_catches_up_until_it_has_what_it_missed);
-    tcase_add_test(tests, a_stop_without_a_limit_and_the_followers_behind_it_become_warnings);
+    tcase_add_test(tests, a_stop_without_a_limit_and_the_sidecars_behind_it_become_warnings);
     tcase_add_test(tests, a_move_that_waits_for_a_job_without_a_limit_becomes_a_warning);
     tcase_add_test(tests, replicas_on_one_node_are_noted_if_another_node_fits);
     tcase_add_test(tests, a_lost_state_is_a_warning_for_a_while);

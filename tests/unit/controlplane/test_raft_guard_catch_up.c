@@ -188,7 +188,7 @@ START_TEST(a_former_leader_with_an_uncommitted_batch_catches_up_at_once)
     pass(100);
     raft_fixture_kill(&fixture, 0);
     raft_fixture_disconnect(&fixture, 1, 0);
-    raft_set_election_timeout(raft_of(2), 60000);
+    set_election_timeout(2, 60000);
     raft_guard_forget_leader(guards[2]);
     await_leader(1);
     raft_set_snapshot_threshold(raft_of(1), 150); /* without a snapshot it sends its whole log */
@@ -208,10 +208,10 @@ START_TEST(a_follower_that_comes_back_lets_a_new_leader_commit)
 {
     open_following(3);
     raft_fixture_kill(&fixture, 0);
-    raft_set_election_timeout(raft_of(2), 60000);
+    set_election_timeout(2, 60000);
     raft_guard_forget_leader(guards[2]);
     await_leader(1);
-    raft_set_election_timeout(raft_of(1), 60000); /* or it would step down */
+    set_election_timeout(1, 60000); /* or it would step down */
     end_follower(1, 2);
     ck_assert(!raft_guard_is_ready(guards[1]));
     start_follower(1, 2);
@@ -256,7 +256,7 @@ START_TEST(a_follower_that_is_elected_applies_the_rest)
     ck_assert(
         raft_fixture_step_until_applied(&fixture, 1, raft_last_applied(raft_of(1)) + 1, 3000));
     raft_fixture_kill(&fixture, 0);
-    raft_set_election_timeout(raft_of(2), 60000);
+    set_election_timeout(2, 60000);
     pass(100);
     raft_guard_forget_leader(guards[2]);
     ck_assert_uint_lt(machines[1].count, 40);

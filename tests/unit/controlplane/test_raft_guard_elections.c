@@ -24,23 +24,24 @@ START_TEST(simultaneous_candidates_do_not_split_the_vote)
 }
 END_TEST
 
-START_TEST(a_leader_survives_a_round_trip_above_the_election_timeout)
-{
-    campaign_together(600);
-    raft_set_election_timeout(raft_of(0), 300);
-    pass(5000);
-    ck_assert(raft_guard_is_ready(guards[0]));
-    ck_assert_uint_eq(raft_of(0)->current_term, 2);
-    close_cluster();
-}
-END_TEST
-
 /* The fixture's own function ignores the range. */
 static int draw_by_id(struct raft_io *io, int low, int high)
 {
     const struct raft *raft = io->data;
     return low + (high - low) * (int)raft->id / 4;
 }
+
+START_TEST(a_leader_survives_a_round_trip_above_the_election_timeout)
+{
+    campaign_together(600);
+    raft_set_election_timeout(raft_of(0), 300);
+    raft_of(0)->io->random = draw_by_id;
+    pass(5000);
+    ck_assert(raft_guard_is_ready(guards[0]));
+    ck_assert_uint_eq(raft_of(0)->current_term, 2);
+    close_cluster();
+}
+END_TEST
 
 START_TEST(the_timeout_grows_until_an_election_succeeds)
 {

@@ -97,7 +97,7 @@ static void open_with_two_leaders(void)
 {
     open_reading(3, 3);
     raft_set_heartbeat_timeout(raft_of(0), 60000); /* or it would learn it from those */
-    raft_set_election_timeout(raft_of(0), 60000);
+    set_election_timeout(0, 60000);
     silence_from(1, 0);
     await_leader(1);
     ck_assert_int_eq(raft_state(raft_of(0)), RAFT_LEADER);

@@ -156,6 +156,7 @@ static void take_random_step(GRand *random)
 START_TEST(every_machine_always_trusts_every_other)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    ck_assert_int_eq(apply_code(state, register_node("4", "id4", "boot4")), FAULT_NONE);
     for (int rotation = 1; rotation <= ROTATIONS; rotation++) {
         g_autofree char *client_file = g_strdup(state_authority(state)->bundle);
         g_autofree char *stolen = g_strdup(machines[0].chain);
@@ -179,22 +180,22 @@ static void expect_pending(uint64_t steady_ms, const char *expected)
     ck_assert_str_eq(text, expected);
 }
 
-START_TEST(an_absent_node_is_named_and_awaited_for_one_lifetime)
+START_TEST(servers_and_running_nodes_are_named_and_awaited)
 {
     expect_pending(0, "");
     begin_rotation();
     renew(&machines[0], false);
-    expect_pending(LIMIT_CERTIFICATE_DEFAULT_MS, "server 2, node 3, node 4");
+    expect_pending(0, "server 2, node 3");
     expect_pending(LIMIT_CERTIFICATE_DEFAULT_MS + 1, "server 2, node 3");
     for (struct rotation_facts at = facts; at.steady_ms <= 100000; at.steady_ms += 100000) {
         struct problem_list *list = problem_list_new(NULL);
         rotation_problems_find(list, state, &at);
         message_autofree Brood__ClusterProblems *found = problem_list_finish(list, SEVERITY(INFO));
         ck_assert_uint_eq(found->n_items, at.steady_ms > 0);
-        ck_assert(found->n_items == 0 || g_str_has_suffix(found->items[0]->detail, "node 4"));
+        ck_assert(found->n_items == 0 || g_str_has_suffix(found->items[0]->detail, "node 3"));
     }
-    ck_assert_int_eq(apply_code(state, revoke_token("node-4")), FAULT_NONE);
-    expect_pending(0, "server 2, node 3");
+    ck_assert_int_eq(apply_code(state, revoke_token("node-3")), FAULT_NONE);
+    expect_pending(0, "server 2");
 }
 
 START_TEST(a_rotation_becomes_due_long_before_the_ca_expires)
@@ -225,6 +226,52 @@ START_TEST(a_ca_stays_valid_when_the_clock_is_set_back)
                      (int64_t)(clock_wall_ms() - LIMIT_AUTHORITY_MS) / 1000);
 }
 
+/* Returns whether the holder of `bundle` adopts the CA `last` from these cross-certificates. */
+static bool follows(const char *bundle, char *const *crosses, size_t count, const char *last)
+{
+    gnutls_certificate_credentials_t trust;
+    ck_assert_int_eq(gnutls_certificate_allocate_credentials(&trust), 0);
+    ck_assert_int_gt(
+        gnutls_certificate_set_x509_trust_mem(trust, DATUM(bundle), GNUTLS_X509_FMT_PEM), 0);
+    g_autoptr(GString) text = g_string_new(NULL);
+    for (size_t i = 0; i < count; i++)
+        g_string_append(text, crosses[i]);
+    g_string_append(text, last);
+    g_autofree char *adopted = tls_follow_lineage(trust, text->str);
+    gnutls_certificate_free_credentials(trust);
+    ck_assert(adopted == NULL || g_str_equal(adopted, last));
+    return adopted != NULL;
+}
+
+START_TEST(only_an_unbroken_lineage_leads_to_a_later_ca)
+{
+    const char *first = machines[0].bundle;
+    message_autofree Brood__Authority *foreign = authority_new(NULL, keys, NULL);
+    for (int i = 0; i < 3; i++)
+        begin_rotation();
+    const Brood__Authority *now = state_authority(state);
+    char *with_gap[] = {now->lineage[0], now->lineage[2]};
+    ck_assert(follows(first, now->lineage, 3, now->certificate));
+    ck_assert(follows(now->predecessor->certificate, now->lineage, 3, now->certificate));
+    ck_assert(!follows(first, with_gap, 2, now->certificate));
+    ck_assert(!follows(first, now->lineage, 3, foreign->certificate));
+    ck_assert(!follows(foreign->certificate, now->lineage, 3, now->certificate));
+    ck_assert(!follows(now->certificate, now->lineage, 3, first));
+    ck_assert(!follows(first, NULL, 0, machines[SERVERS].chain));
+    ck_assert(!follows(first, NULL, 0, ""));
+}
+
+START_TEST(the_lineage_keeps_the_latest_rotations)
+{
+    begin_rotation();
+    g_autofree char *second = g_strdup(state_authority(state)->certificate);
+    for (int i = 0; i < TLS_LINEAGE_MAX; i++)
+        begin_rotation();
+    const Brood__Authority *now = state_authority(state);
+    ck_assert_uint_eq(now->n_lineage, TLS_LINEAGE_MAX);
+    ck_assert(follows(second, now->lineage, now->n_lineage, now->certificate));
+}
+
 int main(void)
 {
     Suite *suite = suite_create("rotation");
@@ -232,10 +279,12 @@ int main(void)
     tcase_set_timeout(tests, 120);
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_loop_test(tests, every_machine_always_trusts_every_other, 0, SEEDS);
-    tcase_add_test(tests, an_absent_node_is_named_and_awaited_for_one_lifetime);
+    tcase_add_test(tests, servers_and_running_nodes_are_named_and_awaited);
     tcase_add_test(tests, a_rotation_becomes_due_long_before_the_ca_expires);
     tcase_add_test(tests, an_outdated_copy_does_not_replace_the_ca);
     tcase_add_loop_test(tests, a_ca_stays_valid_when_the_clock_is_set_back, 0, 2);
+    tcase_add_test(tests, only_an_unbroken_lineage_leads_to_a_later_ca);
+    tcase_add_test(tests, the_lineage_keeps_the_latest_rotations);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

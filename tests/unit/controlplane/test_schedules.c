@@ -3,8 +3,8 @@
 #include "lib/base/error.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 #include "tests/unit/controlplane/decisions.h"
@@ -109,7 +109,7 @@ START_TEST(a_job_runs_at_its_due_time_and_not_before)
 {
     apply_job("/bin/a", _i == 0 ? EVERY_MINUTE : "'cron':'* * * * *'");
     ck_assert_int_eq(job()->state, BROOD__CHILD_STATE__SCHEDULED);
-    ck_assert_ptr_null(state_change(state, "job")); /* the deployment has ended */
+    ck_assert_ptr_null(state_change(state, "job")); /* the rollout has ended */
     ck_assert_uint_eq(state_schedules_wake_at_ms(state), MIDNIGHT + MINUTE);
     ck_assert_uint_eq(lead_at(MIDNIGHT + MINUTE - 1), 0);
     ck_is_idle();

@@ -9,11 +9,11 @@
 #include "controlplane/decide/reconciler.h"
 #include "controlplane/decide/rollout_timers.h"
 #include "lib/base/message.h"
-#include "lib/model/auth/secrets.h"
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/access.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/records.h"
+#include "raft_fsm/store/rollouts.h"
+#include "raft_fsm/store/secret_store.h"
 #include "tests/unit/controlplane/tenant_commands.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -32,7 +32,7 @@ static const Brood__Command__KindCase reserved_kinds[] = {KIND(REGISTER_NODE),
                                                           KIND(ASSIGN),
                                                           KIND(REPORT),
                                                           KIND(FORGET),
-                                                          KIND(DEPLOYMENT_TIMEOUT),
+                                                          KIND(ROLLOUT_TIMEOUT),
                                                           KIND(ADVANCE_SCHEDULES),
                                                           KIND(ADVANCE_KEYS),
                                                           KIND(EXPIRE_NAMES),
@@ -40,12 +40,15 @@ static const Brood__Command__KindCase reserved_kinds[] = {KIND(REGISTER_NODE),
                                                           KIND(JOIN),
                                                           KIND(ADD_SERVER),
                                                           KIND(REMOVE_SERVER),
-                                                          KIND(PUT_SERVER_RELEASE),
+                                                          KIND(REMOVE_MACHINE),
+                                                          KIND(PUT_SERVER_REPORT),
                                                           KIND(FORGET_DATA),
                                                           KIND(DELETE_BLOB),
                                                           KIND(REBALANCE),
                                                           KIND(BEGIN_ERA),
                                                           KIND(RESEAL_SECRETS),
+                                                          KIND(ROTATE_KEYS),
+                                                          KIND(ADVANCE_KEY_ROTATION),
                                                           KIND(PUT_AUTHORITY),
                                                           KIND(SETTLE_ERA)};
 
@@ -67,7 +70,7 @@ static struct name_leases *name_leases;
 static uint64_t now_ms;
 static char *victim, *intruder; /* the ids of their tokens */
 static uint64_t active_rollout, handover;
-static uint64_t set_up_revision;
+static uint64_t set_up_index;
 
 /* ------------------------------------------------------------------ leader and agents */
 
@@ -140,39 +143,39 @@ static void run_agents(GRand *random)
 /* Until nothing is left to do at the present time. */
 static void settle(void)
 {
-    uint64_t revision = 0;
-    for (int round = 0; round < 10 && revision != state_revision(state); round++) {
-        revision = state_revision(state);
+    uint64_t index = 0;
+    for (int round = 0; round < 10 && index != state_index(state); round++) {
+        index = state_index(state);
         run_leader();
         run_agents(NULL);
     }
 }
 
 /* Lets its children pass, and returns whether it has succeeded. */
-static bool finish(uint64_t deployment)
+static bool finish(uint64_t rollout)
 {
-    for (int i = 0; i < 10 && deployment_is_active(state_deployment(state, deployment)); i++) {
+    for (int i = 0; i < 10 && rollout_is_active(state_rollout(state, rollout)); i++) {
         settle();
-        propose(NULL, deployment_timeout(deployment, state_revision(state), 0), NULL);
+        propose(NULL, rollout_timeout(rollout, state_index(state), 0), NULL);
     }
-    return state_deployment(state, deployment)->head->state == DEPLOYMENT(SUCCEEDED);
+    return state_rollout(state, rollout)->head->state == ROLLOUT(SUCCEEDED);
 }
 
 /* ------------------------------------------------------------------ the initial state */
 
-/* Returns the command's revision, which is also the number of a deployment that it makes. */
+/* Returns the command's index, which is also the number of a rollout that it makes. */
 static uint64_t must(const char *token, Brood__Command *command)
 {
     struct fault fault;
     ck_assert_msg(propose(token, command, &fault), "%s", fault.detail);
-    return state_revision(state);
+    return state_index(state);
 }
 
 static uint64_t deploy(const char *token, Brood__Command *manifest)
 {
-    uint64_t deployment = must(token, manifest);
-    ck_assert(finish(deployment));
-    return deployment;
+    uint64_t rollout = must(token, manifest);
+    ck_assert(finish(rollout));
+    return rollout;
 }
 
 #define BANK "'user':'bank','command':['bank']"
@@ -217,10 +220,10 @@ static void set_up_victim(void)
 #define AS_SHOP IN_SCOPE ",'user':'shop'"
 #define SECRET "'secrets':{'ROOTS':'x'}"
 
-/* Three deployments: one that changes nothing, one that has yet to create a child, and one that has
+/* Three rollouts: one that changes nothing, one that has yet to create a child, and one that has
  * yet to hand a child over to the intruder, so that its specs are in scope while that child is not.
  */
-static void set_up_deployments(void)
+static void set_up_rollouts(void)
 {
     must(victim, apply_manifest("{'supervisor':'bank','children':[]}"));
     must(victim, apply_manifest("{'supervisor':'bank'," SLOWLY ",'children':["
@@ -258,12 +261,12 @@ static void set_up_root(void)
     uint64_t mixed = must(NULL, apply_manifest("{'supervisor':'shop'," SLOWLY ",'children':["
                                                "{'name':'shop-mixed'," AS_SHOP ",'count':2}]}"));
     settle();
-    must(NULL, deployment_request(mixed, BROOD__DEPLOYMENT_REQUEST__KIND__ABORT));
+    must(NULL, rollout_request(mixed, BROOD__ROLLOUT_REQUEST__KIND__ABORT));
     uint64_t pending =
         must(NULL, apply_manifest("{'supervisor':'shop','update':{'stable_ms':1000},'children':["
                                   "{'name':'shop-first'," AS_SHOP "},{'name':'shop-new'," AS_ROOT
                                   "," SECRET ",'after':{'shop-first':'ready'}}]}"));
-    must(NULL, deployment_request(pending, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE));
+    must(NULL, rollout_request(pending, BROOD__ROLLOUT_REQUEST__KIND__PAUSE));
     settle();
 }
 
@@ -319,8 +322,8 @@ static void set_up(const char *scope)
     set_up_history();
     set_up_victim();
     set_up_root();
-    set_up_deployments();
-    set_up_revision = state_revision(state);
+    set_up_rollouts();
+    set_up_index = state_index(state);
 }
 
 static void tear_down(void)
@@ -376,15 +379,15 @@ static void describe(GString *text, const char *kind, const char *name, uint64_t
 #define DESCRIBE(text, kind, name, record)                                                         \
     describe(text, kind, name, (record) != NULL ? (record)->modify_index : 0)
 
-static bool is_victims_deployment(const Brood__Deployment *head)
+static bool is_victims_rollout(const Brood__Rollout *head)
 {
     return g_strcmp0(head->caller, "token:bank") == 0 || g_strcmp0(head->supervisor, "bank") == 0;
 }
 
-static void describe_deployment(const struct deployment *deployment, void *text)
+static void describe_rollout(const struct rollout *rollout, void *text)
 {
-    const Brood__Deployment *head = deployment->head;
-    if (is_victims_deployment(head)) describe(text, "deployment", head->id, head->modify_index);
+    const Brood__Rollout *head = rollout->head;
+    if (is_victims_rollout(head)) describe(text, "rollout", head->id, head->modify_index);
 }
 
 /* One line for each thing that belongs to the victim. For g_free. */
@@ -414,8 +417,8 @@ static char *describe_victim(void)
     g_string_append(text, "\nchildren of bank:");
     EACH_CHILD (child, walk_supervised(state, "bank"))
         append_name(child, text);
-    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
-        describe_deployment(deployment, text);
+    EACH_ROLLOUT (rollout, state, UINT64_MAX)
+        describe_rollout(rollout, text);
     describe(text, "token", victim, state_token(state, victim) != NULL);
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         describe(text, "node", at.node->name, at.node->modify_index);
@@ -458,6 +461,19 @@ static bool runs_as_intruder(const struct spec *spec)
     return g_strcmp0(message->user, INTRUDER) == 0;
 }
 
+/* The intruder may have a secret of that name in another application, but never sets this value. */
+static bool stores_value_of_root(struct secret_scope scope)
+{
+    const Brood__SecretRecord *record = state_secret(state, scope, "ROOTS");
+    return record != NULL && record->value->value.data[0] == 'x';
+}
+
+static bool has_secret_of_root(const char *name, const struct spec *spec)
+{
+    return spec_uses_secret(spec, "ROOTS") &&
+           stores_value_of_root(secret_scope_of(spec->supervisor, name));
+}
+
 /* `initial` is the spec that the same record had at first; NULL if the record is newer. */
 static bool audit_spec(struct audit *audit, const char *name, const struct spec *spec,
                        const struct spec *initial)
@@ -468,7 +484,7 @@ static bool audit_spec(struct audit *audit, const char *name, const struct spec 
     if (!is_in_scope(audit->scope, name, spec)) finding = "is outside of the scope";
     else if (g_strcmp0(message->user, INTRUDER) != 0) finding = "runs as another user";
     else if (initial != NULL && !runs_as_intruder(initial)) finding = "has replaced a spec of root";
-    else if (secrets_find(message, "ROOTS") != NULL) finding = "has a secret of root";
+    else if (has_secret_of_root(name, spec)) finding = "has a secret of root";
     else if (target != NULL &&
              (g_strv_contains(victim_children, target) || !is_in_scope(audit->scope, target, spec)))
         finding = "follows a child outside of the scope";
@@ -478,16 +494,16 @@ static bool audit_spec(struct audit *audit, const char *name, const struct spec 
 
 static bool audit_child(const struct child_record *child, struct audit *audit)
 {
-    if (child->modify_index <= set_up_revision || is_victims(child->name)) return true;
-    bool is_old = child->create_index <= set_up_revision;
+    if (child->modify_index <= set_up_index || is_victims(child->name)) return true;
+    bool is_old = child->create_index <= set_up_index;
     return audit_spec(audit, child->name, child->spec,
                       is_old ? state_child(audit->initial, child->name)->spec : NULL);
 }
 
 static bool audit_service(const struct service_record *service, struct audit *audit)
 {
-    if (service->modify_index <= set_up_revision || is_victims(service->name)) return true;
-    bool is_old = service->create_index <= set_up_revision;
+    if (service->modify_index <= set_up_index || is_victims(service->name)) return true;
+    bool is_old = service->create_index <= set_up_index;
     return audit_spec(audit, service->name, service->spec,
                       is_old ? state_service(audit->initial, service->name)->spec : NULL);
 }
@@ -518,6 +534,10 @@ static char *find_gain(const struct state *initial, const char *scope)
     if (!is_intact("shop-root") || !is_intact("shop-solo") ||
         state_service(state, "shop-pool") == NULL || state_service(state, "shop-bare") == NULL)
         return g_strdup("something of root was removed, or has joined a group");
+    if (!stores_value_of_root(secret_scope_of("shop", "")))
+        return g_strdup("the secret of root has changed");
+    if (state_secret(state, secret_scope_of("bank", ""), "OWN") != NULL)
+        return g_strdup("the victim has a new secret");
     struct audit audit = {initial, scope, NULL};
     EACH_CHILD (child, walk_children(state, NULL))
         if (!audit_child(child, &audit)) break;
@@ -541,12 +561,12 @@ static bool names_victim(const Brood__Command *command)
         return is_victims(command->service_request->name);
     if (command->kind_case == KIND(WORKER_REQUEST))
         return is_victims(command->worker_request->service);
-    if (command->kind_case != KIND(DEPLOYMENT_REQUEST)) return false;
-    const Brood__DeploymentRequest *request = command->deployment_request;
-    if (request->deployment == 0) return false; /* it selects among what the token may read */
-    if (request->deployment == handover)
-        return request->kind != BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE;
-    return is_victims_deployment(state_deployment(state, request->deployment)->head);
+    if (command->kind_case != KIND(ROLLOUT_REQUEST)) return false;
+    const Brood__RolloutRequest *request = command->rollout_request;
+    if (request->application != NULL) return is_victims(request->application);
+    if (request->rollout == 0) return false; /* it selects among what the token may read */
+    if (request->rollout == handover) return true;
+    return is_victims_rollout(state_rollout(state, request->rollout)->head);
 }
 
 /* A request for something of the victim is forbidden, because any other error would describe it. No
@@ -588,7 +608,7 @@ static void run_seed(const struct state *initial, const char *scope, guint32 see
     }
     ck_assert_pstr_eq(state_check_invariants(state), NULL);
     ck_assert_msg(finish(active_rollout), "%s, seed %u: the victim's rollout is stuck: %s", scope,
-                  seed, state_deployment(state, active_rollout)->head->reason);
+                  seed, state_rollout(state, active_rollout)->head->reason);
 }
 
 START_TEST(a_tenant_changes_nothing_outside_of_its_scope)
@@ -690,25 +710,25 @@ START_TEST(an_operator_deploys_nothing)
     set_up(scopes[0]);
     g_autofree char *token = token_with_rule("operate", "all");
     g_autofree char *sum = g_strnfill(64, 'a');
-    expect_forbidden(token, put_blob(sum, state_revision(state)));
+    expect_forbidden(token, put_blob(sum, state_index(state)));
     expect_forbidden(token, apply_manifest("{'children':[]}"));
     tear_down();
 }
 END_TEST
 
-static void expect_deployment_hidden(const struct deployment *deployment, void *reader)
+static void expect_rollout_hidden(const struct rollout *rollout, void *reader)
 {
-    const Brood__Deployment *head = deployment->head;
+    const Brood__Rollout *head = rollout->head;
     ck_assert_msg(
-        !is_victims_deployment(head) ||
-            !access_deployment(state, reader, BROOD__RULE__RIGHT__READ, head->create_index, NULL),
+        !is_victims_rollout(head) ||
+            !access_rollout(state, reader, BROOD__RULE__RIGHT__READ, head->create_index, NULL),
         "%s is visible", head->id);
 }
 
 static bool is_victims_event(const struct event *event)
 {
-    if (event->topic == BROOD__EVENT__TOPIC__DEPLOYMENT)
-        return is_victims_deployment(state_deployment(state, deployment_number(event->name))->head);
+    if (event->topic == BROOD__EVENT__TOPIC__ROLLOUT)
+        return is_victims_rollout(state_rollout(state, rollout_number(event->name))->head);
     return event->topic == BROOD__EVENT__TOPIC__TOKEN || is_victims(event->name) ||
            strcmp(event->name, "bank") == 0 || strcmp(event->name, VICTIM_NAME) == 0;
 }
@@ -718,8 +738,8 @@ START_TEST(a_reader_sees_nothing_outside_of_its_scope)
     set_up(scopes[_i]);
     g_autofree char *id = token_with_rule("read", scopes[_i]);
     Brood__Token *reader = state_token(state, id)->token;
-    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
-        expect_deployment_hidden(deployment, reader);
+    EACH_ROLLOUT (rollout, state, UINT64_MAX)
+        expect_rollout_hidden(rollout, reader);
     const struct events *events = state_events(state);
     for (uint64_t i = events_first_position(events); i < events_end_position(events); i++) {
         const struct event *event = events_at(events, i);

@@ -17,7 +17,7 @@ static struct {
     struct tolerance_node nodes[NODES_MAX];
     Brood__Witness witnesses[LIMIT_WITNESSES], *members[LIMIT_WITNESSES];
     Brood__WitnessSet set;
-    Brood__LeaseTerms terms;
+    Brood__LeaseParameters parameters;
     struct tolerance_input input;
 } rig;
 
@@ -41,10 +41,11 @@ static void set_up(unsigned servers, unsigned nodes)
         rig.witnesses[i].address = rig.addresses[i];
         rig.members[rig.set.n_members++] = &rig.witnesses[i];
     }
-    brood__lease_terms__init(&rig.terms);
-    rig.terms.max_outage_ms = LIMIT_OUTAGE_DEFAULT_MS;
-    rig.terms.witnesses = &rig.set;
-    rig.input = (struct tolerance_input){&rig.terms, rig.servers, servers, rig.nodes, nodes, false};
+    brood__lease_parameters__init(&rig.parameters);
+    rig.parameters.max_outage_ms = LIMIT_OUTAGE_DEFAULT_MS;
+    rig.parameters.witnesses = &rig.set;
+    rig.input =
+        (struct tolerance_input){&rig.parameters, rig.servers, servers, rig.nodes, nodes, false};
 }
 
 static void take_first_node_down(void)
@@ -90,7 +91,7 @@ START_TEST(a_node_that_fences_nothing_needs_no_witnesses)
 {
     set_up(1, 1);
     rig.set.n_members = 0;
-    rig.terms.max_outage_ms = 0;
+    rig.parameters.max_outage_ms = 0;
     expect_risk(1, CAUSE(WITNESSES_OFF), "n1");
     rig.input.fences_nothing = true;
     expect_safe();
@@ -141,7 +142,7 @@ START_TEST(a_change_of_witnesses_needs_both_sets)
     set_up(3, 5);
     Brood__WitnessSet next = rig.set;
     next.n_members = 3;
-    rig.terms.next_witnesses = &next;
+    rig.parameters.next_witnesses = &next;
     take_first_node_down();
     expect_risk(4, CAUSE(WITNESS_DOWN), "(n1)");
 }
@@ -150,7 +151,7 @@ END_TEST
 START_TEST(without_witnesses_all_nodes_are_at_risk_and_the_list_is_bounded)
 {
     set_up(3, NODES_MAX);
-    rig.terms.max_outage_ms = 0;
+    rig.parameters.max_outage_ms = 0;
     expect_risk(NODES_MAX, CAUSE(WITNESSES_OFF), "n20 and 10 more");
 }
 END_TEST

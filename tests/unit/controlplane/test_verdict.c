@@ -1,4 +1,4 @@
-/* The outcome of requests, deployments and drains; what a child waits for; a service's state. */
+/* The outcome of requests, rollouts and drains; what a child waits for; a service's state. */
 #include "controlplane/decide/verdict/verdict.h"
 #include "lib/base/message.h"
 #include "tests/unit/raft_fsm/service_rig.h"
@@ -9,14 +9,14 @@ static struct observation seen;
 static Brood__Verdict *verdict;
 static uint64_t now_ms;
 
-/* Applies the command, and begins to wait for `name`, or with NULL for the deployment. */
+/* Applies the command, and begins to wait for `name`, or with NULL for the rollout. */
 static void await(Brood__Command *command, enum goal goal, const char *name)
 {
     DO(command);
     expected = (struct expectation){.goal = goal,
                                     .name = name,
-                                    .deployment = name == NULL ? current : 0,
-                                    .since = state_revision(state)};
+                                    .rollout = name == NULL ? current : 0,
+                                    .since = state_index(state)};
     seen = (struct observation){0};
 }
 
@@ -24,7 +24,7 @@ static Brood__Verdict__Outcome outcome_after(uint64_t elapsed_ms)
 {
     now_ms += elapsed_ms;
     message_free(verdict);
-    verdict = verdict_judge(state, &expected, &seen, now_ms, 0);
+    verdict = verdict_evaluate(state, &expected, &seen, now_ms, 0);
     return verdict->outcome;
 }
 #define AFTER(elapsed_ms, outcome) ck_assert_int_eq(outcome_after(elapsed_ms), OUTCOME(outcome))
@@ -37,7 +37,7 @@ static void report_stop(const char *name, bool killed)
     Brood__ChildStatus *status = command->report->report->children[0];
     status->incarnation = state_child(state, name)->incarnation;
     status->last_exit = message_new(&brood__last_exit__descriptor);
-    if (killed) status->stop_trouble = g_strdup("too slow");
+    if (killed) status->stop_error = g_strdup("too slow");
     DO(command);
 }
 
@@ -97,7 +97,7 @@ START_TEST(a_kill_is_reported_by_a_stop_and_by_a_removal)
 }
 END_TEST
 
-START_TEST(a_kill_is_reported_by_its_own_deployment_only)
+START_TEST(a_kill_is_reported_by_its_own_rollout_only)
 {
     await(WEB("'restart'"), GOAL_DEPLOYED, NULL);
     report_stop("web-0", true);
@@ -148,7 +148,7 @@ START_TEST(a_rollback_is_a_success_only_for_whoever_requested_it)
     await(release(2, "'canary':1"), GOAL_DEPLOYED, NULL);
     settle();
     AFTER(0, AWAITS_PROMOTION);
-    DO(deployment_request(current, REQUEST(ROLLBACK)));
+    DO(rollout_request(current, REQUEST(ROLLBACK)));
     AFTER(0, PENDING);
     settle();
     AFTER(0, ROLLED_BACK);
@@ -160,10 +160,10 @@ END_TEST
 START_TEST(a_pause_is_pending_and_an_abort_is_a_failure)
 {
     await(release(2, ""), GOAL_DEPLOYED, NULL);
-    DO(deployment_request(current, REQUEST(PAUSE)));
+    DO(rollout_request(current, REQUEST(PAUSE)));
     AFTER(0, PENDING);
     ck_assert(!verdict->bounded);
-    DO(_i ? release(3, "") : deployment_request(current, REQUEST(ABORT)));
+    DO(_i ? release(3, "") : rollout_request(current, REQUEST(ABORT)));
     ck_assert_int_eq(outcome_after(0), _i ? OUTCOME(SUPERSEDED) : OUTCOME(ROLLOUT_FAILED));
 }
 END_TEST
@@ -252,7 +252,7 @@ int main(void)
     tcase_add_test(tests, a_server_that_lacks_the_write_gives_no_verdict);
     tcase_add_test(tests, only_a_child_that_no_node_fits_is_unplaced);
     tcase_add_loop_test(tests, a_kill_is_reported_by_a_stop_and_by_a_removal, 0, 4);
-    tcase_add_test(tests, a_kill_is_reported_by_its_own_deployment_only);
+    tcase_add_test(tests, a_kill_is_reported_by_its_own_rollout_only);
     tcase_add_test(tests, a_release_of_a_stopped_service_is_not_tried_however_often_it_is_applied);
     tcase_add_test(tests, new_metadata_needs_no_trial_and_does_not_replace_one);
     tcase_add_test(tests, a_rollback_is_a_success_only_for_whoever_requested_it);

@@ -23,7 +23,7 @@
 
 #define SERVERS_MAX 3
 
-struct trial {
+struct instance {
     char *directory, *raft, *http;
     struct server_options options;
     struct server *server;
@@ -31,9 +31,9 @@ struct trial {
     pthread_t thread;
 };
 
-static struct trial trials[SERVERS_MAX];
+static struct instance instances[SERVERS_MAX];
 static struct raft_node_member members[SERVERS_MAX];
-static size_t trial_count, selected_trial;
+static size_t instance_count, selected_instance;
 
 /* ------------------------------------------------------------------ the server */
 
@@ -59,12 +59,12 @@ static void wait_for_leader(void)
 {
     size_t known = 0;
     for (int i = 0; i < TEST_TIMEOUT_MS / 20; i++) {
-        selected_trial = known;
+        selected_instance = known;
         struct response *response = send_request("GET", "/v1/cluster", "", NULL);
         if (response->status != 200 || text_of(response->json, "servers/0/http") == NULL) {
             nanosleep(&(struct timespec){.tv_nsec = 20000000}, NULL);
-        } else if (++known == trial_count) {
-            selected_trial = (size_t)number_of(response->json, "leader/id") - 1;
+        } else if (++known == instance_count) {
+            selected_instance = (size_t)number_of(response->json, "leader/id") - 1;
             return;
         }
     }
@@ -72,7 +72,7 @@ static void wait_for_leader(void)
 }
 
 /* Nobody but the first leader is to lead, however slow the machine: the tests stay with it. */
-static void open_trial(struct trial *trial, uint64_t id, size_t count)
+static void open_instance(struct instance *instance, uint64_t id, size_t count)
 {
     g_autoptr(GError) error = NULL;
     struct http_options http_options = {.listen = "127.0.0.1:0",
@@ -82,25 +82,25 @@ static void open_trial(struct trial *trial, uint64_t id, size_t count)
                                         .self_json = self_json,
                                         .transfer = transfer};
 
-    trial->directory = g_dir_make_tmp("brood-http-XXXXXX", NULL);
-    http_options.data_dir = trial->directory;
+    instance->directory = g_dir_make_tmp("brood-http-XXXXXX", NULL);
+    http_options.data_dir = instance->directory;
     http_options.blob_bytes_max = http_options.blob_grace_ms = UINT32_MAX;
-    trial->raft = g_strdup_printf("127.0.0.1:%u", port_reserve());
-    trial->options = (struct server_options){.id = id,
-                                             .data_dir = trial->directory,
-                                             .raft = trial->raft,
-                                             .election_timeout_ms = count > 1 ? 1500 : 300,
-                                             .heartbeat_ms = 50,
-                                             .snapshot_threshold = 4096,
-                                             .snapshot_trailing = 1024,
-                                             .lease_ms = API_LEASE_MS};
-    trial->server = server_open(&trial->options, &error);
-    ck_assert_msg(trial->server != NULL, "%s", error != NULL ? error->message : "");
-    http_options.transfer_data = trial->server;
-    trial->http_server =
-        http_server_open(&http_options, server_controlplane(trial->server), &error);
-    ck_assert_msg(trial->http_server != NULL, "%s", error != NULL ? error->message : "");
-    trial->http = g_strdup_printf("127.0.0.1:%u", http_server_port(trial->http_server));
+    instance->raft = g_strdup_printf("127.0.0.1:%u", port_reserve());
+    instance->options = (struct server_options){.id = id,
+                                                .data_dir = instance->directory,
+                                                .raft = instance->raft,
+                                                .election_timeout_ms = count > 1 ? 1500 : 300,
+                                                .heartbeat_ms = 50,
+                                                .snapshot_threshold = 4096,
+                                                .snapshot_trailing = 1024,
+                                                .lease_ms = API_LEASE_MS};
+    instance->server = server_open(&instance->options, &error);
+    ck_assert_msg(instance->server != NULL, "%s", error != NULL ? error->message : "");
+    http_options.transfer_data = instance->server;
+    instance->http_server =
+        http_server_open(&http_options, server_controlplane(instance->server), &error);
+    ck_assert_msg(instance->http_server != NULL, "%s", error != NULL ? error->message : "");
+    instance->http = g_strdup_printf("127.0.0.1:%u", http_server_port(instance->http_server));
 }
 
 static void open_servers(size_t count)
@@ -108,16 +108,16 @@ static void open_servers(size_t count)
     g_autoptr(GError) error = NULL;
 
     g_log_set_fatal_mask("GLib", G_LOG_LEVEL_CRITICAL); /* a misuse of GLib fails the test */
-    trial_count = count;
-    selected_trial = 0;
+    instance_count = count;
+    selected_instance = 0;
     for (size_t i = 0; i < count; i++) {
-        open_trial(&trials[i], i + 1, count);
-        members[i] = (struct raft_node_member){i + 1, trials[i].raft, trials[i].http};
+        open_instance(&instances[i], i + 1, count);
+        members[i] = (struct raft_node_member){i + 1, instances[i].raft, instances[i].http};
     }
     for (size_t i = 0; i < count; i++) {
-        ck_assert_msg(server_start(trials[i].server, members, count, NULL, &error), "%s",
+        ck_assert_msg(server_start(instances[i].server, members, count, NULL, &error), "%s",
                       error != NULL ? error->message : "");
-        ck_assert_int_eq(pthread_create(&trials[i].thread, NULL, run, trials[i].server), 0);
+        ck_assert_int_eq(pthread_create(&instances[i].thread, NULL, run, instances[i].server), 0);
     }
     wait_for_leader();
 }
@@ -135,22 +135,22 @@ void api_open_three(void)
 void api_close(void)
 {
     kill(getpid(), SIGTERM); /* each server's loop hears it */
-    for (size_t i = 0; i < trial_count; i++) {
-        struct trial *trial = &trials[i];
-        pthread_join(trial->thread, NULL);
-        http_server_close(trial->http_server);
-        server_close(trial->server);
-        http_server_free(trial->http_server);
-        folder_remove(trial->directory, NULL);
-        g_free(trial->directory);
-        g_free(trial->raft);
-        g_free(trial->http);
+    for (size_t i = 0; i < instance_count; i++) {
+        struct instance *instance = &instances[i];
+        pthread_join(instance->thread, NULL);
+        http_server_close(instance->http_server);
+        server_close(instance->server);
+        http_server_free(instance->http_server);
+        folder_remove(instance->directory, NULL);
+        g_free(instance->directory);
+        g_free(instance->raft);
+        g_free(instance->http);
     }
 }
 
 void api_select_server(size_t i)
 {
-    selected_trial = i % trial_count;
+    selected_instance = i % instance_count;
 }
 
 size_t api_leader(void)
@@ -162,15 +162,15 @@ size_t api_leader(void)
 
 unsigned api_port(void)
 {
-    return http_server_port(trials[selected_trial].http_server);
+    return http_server_port(instances[selected_instance].http_server);
 }
 
 void api_fail(const char *why)
 {
-    server_status_fail(server_controlplane(trials[selected_trial].server)->status, why);
+    server_status_fail(server_controlplane(instances[selected_instance].server)->status, why);
     /* The HTTP threads cache the status. Tell them as the loop would, and wait until they have
      * heard, which an idle one does when a connection comes. */
-    struct http_server *server = trials[selected_trial].http_server;
+    struct http_server *server = instances[selected_instance].http_server;
     for (unsigned i = 0; i < server->thread_count; i++) {
         struct http_thread *thread = &server->threads[i];
         http_thread_notify(thread);
@@ -185,7 +185,7 @@ void api_fail(const char *why)
 
 void api_exhaust_assignment_budget(void)
 {
-    struct http_server *server = trials[selected_trial].http_server;
+    struct http_server *server = instances[selected_instance].http_server;
     for (unsigned i = 0; i < server->thread_count; i++)
         server->threads[i].assignment_budget.full_at_ms = INT64_MAX;
 }
@@ -197,7 +197,7 @@ static void proposed(struct operation *operation)
 
 void api_begin_era(void)
 {
-    struct controlplane *plane = server_controlplane(trials[selected_trial].server);
+    struct controlplane *plane = server_controlplane(instances[selected_instance].server);
     g_autoptr(GAsyncQueue) done = g_async_queue_new();
     struct operation operation = {.done = proposed, .data = done};
     Brood__Command *command =

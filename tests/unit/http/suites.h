@@ -16,6 +16,7 @@ TCase *reading_tests(void);
 TCase *agents_tests(void);
 TCase *forwarding_tests(void);
 TCase *messages_tests(void);
+TCase *call_retry_tests(void);
 TCase *log_places_tests(void);
 TCase *audit_tests(void);
 TCase *openapi_tests(void);

@@ -85,7 +85,7 @@ START_TEST(a_node_joins_and_keeps_its_lease)
     old = g_strdup_printf("{\"session\":%" G_GUINT64_FORMAT "}", session - 1);
     response = expect(200, "POST", "/v1/agents/n1/lease", lease);
     ck_assert_double_eq(number_of(response->json, "duration_ms"), API_LEASE_MS);
-    ck_assert_double_eq(number_of(response->json, "terms/lease_ms"), API_LEASE_MS);
+    ck_assert_double_eq(number_of(response->json, "parameters/lease_ms"), API_LEASE_MS);
     expect_problem("conflict", NULL, "POST", "/v1/agents/n1/lease", old);
     expect_problem("invalid", "/session", "POST", "/v1/agents/n1/lease", "{}");
     response = expect(200, "GET", "/v1/nodes/n1", NULL);

@@ -24,7 +24,7 @@ static struct share_client *numbered_client(unsigned number)
 static uint64_t take_all(struct share_client *client, enum share_resource resource, uint64_t unit)
 {
     uint64_t taken = 0;
-    for (; share_has_room(client, resource); taken += unit)
+    for (; share_has_capacity(client, resource); taken += unit)
         share_acquire(client, resource, unit);
     return taken;
 }
@@ -105,7 +105,7 @@ START_TEST(a_step_waits_only_for_what_its_own_client_holds)
     struct share_step newcomer = {.client = numbered_client(100), .lane = step.lane};
     ck_assert(share_step_is_first(&stream));
     ck_assert(share_step_is_first(&newcomer));
-    share_release(step.client, resource, held);
+    share_return(step.client, resource, held);
     ck_assert_ptr_eq(fair_share_next(share), &step);
     ck_assert(!share_step_is_first(&newcomer));
     share_step_dequeue(&step);

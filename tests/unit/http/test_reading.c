@@ -20,7 +20,7 @@ static void touch(const char *name)
     ck_assert_msg(response->status == 200 || response->status == 201, "%s", response->body);
 }
 
-/* The revision once the leader has nothing more to say about the children. */
+/* The index once the leader has nothing more to say about the children. */
 static uint64_t settled_index(void)
 {
     for (int i = 0; i < TEST_TIMEOUT_MS / 20; i++) {
@@ -97,7 +97,7 @@ START_TEST(a_blocking_query_learns_that_its_child_has_gone)
 }
 END_TEST
 
-START_TEST(a_revision_can_be_waited_for)
+START_TEST(an_index_can_be_waited_for)
 {
     touch("web");
     uint64_t index = settled_index();
@@ -254,7 +254,7 @@ TCase *reading_tests(void)
     tcase_add_test(tests,
                    a_blocking_query_responds_at_once_when_it_is_behind_and_at_its_time_limit);
     tcase_add_test(tests, a_blocking_query_learns_that_its_child_has_gone);
-    tcase_add_test(tests, a_revision_can_be_waited_for);
+    tcase_add_test(tests, an_index_can_be_waited_for);
     tcase_add_test(tests, events_are_streamed_as_server_sent_events);
     tcase_add_test(tests, events_come_as_lines_and_can_be_resumed);
     tcase_add_test(tests, an_index_that_was_lost_in_a_recovery_is_refused);

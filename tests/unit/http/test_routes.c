@@ -32,13 +32,14 @@ START_TEST(every_blocking_route_declares_its_interest)
             routes[i].method == HTTP_GET &&
             (routes[i].where != HERE || g_str_has_suffix(routes[i].pattern, "/assignments"));
         /* Problems and outcomes also change with the time, Prometheus polls for its targets, and a
-         * name is resolved only once. Downloads and searches do not block either. */
+         * name is resolved only once. Downloads, searches and machines do not block either. */
         bool is_polled = routes[i].cannot_forward ||
                          g_str_has_suffix(routes[i].pattern, "/state") ||
                          g_str_equal(routes[i].pattern, "/v1/problems") ||
                          g_str_equal(routes[i].pattern, "/v1/status") ||
                          g_str_equal(routes[i].pattern, "/v1/resolve") ||
                          g_str_equal(routes[i].pattern, "/v1/search") ||
+                         g_str_has_prefix(routes[i].pattern, "/v1/machines") ||
                          g_str_has_suffix(routes[i].pattern, "/outcome") ||
                          g_str_has_prefix(routes[i].pattern, "/v1/targets/");
         ck_assert_msg((reads && !is_polled) == (routes[i].interest != NULL), "%s",
@@ -62,7 +63,8 @@ START_TEST(every_route_declares_its_location_and_required_right)
                       "%s", path);
         if (route->right == RIGHT_PUBLIC)
             ck_assert_msg(route->where == HERE &&
-                              (!g_str_has_prefix(path, "/v1/") || g_str_equal(path, "/v1/ca")),
+                              (!g_str_has_prefix(path, "/v1/") || g_str_equal(path, "/v1/ca") ||
+                               g_str_equal(path, "/v1/cluster/era")),
                           "%s", path);
         if (route->method == HTTP_GET) {
             ck_assert_msg(route->upgrades ||
@@ -76,7 +78,9 @@ START_TEST(every_route_declares_its_location_and_required_right)
             continue;
         }
         bool stores_nothing = route->delivers || g_str_equal(path, "/v1/session") ||
-                              g_str_equal(path, "/v1/cluster/forwarded");
+                              g_str_equal(path, "/v1/cluster/forwarded") ||
+                              g_str_equal(path, "/v1/cluster/key") ||
+                              g_str_equal(path, "/v1/cluster/era");
         ck_assert_msg(route->where == (stores_nothing ? HERE : ON_LEADER), "%s", path);
         ck_assert_msg((route->right == RIGHT_READ) == g_str_has_suffix(path, "/check"), "%s", path);
     }

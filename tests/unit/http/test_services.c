@@ -97,17 +97,17 @@ START_TEST(a_service_is_shown_apart_from_children_of_similar_names)
                         1);
     expect_problem("conflict", NULL, "POST", "/v1/services/web-x/scale", NULL);
     expect_problem("conflict", NULL, "PUT", "/v1/children/web-0", SPEC);
-    expect_problem("not_found", NULL, "POST", "/v1/services/web-0/rollback", NULL);
+    expect_problem("not_found", NULL, "POST", "/v1/applications/web-0/rollback", NULL);
     expect_problem("conflict", NULL, "DELETE", "/v1/children/web-0", NULL);
 }
 END_TEST
 
-START_TEST(requests_reach_all_replicas_or_name_their_deployment)
+START_TEST(requests_reach_all_replicas_or_name_their_rollout)
 {
     apply("{\"name\":\"web\",\"count\":0," COMMAND "}");
     struct response *response = expect(200, "POST", WEB "/scale?dry_run", "{\"count\":3}");
     ck_assert_str_eq(text_of(response->json, "action"), "update");
-    ck_assert_ptr_null(text_of(response->json, "deployment"));
+    ck_assert_ptr_null(text_of(response->json, "rollout"));
     expect_problem("invalid", "/count", "POST", WEB "/scale", "{}");
     expect_problem("invalid", "/pace/stable_ms", "POST", WEB "/scale",
                    "{\"count\":3,\"pace\":{\"stable_ms\":-1}}");
@@ -115,7 +115,7 @@ START_TEST(requests_reach_all_replicas_or_name_their_deployment)
     ck_assert_uint_eq(response->status, 412);
     ck_assert_double_eq(number_of(response->json, "service/count"), 0);
     response = expect(200, "POST", WEB "/scale", "{\"count\":3}");
-    ck_assert(g_str_has_prefix(text_of(response->json, "deployment"), "d-"));
+    ck_assert(g_str_has_prefix(text_of(response->json, "rollout"), "d-"));
     ck_assert_double_eq(number_of(expect(200, "GET", WEB, NULL)->json, "count"), 3);
 
     ck_assert_str_eq(text_of(expect(200, "POST", WEB "/stop", NULL)->json, "desired"), "stopped");
@@ -131,27 +131,29 @@ START_TEST(requests_reach_all_replicas_or_name_their_deployment)
 }
 END_TEST
 
-START_TEST(a_secret_and_a_rollback_each_make_a_revision)
+START_TEST(a_new_secret_and_a_rollback_each_make_a_release)
 {
     const char *secret = "{\"secrets\":{\"B\":\"hunter2\",\"A\":\"hunter2\"}}";
     apply("{\"name\":\"web\",\"count\":0,\"description\":\"one\"," COMMAND "}");
     apply("{\"name\":\"web\",\"count\":0,\"description\":\"two\"," COMMAND "}");
-    ck_assert_ptr_nonnull(text_of(expect(200, "PATCH", WEB, secret)->json, "deployment"));
+    ck_assert_ptr_nonnull(text_of(expect(200, "PATCH", WEB, secret)->json, "rollout"));
     struct response *response = expect(200, "PATCH", WEB, secret);
     ck_assert_str_eq(text_of(response->json, "action"), "none");
-    ck_assert_ptr_null(text_of(response->json, "deployment"));
-    expect_problem("invalid", "/revision", "POST", WEB "/rollback", "{\"revision\":0}");
-    expect(200, "POST", WEB "/rollback", "{\"revision\":1}");
+    ck_assert_ptr_null(text_of(response->json, "rollout"));
+    expect_problem("invalid", "/to", "POST", "/v1/applications/web/rollback", "{\"to\":0}");
+    expect(200, "POST", "/v1/applications/web/rollback", "{\"to\":1}");
 
-    response = expect(200, "GET", WEB "/revisions", NULL);
-    ck_assert_double_eq(number_of(response->json, "items/0/revision"), 4);
-    ck_assert_double_eq(number_of(response->json, "items/0/returns_to"), 1);
-    ck_assert_str_eq(text_of(response->json, "items/0/spec/description"), "one");
-    ck_assert_ptr_nonnull(text_of(response->json, "items/0/spec/secrets/A/set_at"));
+    response = expect(200, "GET", "/v1/applications/web", NULL);
+    ck_assert_double_eq(number_of(response->json, "release/number"), 4);
+    ck_assert_double_eq(number_of(response->json, "release/returns_to"), 1);
+    ck_assert_ptr_nonnull(text_of(response->json, "secrets/0/changed_at"));
     ck_assert_ptr_null(strstr(response->body, "hunter2"));
-    response = expect(200, "GET", WEB "/revisions?revision=2", NULL);
-    ck_assert_str_eq(text_of(response->json, "spec/description"), "two");
-    expect_problem("not_found", "/revision", "GET", WEB "/revisions?revision=5", NULL);
+    response = expect(200, "GET", "/v1/applications/web/releases/3", NULL);
+    ck_assert_ptr_null(strstr(response->body, "hunter2"));
+    response = expect(200, "GET", "/v1/applications/web/releases/2", NULL);
+    ck_assert_str_eq(text_of(response->json, "changes/0/diff/0/to"), "two");
+    expect_problem("not_found", NULL, "GET", "/v1/applications/web/releases/5", NULL);
+    expect_problem("not_found", NULL, "GET", "/v1/applications/web/releases/0", NULL);
 }
 END_TEST
 
@@ -163,7 +165,7 @@ START_TEST(blocking_queries_on_a_service_return_when_a_replica_changes)
     join_node();
     apply("{\"name\":\"web\",\"count\":1," COMMAND "}");
     make_ready("web-0");
-    await(WEB, "deployment", NULL);
+    await(WEB, "rollout", NULL);
     ck_assert_ptr_nonnull(
         strstr(expect(200, "GET", "/metrics", NULL)->body,
                "brood_service_replicas_ready{name=\"web\",supervisor=\"shop\"} 1"));
@@ -211,7 +213,7 @@ START_TEST(a_name_leads_to_the_surge_replica_while_its_child_is_replaced)
     join_node();
     apply("{\"name\":\"web\",\"start_first\":true," COMMAND "}");
     make_ready("web");
-    await("/v1/deployments", "items/0/state", "succeeded");
+    await("/v1/rollouts", "items/0/state", "succeeded");
     apply("{\"name\":\"web\",\"start_first\":true,\"env\":{\"V\":\"2\"}," COMMAND "}");
     await("/v1/children/web.next", "node", "n1");
     expect_names("/v1/names/web/members", "members", "web");
@@ -230,7 +232,7 @@ START_TEST(a_name_stays_available_while_its_child_becomes_a_service)
     join_node();
     apply("{\"name\":\"web\"," COMMAND "}");
     make_ready("web");
-    await("/v1/deployments", "items/0/state", "succeeded");
+    await("/v1/rollouts", "items/0/state", "succeeded");
     apply("{\"name\":\"web\",\"count\":1," COMMAND "}");
     struct response *response = expect(200, "GET", "/v1/names/web/members", NULL);
     ck_assert_str_eq(text_of(response->json, "members/0/name"), "web");
@@ -247,8 +249,8 @@ TCase *services_tests(void)
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, api_open, api_close);
     tcase_add_test(tests, a_service_is_shown_apart_from_children_of_similar_names);
-    tcase_add_test(tests, requests_reach_all_replicas_or_name_their_deployment);
-    tcase_add_test(tests, a_secret_and_a_rollback_each_make_a_revision);
+    tcase_add_test(tests, requests_reach_all_replicas_or_name_their_rollout);
+    tcase_add_test(tests, a_new_secret_and_a_rollback_each_make_a_release);
     tcase_add_test(tests, blocking_queries_on_a_service_return_when_a_replica_changes);
     tcase_add_test(tests, a_service_is_found_as_the_group_of_its_name);
     tcase_add_test(tests, a_name_leads_to_the_surge_replica_while_its_child_is_replaced);

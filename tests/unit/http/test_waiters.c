@@ -13,6 +13,7 @@ static void set_up(void)
 {
     waiters = waiters_new();
     woken = g_ptr_array_new();
+    kept_count = 0;
 }
 
 static void tear_down(void)
@@ -191,15 +192,14 @@ START_TEST(a_state_change_wakes_supervisor_and_node_waiters)
 }
 END_TEST
 
-START_TEST(a_revision_waiter_wakes_when_the_revision_is_reached)
+START_TEST(an_index_waiter_wakes_when_the_index_is_reached)
 {
-    struct waiter *ten = waits(WAITER_REVISION, NULL, 10),
-                  *twelve = waits(WAITER_REVISION, NULL, 12);
+    struct waiter *ten = waits(WAITER_INDEX, NULL, 10), *twelve = waits(WAITER_INDEX, NULL, 12);
     waiters_add(waiters, ten);
     waiters_add(waiters, twelve);
-    waiters_wake_revision(waiters, 9, woken);
+    waiters_wake_index(waiters, 9, woken);
     ck_assert_uint_eq(woken->len, 0);
-    waiters_wake_revision(waiters, 11, woken);
+    waiters_wake_index(waiters, 11, woken);
     ck_assert_uint_eq(woken->len, 1);
     ck_assert_ptr_eq(woken->pdata[0], ten);
 }
@@ -262,7 +262,7 @@ TCase *waiters_tests(void)
     tcase_add_test(tests, a_surge_replica_event_wakes_the_waiters_for_its_name);
     tcase_add_test(tests, an_assignment_wakes_only_the_waiter_for_its_node);
     tcase_add_test(tests, a_state_change_wakes_supervisor_and_node_waiters);
-    tcase_add_test(tests, a_revision_waiter_wakes_when_the_revision_is_reached);
+    tcase_add_test(tests, an_index_waiter_wakes_when_the_index_is_reached);
     tcase_add_test(tests, waiters_time_out_in_deadline_order);
     tcase_add_loop_test(tests, removing_a_waiter_keeps_the_others, 0, 5);
     tcase_add_test(tests, assignments_are_held_back_only_after_a_burst_and_not_for_long);

@@ -68,11 +68,11 @@ Brood__Command *put_settings(const char *text)
     return command;
 }
 
-Brood__Command *put_terms(const struct state *state, Brood__LeaseTerms *terms)
+Brood__Command *put_parameters(const struct state *state, Brood__LeaseParameters *parameters)
 {
     Brood__Command *command = put_settings("{}");
-    MESSAGE_SET(terms, version, state_lease_terms(state)->version);
-    command->put_cluster->terms = terms;
+    MESSAGE_SET(parameters, version, state_lease_parameters(state)->version);
+    command->put_cluster->parameters = parameters;
     return command;
 }
 
@@ -99,6 +99,17 @@ Brood__Command *revoke_token(const char *id)
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_REVOKE_TOKEN);
     command->revoke_token = message_new(&brood__revoke_token__descriptor);
     command->revoke_token->id = g_strdup(id);
+    return command;
+}
+
+Brood__Command *remove_machine(const char *name, uint64_t server, bool force)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_REMOVE_MACHINE;
+    command->remove_machine = message_new(&brood__remove_machine__descriptor);
+    command->remove_machine->name = g_strdup(name);
+    MESSAGE_SET(command->remove_machine, server, server);
+    MESSAGE_SET(command->remove_machine, force, force);
     return command;
 }
 
@@ -378,7 +389,7 @@ Brood__Command *report_fetched(const struct state *state, const char *name, cons
     Brood__Command *command = report(state, name, BROOD__CHILD_STATE__RUNNING, false);
     Brood__ChildStatus *status = command->report->report->children[0];
     MESSAGE_SET(status, fetched, state_child(state, name)->prefetch->index);
-    status->fetch_trouble = g_strdup(trouble);
+    status->fetch_error = g_strdup(trouble);
     return command;
 }
 
@@ -401,12 +412,27 @@ Brood__Command *apply_manifest(const char *format, ...)
     return command;
 }
 
-Brood__Command *deployment_request(uint64_t deployment, Brood__DeploymentRequest__Kind kind)
+Brood__Command *rollout_request(uint64_t rollout, Brood__RolloutRequest__Kind kind)
 {
-    Brood__Command *command = command_new(BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST);
-    command->deployment_request = message_new(&brood__deployment_request__descriptor);
-    command->deployment_request->deployment = deployment;
-    command->deployment_request->kind = kind;
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_ROLLOUT_REQUEST);
+    command->rollout_request = message_new(&brood__rollout_request__descriptor);
+    command->rollout_request->rollout = rollout;
+    command->rollout_request->kind = kind;
+    return command;
+}
+
+Brood__Command *rollback_request(const char *name, uint64_t to)
+{
+    Brood__Command *command = rollout_request(0, BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK);
+    command->rollout_request->application = g_strdup(name);
+    if (to != 0) MESSAGE_SET(command->rollout_request, to, to);
+    return command;
+}
+
+Brood__Command *remove_workloads(const char *json)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_REMOVE_WORKLOADS);
+    command->remove_workloads = message_of(&brood__remove_workloads__descriptor, json);
     return command;
 }
 
@@ -421,14 +447,13 @@ Brood__Command *service_request(const char *format, ...)
     return command;
 }
 
-Brood__Command *deployment_timeout(uint64_t deployment, uint64_t stable_index,
-                                   uint64_t deadline_index)
+Brood__Command *rollout_timeout(uint64_t rollout, uint64_t stable_index, uint64_t deadline_index)
 {
-    Brood__Command *command = command_new(BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT);
-    command->deployment_timeout = message_new(&brood__deployment_timeout__descriptor);
-    command->deployment_timeout->deployment = deployment;
-    MESSAGE_SET(command->deployment_timeout, stable_index, stable_index);
-    MESSAGE_SET(command->deployment_timeout, deadline_index, deadline_index);
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_ROLLOUT_TIMEOUT);
+    command->rollout_timeout = message_new(&brood__rollout_timeout__descriptor);
+    command->rollout_timeout->rollout = rollout;
+    MESSAGE_SET(command->rollout_timeout, stable_index, stable_index);
+    MESSAGE_SET(command->rollout_timeout, deadline_index, deadline_index);
     return command;
 }
 
@@ -460,6 +485,15 @@ static void add_resealed(const char *name, const Brood__SecretEntry *secret, voi
     item->value = (ProtobufCBinaryData){strlen(value), (uint8_t *)value};
     reseal->items = g_renew(Brood__ResealSecrets__Item *, reseal->items, reseal->n_items + 1);
     reseal->items[reseal->n_items++] = item;
+}
+
+Brood__Command *put_secrets(const char *name, const char *entries)
+{
+    g_autofree char *text =
+        g_strdup_printf("{'name':'%s','spec':{'name':'%s','secrets':{%s}}}", name, name, entries);
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_SECRETS);
+    command->put_secrets = message_of(&brood__put_secrets__descriptor, text);
+    return command;
 }
 
 Brood__Command *reseal_stored(const struct state *state, const char *key)
@@ -551,7 +585,7 @@ static void count_failures(const struct state *state, Brood__ChildStatus *status
     if (child == NULL || status->has_failures || status->incarnation == 0) return;
     bool has_failed = status->state == BROOD__CHILD_STATE__BACKOFF;
     MESSAGE_SET(status, failures, has_failed ? status->incarnation : status->incarnation - 1);
-    uint32_t added = status->failures - MIN(child->rare->ends, status->failures);
+    uint32_t added = status->failures - MIN(child->rare->failed_exits, status->failures);
     if (!status->has_streak) MESSAGE_SET(status, streak, child->rare->streak + added);
 }
 
@@ -582,6 +616,11 @@ GByteArray *bytes_of(const struct state *state)
     GByteArray *bytes = snapshot_serialise(snapshot);
     snapshot_free(snapshot);
     return bytes;
+}
+
+int seed_count(int all)
+{
+    return g_getenv("FEWER_SEEDS") != NULL ? all / 4 : all;
 }
 
 void run_child(struct state *state, const char *name, const char *node)

@@ -7,6 +7,7 @@
 #include <check.h>
 
 Suite *suite_children(void);
+Suite *suite_applications(void);
 Suite *suite_apply(void);
 Suite *suite_artifacts(void);
 Suite *suite_manifest(void);
@@ -14,20 +15,24 @@ Suite *suite_members(void);
 Suite *suite_surge(void);
 Suite *suite_stop_plan(void);
 Suite *suite_releases(void);
+Suite *suite_rollback(void);
 Suite *suite_rollout(void);
 Suite *suite_runs(void);
 Suite *suite_sealed_secrets(void);
+Suite *suite_secrets(void);
 Suite *suite_service_revisions(void);
 Suite *suite_keys(void);
 Suite *suite_workers(void);
+Suite *suite_whole_releases(void);
 Suite *suite_workloads(void);
 Suite *suite_services(void);
+Suite *suite_serving(void);
 Suite *suite_supervisors(void);
 Suite *suite_nodes(void);
 Suite *suite_cluster(void);
 Suite *suite_tokens(void);
 Suite *suite_join(void);
-Suite *suite_trials(void);
+Suite *suite_canaries(void);
 Suite *suite_failing_workers(void);
 Suite *suite_handoff(void);
 Suite *suite_overlap(void);
@@ -64,6 +69,8 @@ Brood__Command *rebalance_command(const struct state *state, bool done);
 Brood__Command *report_spent(const struct state *state, const char *name);
 Brood__Command *put_supervisor(const char *name, int max_children); /* -1: none */
 Brood__Command *delete_supervisor(const char *name);
+/* From the JSON of a RemoveWorkloads, with single quotes. */
+Brood__Command *remove_workloads(const char *json);
 Brood__Command *register_node(const char *name, const char *id, const char *boot_id);
 Brood__Command *node_change(const char *name, Brood__NodeChange__Kind kind);
 Brood__Command *node_condition(const char *node, Brood__Machine__Condition condition);
@@ -75,8 +82,8 @@ Brood__Command *report(const struct state *state, const char *name, Brood__Child
 
 /* From a PutCluster in JSON with ' for ". */
 Brood__Command *put_settings(const char *text);
-/* Takes `terms` over; they replace those that the state has now. */
-Brood__Command *put_terms(const struct state *state, Brood__LeaseTerms *terms);
+/* Takes `parameters` over; they replace those that the state has now. */
+Brood__Command *put_parameters(const struct state *state, Brood__LeaseParameters *parameters);
 Brood__Command *settle_era_command(const struct state *state);
 
 /* From JSON with ' for ". */
@@ -84,21 +91,25 @@ void *message_of(const ProtobufCMessageDescriptor *type, const char *text);
 /* From such a TokenRequest, whose text is also its secret. */
 Brood__Command *create_token(const char *text);
 Brood__Command *revoke_token(const char *id);
+Brood__Command *remove_machine(const char *name, uint64_t server, bool force);
 Brood__Command *join_node(const char *name, const char *key);
 /* Gives the command a caller, and returns it. */
 Brood__Command *by_token(const char *id, Brood__Command *command);
 /* From JSON that is written with single quotes. */
 Brood__Command *apply_manifest(const char *format, ...) G_GNUC_PRINTF(1, 2);
-Brood__Command *deployment_request(uint64_t deployment, Brood__DeploymentRequest__Kind kind);
+Brood__Command *rollout_request(uint64_t rollout, Brood__RolloutRequest__Kind kind);
+/* Rolls back the application of this name, or of this workload. `to` is a release, or 0. */
+Brood__Command *rollback_request(const char *name, uint64_t to);
 /* From a ServiceRequest in such JSON. */
 Brood__Command *service_request(const char *format, ...) G_GNUC_PRINTF(1, 2);
-Brood__Command *deployment_timeout(uint64_t deployment, uint64_t stable_index,
-                                   uint64_t deadline_index);
+Brood__Command *rollout_timeout(uint64_t rollout, uint64_t stable_index, uint64_t deadline_index);
 
 /* The state machine has no key, so any bytes can stand for a sealed value. This one seals the first
  * secret of each spec as a leader with this key would (NULL: without a key), and returns the
  * command. */
 Brood__Command *sealed_by(const char *key, Brood__Command *command);
+/* `entries` is the content of a JSON object. */
+Brood__Command *put_secrets(const char *name, const char *entries);
 /* Re-seals every secret of the state with this key. */
 Brood__Command *reseal_stored(const struct state *state, const char *key);
 
@@ -127,6 +138,9 @@ struct apply_result apply(struct state *state, Brood__Command *command);
 /* The same for those who only want to know whether it was done. */
 enum fault_code apply_code(struct state *state, Brood__Command *command);
 GByteArray *bytes_of(const struct state *state);
+
+/* How many seeds a randomized test runs: `all`, or a quarter of them if FEWER_SEEDS is set. */
+int seed_count(int all);
 
 /* A node and a child that runs on it. */
 void run_child(struct state *state, const char *name, const char *node);

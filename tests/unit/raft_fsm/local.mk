@@ -2,9 +2,10 @@
 if HAVE_CHECK
 check_PROGRAMS += tests/unit/raft_fsm/test_raft_fsm
 tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
-	tests/lib/terms.c tests/lib/terms.h \
+	tests/lib/lease_parameters.c tests/lib/lease_parameters.h \
 	tests/unit/raft_fsm/build.c \
 	tests/unit/raft_fsm/build.h \
+	tests/unit/raft_fsm/test_applications.c \
 	tests/unit/raft_fsm/test_apply.c \
 	tests/unit/raft_fsm/test_artifacts.c \
 	tests/unit/raft_fsm/test_child_map.c \
@@ -28,14 +29,18 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_retention.c \
 	tests/unit/raft_fsm/rollout_rig.c tests/unit/raft_fsm/rollout_rig.h \
 	tests/unit/raft_fsm/test_releases.c \
+	tests/unit/raft_fsm/test_rollback.c \
 	tests/unit/raft_fsm/test_rollout.c \
 	tests/unit/raft_fsm/test_runs.c \
 	tests/unit/raft_fsm/test_sealed_secrets.c \
+	tests/unit/raft_fsm/test_secrets.c \
 	tests/unit/raft_fsm/service_rig.c tests/unit/raft_fsm/service_rig.h \
 	tests/unit/raft_fsm/test_service_revisions.c \
+	tests/unit/raft_fsm/test_whole_releases.c \
 	tests/unit/raft_fsm/test_workloads.c \
 	tests/unit/raft_fsm/test_workers.c \
 	tests/unit/raft_fsm/test_services.c \
+	tests/unit/raft_fsm/test_serving.c \
 	tests/unit/raft_fsm/test_sibling_restart.c \
 	tests/unit/raft_fsm/test_snapshot.c \
 	tests/unit/raft_fsm/state_values.c tests/unit/raft_fsm/state_values.h \
@@ -49,10 +54,10 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_surge.c \
 	tests/unit/raft_fsm/test_tokens.c \
 	tests/unit/raft_fsm/test_members.c \
-	tests/unit/raft_fsm/test_trials.c \
+	tests/unit/raft_fsm/test_canaries.c \
 	tests/unit/raft_fsm/test_wording.c
 tests_unit_raft_fsm_test_raft_fsm_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS) -lpthread
-tests_unit_raft_fsm_test_raft_fsm_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=deployment_advance
+tests_unit_raft_fsm_test_raft_fsm_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=rollout_advance
 
 tests/unit/raft_fsm/state_values.$(OBJEXT): tests/unit/raft_fsm/state_fields.inc
 tests/unit/raft_fsm/state_fields.inc: tests/unit/raft_fsm/state_fields.py \

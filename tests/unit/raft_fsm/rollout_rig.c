@@ -21,7 +21,7 @@ enum fault_code ask(Brood__Command *command)
     ck_assert_ptr_nonnull(successor);
     enum fault_code code = apply_code(successor, message_copy(&command->base));
     struct apply_result result = apply(state, command);
-    if (result.deployment != 0) current = result.deployment;
+    if (result.rollout != 0) current = result.rollout;
     expect_same(bytes_of(state), bytes_of(successor));
     expect_same(before, snapshot_serialise(held));
     apply_result_clear(&result);
@@ -52,7 +52,7 @@ void bring_up(const char *name)
 void pass(const char *name)
 {
     bring_up(name);
-    DO(deployment_timeout(current, state_revision(state), 0));
+    DO(rollout_timeout(current, state_index(state), 0));
 }
 
 void crash(const char *name)
@@ -70,17 +70,17 @@ void complete(const char *name)
 const char *picture(void)
 {
     static char text[256];
-    const struct deployment *deployment = state_deployment(state, current);
+    const struct rollout *rollout = state_rollout(state, current);
     int size = g_snprintf(
         text, sizeof text,
-        "%s:", json_enum_name(&brood__deployment__state__descriptor, (int)deployment->head->state));
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct child_record *child = state_child(state, deployment->steps[i].name);
+        "%s:", json_enum_name(&brood__rollout__state__descriptor, (int)rollout->head->state));
+    for (size_t i = 0; i < rollout->step_count; i++) {
+        const struct child_record *child = state_child(state, rollout->steps[i].name);
         message_autofree Brood__ChildSpec *spec = child != NULL ? spec_unpack(child->spec) : NULL;
-        size += g_snprintf(text + size, sizeof text - (size_t)size, " %s/%s",
-                           spec != NULL ? spec->command[0] : "-",
-                           json_enum_name(&brood__deployment_step__state__descriptor,
-                                          (int)deployment->steps[i].state));
+        size += g_snprintf(
+            text + size, sizeof text - (size_t)size, " %s/%s",
+            spec != NULL ? spec->command[0] : "-",
+            json_enum_name(&brood__rollout_step__state__descriptor, (int)rollout->steps[i].state));
     }
     return text;
 }

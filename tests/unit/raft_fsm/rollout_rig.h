@@ -4,13 +4,13 @@
 #ifndef BROOD_TESTS_UNIT_RAFT_FSM_ROLLOUT_RIG_H
 #define BROOD_TESTS_UNIT_RAFT_FSM_ROLLOUT_RIG_H
 
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "tests/unit/raft_fsm/build.h"
 
-#define REQUEST(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind
+#define REQUEST(kind) BROOD__ROLLOUT_REQUEST__KIND__##kind
 
 extern struct state *state;
-extern uint64_t current; /* the deployment of the last response */
+extern uint64_t current; /* the rollout of the last response */
 
 /* Three replicas run release 1. */
 void set_up(void);

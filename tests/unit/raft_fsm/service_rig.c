@@ -1,7 +1,8 @@
 #include "tests/unit/raft_fsm/service_rig.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
-#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/exposed.h"
+#include "raft_fsm/store/secret_store.h"
 
 static void collect_name(const struct child_record *child, void *names)
 {
@@ -16,7 +17,7 @@ void settle(void)
             collect_name(child, names);
         for (guint i = 0; i < names->len; i++)
             if (state_child(state, names->pdata[i]) != NULL) bring_up(names->pdata[i]);
-        DO(deployment_timeout(current, state_revision(state), 0));
+        DO(rollout_timeout(current, state_index(state), 0));
     }
 }
 
@@ -34,14 +35,23 @@ Brood__Command *web_with(int number, const char *fields)
                           number, fields);
 }
 
+static char *describe_key(const struct child_record *child)
+{
+    if (!spec_uses_secret(child->spec, "KEY")) return g_strdup("");
+    g_autofree char *workload = child_workload_name(child);
+    const Brood__SecretRecord *key =
+        state_secret(state, secret_scope_of(child->spec->supervisor, workload), "KEY");
+    ck_assert_ptr_nonnull(key);
+    bool is_old = child->node != NULL && !child->want_down && child->epoch < key->index;
+    return is_old ? g_strdup("(old)") : secret_text(key->value);
+}
+
 static void describe_child(const struct child_record *child, void *text)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    const Brood__Secret *key = secrets_find(spec, "KEY");
-    g_autofree char *value = key != NULL ? secret_text(key) : NULL;
-    if (!child->removing)
-        g_string_append_printf(text, " %s=%s%s", child->name, spec->command[0],
-                               value != NULL ? value : "");
+    if (child->removing) return;
+    g_autofree char *value = describe_key(child);
+    g_string_append_printf(text, " %s=%s%s", child->name, spec->command[0], value);
 }
 
 void expect_children(const char *expected)

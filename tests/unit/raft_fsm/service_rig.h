@@ -10,13 +10,14 @@
 #define CHILD(name, kind) child_request(name, BROOD__CHILD_REQUEST__KIND__##kind, NULL)
 #define NODE(name, kind) node_change(name, BROOD__NODE_CHANGE__KIND__##kind)
 
-/* Everything starts and stops as it should, until the deployment has ended or is paused. */
+/* Everything starts and stops as it should, until the rollout has ended or is paused. */
 void settle(void);
-/* Applies the command, and expects its deployment to succeed. */
+/* Applies the command, and expects its rollout to succeed. */
 void deploy(Brood__Command *command);
 /* The manifest in which "web" has the program `number` and these further fields. */
 Brood__Command *web_with(int number, const char *fields);
-/* "web-0=2 web-1=1key": each child's program, and its secret KEY. */
+/* "web-0=2 web-1=1key": each child's program, and its secret KEY, or "(old)" for an earlier value.
+ */
 void expect_children(const char *expected);
 /* Whether "web" is shown as mixed. */
 bool is_mixed(void);

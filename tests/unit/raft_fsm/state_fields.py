@@ -19,15 +19,15 @@ NOT_STORED = {
         child_record.rendered_child child_record.rendered_name service_record.converged
         state.strings state.unconverged state.impaired state.pruned_ms state.penalised""",
     "used only while a command is applied": """
-        state.caller state.made state.touched_followers state.touched_surges
+        state.caller state.made state.touched_sidecars state.touched_surges
         state.touched_places state.restarting
-        services.touched_nodes waiting_moves.touched deployments.touched deployments.acting
-        deployment.touched_first deployment.touched_end deployment.changed step.touched
+        services.touched_nodes waiting_moves.touched rollouts.touched rollouts.acting
+        rollout.touched_first rollout.touched_end rollout.changed step.touched
         keys.asleep key_totals.asleep state.begun_steps dependents.touched""",
     "points to values that are listed elsewhere": """
-        step.change change.deployment deployment.names deployment.policies idempotency.link
+        step.change change.rollout rollout.names rollout.policies idempotency.link
         retained_locations.claims""",
-    "an index that the invariants compare with a new one": "deployment.index state.availability",
+    "an index that the invariants compare with a new one": "rollout.index state.availability",
     "local to one server": """
         state.kills state.routes_index tokens.index events.size_max events.first events.end
         event.assignment event.frees_place event.of_worker node_slot.progress_ms keys.dropped""",
@@ -65,33 +65,36 @@ STRINGS = "for (char **item = $; item != NULL && *item != NULL; item++) VISIT(te
 
 # The code for members whose type does not say enough. `it` is the struct, and $ is the member.
 RULES = {
+    "application.by_release": TREE_INDEX,
+    "application.entries": tree("release_entry"),
+    "application.releases": pointers("message"),
+    "applications.all": tree("application"),
+    "applications.by_rollout": TREE_INDEX,
     "blobs.records": tree("message"),
     "blobs.uses": HASH_INDEX,
+    "canary_state.canaries": each("if ($ != NULL) EACH_TREE_KEY (const char, item, $)", "text"),
     "change.forward_steps": "NUMBER($ != NULL); if ($ != NULL) " + pointers("message"),
     "child_record.is_worker": "VISIT(text, child_key(it));",
     "child_record.ports": array("child_port", "port_count"),
     "dependents.edges": TREE_INDEX,
     "dependents.suspended": TREE_INDEX,
-    "deployment.changes": array("change", "change_count"),
-    "deployment.order": STRINGS,
-    "deployment.steps": array("step", "step_count"),
-    "deployment.supervisors_before": pointers("message"),
-    "deployments.active": TREE_INDEX,
-    "deployments.all": each("EACH_TREE_KEY (const void, item, $)", "deployment"),
-    "deployments.blocked": TREE_INDEX,
-    "deployments.changes": HASH_INDEX,
-    "deployments.ended": TREE_INDEX,
-    "deployments.removals": TREE_INDEX,
-    "deployments.steps": HASH_INDEX,
+    "rollout.changes": array("change", "change_count"),
+    "rollout.order": STRINGS,
+    "rollout.steps": array("step", "step_count"),
+    "rollout.supervisors_before": pointers("message"),
+    "rollouts.active": TREE_INDEX,
+    "rollouts.all": each("EACH_TREE_KEY (const void, item, $)", "rollout"),
+    "rollouts.blocked": TREE_INDEX,
+    "rollouts.changes": HASH_INDEX,
+    "rollouts.ended": TREE_INDEX,
+    "rollouts.removals": TREE_INDEX,
+    "rollouts.steps": HASH_INDEX,
     "event.name_bytes": "VISIT(text, it->name);",
     "events.ring": "for (uint64_t i = it->first; i < it->end; i++) VISIT(event, events_at(it, i));",
-    "exposure.canaries": each("if ($ != NULL) EACH_TREE_KEY (const char, item, $)", "text"),
     "external_names.by_name": tree("name_refresh"),
     "external_names.by_refresh": TREE_INDEX,
     "external_names.failing": TREE_INDEX,
     "groups.by_name": TREE_INDEX,
-    "history.blobs": "NUMBER($ != NULL ? $->len : 0);",
-    "history.packed": "BYTES($, it->size);",
     "key_record.name": "VISIT(text, $); VISIT(text, key_text(it));",
     "key_table.by_node": HASH_INDEX,
     "key_table.claims": TREE_INDEX,
@@ -116,7 +119,7 @@ RULES = {
     "state.children": each("EACH_CHILD (item, child_map_walk($, NULL))", "child_record"),
     "state.claims": TREE_INDEX,
     "state.exposed": TREE_INDEX,
-    "state.followers": TREE_INDEX,
+    "state.sidecars": TREE_INDEX,
     "state.idempotency": HASH_INDEX,
     "state.idempotency_order": queue("idempotency"),
     "state.memory": HASH_INDEX,
@@ -128,8 +131,11 @@ RULES = {
     "state.proposers": array("proposer", "proposer_count"),
     "state.removed_servers": "BYTES($->data, $->len * sizeof(uint64_t));",
     "state.schedules": TREE_INDEX,
+    "state.secrets": tree("message"),
     "state.secrets_keys": STRINGS,
     "state.servers": pointers("message"),
+    "state.former_servers": pointers("text"),
+    "state.machines": tree("message"),
     "state.strays": tree("message"),
     "state.supervisors": tree("supervisor_slot"),
     "stored_state.data": "BYTES($, it->text_size + 1 + it->receipts_size);",

@@ -1,9 +1,9 @@
 /* After a recovery from an older copy, the state adopts the processes that the nodes report. */
 #include "lib/base/message.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/records.h"
+#include "raft_fsm/store/rollouts.h"
 #include "tests/unit/raft_fsm/era_rig.h"
 #include <string.h>
 
@@ -106,9 +106,9 @@ START_TEST(a_rollback_does_not_return_to_a_recovered_spec_on_bound_data)
     recover_with_version_1(BOUND);
     finds("n1", "db", version(2, BOUND), LIVES);
     DO(version(2, BOUND));
-    uint64_t deployment = state_revision(state);
+    uint64_t rollout = state_index(state);
     if (_i == 1) runs("db");
-    apply_code(state, deployment_request(deployment, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
+    apply_code(state, rollout_request(rollout, BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK));
     ck_assert(keeps_running("db"));
 }
 END_TEST
@@ -153,13 +153,13 @@ START_TEST(a_second_failed_release_does_not_return_to_a_recovered_spec)
     recover_with_version_1(BOUND);
     finds("n1", "db", version(2, BOUND), LIVES);
     DO(version(3, BOUND));
-    DO(deployment_request(state_revision(state), BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
+    DO(rollout_request(state_index(state), BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK));
     g_autoptr(spec_scope) third = spec_ref(state_child(state, "db")->spec);
     DO(report(state, "db", BROOD__CHILD_STATE__STOPPED, true));
     ck_assert(placed("db", "n1"));
     DO(report(state, "db", BROOD__CHILD_STATE__FAILED, true));
     DO(version(4, BOUND));
-    DO(deployment_request(state_revision(state), BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
+    DO(rollout_request(state_index(state), BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK));
     ck_assert(spec_equal(state_child(state, "db")->spec, third));
 }
 END_TEST
@@ -317,7 +317,7 @@ START_TEST(neither_a_secret_nor_a_rollback_confirms_a_recovered_template)
         ck_assert_int_eq(apply_code(state, command), FAULT_CONFLICT);
     } else {
         DO(bound_service(2, "1"));
-        DO(deployment_request(state_revision(state), BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
+        DO(rollout_request(state_index(state), BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK));
         ck_assert(!spec_equal(state_service(state, "web")->spec, recovered));
     }
 }

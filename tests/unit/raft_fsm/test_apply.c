@@ -50,25 +50,24 @@ START_TEST(a_clock_jump_expires_no_idempotency_key)
 }
 END_TEST
 
-static Brood__Command *put_taken_at(const char *name, const char *key, uint64_t revision)
+static Brood__Command *put_taken_at(const char *name, const char *key, uint64_t index)
 {
     Brood__Command *command = put_with_key(name, key, 1000);
-    command->has_received_revision = true;
-    command->received_revision = revision;
+    command->has_received_index = true;
+    command->received_index = index;
     return command;
 }
 
 /* Its client has repeated it elsewhere, and removed what it made; then many others came. */
 START_TEST(a_request_that_comes_after_its_key_was_forgotten_is_refused)
 {
-    uint64_t taken = state_revision(state) + 1;
+    uint64_t taken = state_index(state) + 1;
     ck_assert_int_eq(apply_code(state, put_taken_at("web", "k", taken - 1)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, put_taken_at("web", "k", taken)), FAULT_NONE);
     apply_code(state, child_request("web", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL));
     for (int i = 0; i < LIMIT_IDEMPOTENCY_KEYS; i++) {
         g_autofree char *key = g_strdup_printf("k%d", i);
-        ck_assert_int_eq(apply_code(state, put_taken_at("a", key, state_revision(state))),
-                         FAULT_NONE);
+        ck_assert_int_eq(apply_code(state, put_taken_at("a", key, state_index(state))), FAULT_NONE);
     }
     for (int i = 0; i < 2; i++) {
         ck_assert_int_eq(apply_code(state, put_taken_at("web", "k", taken)), FAULT_UNAVAILABLE);
@@ -116,7 +115,7 @@ START_TEST(an_entry_that_comes_twice_is_applied_once)
     ck_assert(state_apply_entry(state, entry, size, &result));
     ck_assert_int_eq(result.fault.code, FAULT_CONFLICT);
     apply_result_clear(&result);
-    ck_assert_uint_eq(state_revision(state), 2);
+    ck_assert_uint_eq(state_index(state), 2);
     ck_assert(!state_apply_entry(state, entry, 12, &result));
     entry[0] ^= 1;
     ck_assert(!state_apply_entry(state, entry, size, &result));

@@ -90,20 +90,20 @@ END_TEST
 
 START_TEST(a_push_that_began_before_a_removal_is_refused)
 {
-    Brood__Command *late = put_blob(B, state_revision(state));
+    Brood__Command *late = put_blob(B, state_index(state));
     DONE(delete_blob(B));
     ck_assert_int_eq(apply_code(state, late), FAULT_UNAVAILABLE);
     ck_assert_int_eq(apply_code(state, with_blob(put_child("web", "/run"), B)), FAULT_NOT_FOUND);
-    DONE(put_blob(B, state_revision(state)));
+    DONE(put_blob(B, state_index(state)));
 }
 END_TEST
 
-START_TEST(a_blob_is_used_until_its_generation_leaves_the_history)
+START_TEST(a_blob_is_used_until_its_release_leaves_the_history)
 {
     DONE(put_child("web", "/0"));
-    for (int i = 1; i <= LIMIT_GENERATIONS; i++) {
+    for (int i = 1; i < LIMIT_KEPT_RELEASES; i++) {
         g_autofree char *program = g_strdup_printf("/%d", i);
-        if (i == LIMIT_GENERATIONS / 2) restore();
+        if (i == LIMIT_KEPT_RELEASES / 2) restore();
         ck_assert_int_eq(apply_code(state, delete_blob(A)), FAULT_CONFLICT);
         DONE(put_child("web", program));
     }
@@ -132,7 +132,7 @@ Suite *suite_artifacts(void)
     tcase_add_test(tests, a_job_that_completes_during_a_prefetch_runs_its_new_spec);
     tcase_add_test(tests, a_push_that_began_before_a_removal_is_refused);
     tcase_add_test(tests, the_number_of_blobs_is_bounded);
-    tcase_add_test(tests, a_blob_is_used_until_its_generation_leaves_the_history);
+    tcase_add_test(tests, a_blob_is_used_until_its_release_leaves_the_history);
     tcase_add_loop_test(
         tests, a_child_leaves_a_full_node_for_its_artifacts_only_if_another_has_room, 0, 4);
     suite_add_tcase(suite, tests);

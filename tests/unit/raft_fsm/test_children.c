@@ -168,12 +168,12 @@ START_TEST(a_stopping_child_accepts_signals_and_a_new_stop_timeout)
     g_free(command->child_request->signal);
     command->child_request->signal = g_strdup("SIGQUIT");
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    ck_assert_uint_eq(state_child(state, "web")->assigned->signal_index, state_revision(state));
+    ck_assert_uint_eq(state_child(state, "web")->assigned->signal_index, state_index(state));
     command = put_child("web", "/bin/true");
     command->put_child->spec->has_shutdown_ms = true;
     command->put_child->spec->shutdown_ms = 300;
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    ck_assert_uint_eq(state_child(state, "web")->wanted_index, state_revision(state));
+    ck_assert_uint_eq(state_child(state, "web")->wanted_index, state_index(state));
     ck_state("web", STOPPING);
 }
 END_TEST
@@ -217,7 +217,7 @@ static Brood__Command *report_killed(uint64_t at_ms)
 {
     Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__STOPPED, true);
     Brood__ChildStatus *status = command->report->report->children[0];
-    status->stop_trouble = g_strdup("it was killed");
+    status->stop_error = g_strdup("it was killed");
     status->last_exit = g_new(Brood__LastExit, 1);
     brood__last_exit__init(status->last_exit);
     status->last_exit->has_at = true;

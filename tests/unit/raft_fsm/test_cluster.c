@@ -1,6 +1,7 @@
 /* The servers of the control plane: who is taken in, and that no id is used twice. */
 #include "lib/base/error.h"
 #include "raft_fsm/store/format.h"
+#include "raft_fsm/store/tokens.h"
 #include "tests/unit/raft_fsm/build.h"
 
 #define TOKEN "0123456789abcdef"
@@ -194,15 +195,15 @@ static Brood__Command *tell_release(uint64_t id, const char *version, uint32_t f
 {
     Brood__Command *command = g_new(Brood__Command, 1);
     brood__command__init(command);
-    command->kind_case = BROOD__COMMAND__KIND_PUT_SERVER_RELEASE;
-    Brood__PutServerRelease *put = command->put_server_release = g_new(Brood__PutServerRelease, 1);
-    brood__put_server_release__init(put);
+    command->kind_case = BROOD__COMMAND__KIND_PUT_SERVER_REPORT;
+    Brood__PutServerReport *put = command->put_server_report = g_new(Brood__PutServerReport, 1);
+    brood__put_server_report__init(put);
     put->id = id;
-    put->release = g_new(Brood__ServerRelease, 1);
-    brood__server_release__init(put->release);
-    put->release->version = g_strdup(version);
-    put->release->has_format = true;
-    put->release->format = format;
+    put->report = g_new(Brood__ServerReport, 1);
+    brood__server_report__init(put->report);
+    put->report->version = g_strdup(version);
+    put->report->has_format = true;
+    put->report->format = format;
     return command;
 }
 
@@ -217,6 +218,26 @@ static Brood__Command *use_format(uint32_t format)
     command->put_cluster->format = format;
     return command;
 }
+
+static Brood__Command *tell_addresses(uint64_t id, const char *raft, const char *http)
+{
+    Brood__Command *command = tell_release(id, "1.0", STATE_FORMAT);
+    command->put_server_report->report->raft = g_strdup(raft);
+    command->put_server_report->report->http = g_strdup(http);
+    return command;
+}
+
+START_TEST(a_server_reports_new_addresses)
+{
+    struct state *state = first_state();
+    ck_assert_int_eq(apply_code(state, tell_addresses(1, "new:1", "new:2")), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, tell_addresses(1, "0.0.0.0:1", "b:2")), FAULT_INVALID);
+    ck_assert_int_eq(apply_code(state, tell_addresses(1, "b:1", "b")), FAULT_INVALID);
+    ck_assert_int_eq(apply_code(state, tell_addresses(1, NULL, NULL)), FAULT_NONE);
+    ck_assert_ptr_nonnull(state_server_at(state, "new:1", "new:2"));
+    state_free(state);
+}
+END_TEST
 
 START_TEST(a_format_is_used_once_all_servers_understand_it_and_then_for_good)
 {
@@ -259,6 +280,44 @@ START_TEST(a_snapshot_of_a_newer_format_is_refused)
 }
 END_TEST
 
+#define HASH_A TOKEN TOKEN TOKEN "aaaaaaaaaaaaaaaa"
+#define HASH_B TOKEN TOKEN TOKEN "bbbbbbbbbbbbbbbb"
+
+static Brood__Command *tell_token(uint64_t id, const char *version, const char *hash)
+{
+    Brood__Command *command = tell_release(id, version, STATE_FORMAT);
+    command->put_server_report->report->admin_sha256 = g_strdup(hash);
+    return command;
+}
+
+START_TEST(a_server_has_one_token_which_ends_with_its_removal)
+{
+    struct state *state = first_state();
+    apply_code(state, add(2, TOKEN));
+    ck_assert_int_eq(apply_code(state, tell_token(2, "1.0", "short")), FAULT_INVALID);
+    apply_code(state, tell_token(2, "1.0", HASH_A));
+    ck_assert_uint_eq(state_token_by_hash(state, HASH_A)->token->server, 2);
+    apply_code(state, tell_token(2, "1.0", HASH_B));
+    ck_assert_ptr_null(state_token_by_hash(state, HASH_A));
+    ck_assert_ptr_nonnull(state_token_by_hash(state, HASH_B));
+    apply_code(state, take_away(2, true));
+    ck_assert_int_eq(apply_code(state, tell_token(2, "1.0", HASH_B)), FAULT_NOT_FOUND);
+    ck_assert_ptr_null(state_token_by_hash(state, HASH_B));
+    state_free(state);
+}
+END_TEST
+
+START_TEST(a_report_does_not_restore_a_revoked_token)
+{
+    struct state *state = first_state();
+    apply_code(state, tell_token(1, "1.0", HASH_A));
+    apply_code(state, revoke_token(state_token_by_hash(state, HASH_A)->token->id));
+    apply_code(state, tell_token(1, "2.0", HASH_A));
+    ck_assert_ptr_null(state_token_by_hash(state, HASH_A));
+    state_free(state);
+}
+END_TEST
+
 Suite *suite_cluster(void)
 {
     Suite *suite = suite_create("cluster");
@@ -270,8 +329,11 @@ Suite *suite_cluster(void)
     tcase_add_test(tests, a_removed_id_is_never_used_again_even_after_a_restore);
     tcase_add_test(tests, a_server_is_replaced_atomically_and_only_at_its_own_address);
     tcase_add_test(tests, the_number_of_servers_is_limited);
+    tcase_add_test(tests, a_server_reports_new_addresses);
     tcase_add_test(tests, a_format_is_used_once_all_servers_understand_it_and_then_for_good);
     tcase_add_test(tests, a_snapshot_of_a_newer_format_is_refused);
+    tcase_add_test(tests, a_server_has_one_token_which_ends_with_its_removal);
+    tcase_add_test(tests, a_report_does_not_restore_a_revoked_token);
     suite_add_tcase(suite, tests);
     return suite;
 }

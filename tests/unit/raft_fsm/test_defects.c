@@ -3,6 +3,7 @@
 #include "raft_fsm/child/transitions.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/defect.h"
+#include "raft_fsm/store/state_internal.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
 
@@ -31,30 +32,30 @@ static void forbid_defects(void)
 }
 
 /* The linker wraps the product's function with this one (see local.mk). */
-void __real_deployment_advance(struct state *edited, struct deployment *deployment);
-void __wrap_deployment_advance(struct state *edited, struct deployment *deployment);
+void __real_rollout_advance(struct state *edited, struct rollout *rollout);
+void __wrap_rollout_advance(struct state *edited, struct rollout *rollout);
 
-void __wrap_deployment_advance(struct state *edited, struct deployment *deployment)
+void __wrap_rollout_advance(struct state *edited, struct rollout *rollout)
 {
-    __real_deployment_advance(edited, deployment);
+    __real_rollout_advance(edited, rollout);
     if (rule == LOOPS_ALWAYS ||
-        (rule == LOOPS_WHILE_RUNNING && deployment->head->state == DEPLOYMENT(RUNNING)))
-        step_enter(edited, &deployment->steps[2], STEP(WAITING));
+        (rule == LOOPS_WHILE_RUNNING && rollout->head->state == ROLLOUT(RUNNING)))
+        step_enter(edited, &rollout->steps[2], STEP(WAITING));
 }
 
 /* The rig also checks the invariants, and that a restored server reaches the same state. */
-START_TEST(a_rollout_rule_that_loops_pauses_its_deployment)
+START_TEST(a_rollout_rule_that_loops_pauses_its_rollout)
 {
     rule = _i;
     DO(release(2, ""));
     EXPECT("paused: 2/starting 1/waiting 1/waiting");
-    ck_assert(g_str_has_prefix(state_deployment(state, current)->head->reason, "internal error"));
+    ck_assert(g_str_has_prefix(state_rollout(state, current)->head->reason, "internal error"));
     ck_assert_uint_gt(defects, 0);
 
     defects = 0;
     DO(put_child("other", "x"));
     rule = CORRECT;
-    DO(deployment_request(current, REQUEST(RESUME)));
+    DO(rollout_request(current, REQUEST(RESUME)));
     pass("web-0"), pass("web-1"), pass("web-2");
     EXPECT("succeeded: 2/done 2/done 2/done");
     ck_assert_uint_eq(defects, 0);
@@ -69,6 +70,15 @@ START_TEST(a_transition_that_is_not_in_the_table_is_reported)
     child_transition(next, ON_PLACED);
     ck_assert_uint_eq(defects, 1);
     child_unref(next);
+}
+END_TEST
+
+START_TEST(a_decreasing_epoch_is_reported)
+{
+    struct child_record *next = child_copy(state_child(state, "web-0"));
+    next->epoch -= 1;
+    state_store_child(state, next, NULL);
+    ck_assert_uint_eq(defects, 1);
 }
 END_TEST
 
@@ -116,8 +126,9 @@ Suite *suite_defects(void)
     TCase *cases = tcase_create("defects");
     tcase_add_checked_fixture(cases, set_up, tear_down);
     tcase_add_checked_fixture(cases, tolerate_defects, forbid_defects);
-    tcase_add_loop_test(cases, a_rollout_rule_that_loops_pauses_its_deployment, 0, CORRECT);
+    tcase_add_loop_test(cases, a_rollout_rule_that_loops_pauses_its_rollout, 0, CORRECT);
     tcase_add_test(cases, a_transition_that_is_not_in_the_table_is_reported);
+    tcase_add_test(cases, a_decreasing_epoch_is_reported);
     tcase_add_test(cases, the_command_table_finds_every_spec_in_every_command);
     suite_add_tcase(suite, cases);
     return suite;

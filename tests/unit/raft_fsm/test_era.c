@@ -2,10 +2,10 @@
  */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/records.h"
+#include "raft_fsm/store/rollouts.h"
 #include "tests/unit/raft_fsm/era_rig.h"
 #include <string.h>
 
@@ -62,15 +62,15 @@ static void report_stray(const char *node, const char *name, uint64_t epoch, boo
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
 }
 
-START_TEST(a_recovery_skips_all_revisions_that_may_have_been_used)
+START_TEST(a_recovery_skips_all_indexes_that_may_have_been_used)
 {
     run_child(state, "web", "n1");
-    uint64_t copied = state_revision(state);
+    uint64_t copied = state_index(state);
     ck_assert_uint_eq(state_era(state).number, 1);
     begin_era();
     struct era era = state_era(state);
     ck_assert_uint_eq(era.number, 2);
-    ck_assert_uint_eq(era.index, state_revision(state)); /* after the confirmation */
+    ck_assert_uint_eq(era.index, state_index(state)); /* after the confirmation */
     ck_assert_uint_ge(era.index, copied + LIMIT_ERA_BURST + (uint64_t)HOUR_MS * LIMIT_ERA_RATE);
     ck_assert(!state_index_is_lost(state, copied));
     ck_assert(state_index_is_lost(state, copied + 1));
@@ -83,11 +83,11 @@ START_TEST(a_recovery_skips_all_revisions_that_may_have_been_used)
 END_TEST
 
 /* Tokens must stay exact in JSON. */
-START_TEST(a_clock_that_is_wrong_does_not_use_revisions_up)
+START_TEST(a_clock_that_is_wrong_does_not_use_indexes_up)
 {
     run_child(state, "web", "n1");
     ck_assert_int_eq(apply_code(state, era_command_new(state, UINT64_MAX / 2, NULL)), FAULT_NONE);
-    ck_assert_uint_le(state_revision(state), LIMIT_REVISION / 8);
+    ck_assert_uint_le(state_index(state), LIMIT_INDEX / 8);
 }
 END_TEST
 
@@ -227,12 +227,12 @@ START_TEST(a_suspended_fence_is_learned_even_after_the_era_has_settled)
     run_child(state, "web", "n1");
     begin_era();
     if (_i == 1) settle_era();
-    Brood__LeaseTerms *terms = message_copy(&state_lease_terms(state)->base);
-    MESSAGE_SET(terms, version, state_era(state).index - 1);
-    MESSAGE_SET(terms, fence_suspended, true);
-    terms->unfenced_node = g_strdup("n1");
+    Brood__LeaseParameters *parameters = message_copy(&state_lease_parameters(state)->base);
+    MESSAGE_SET(parameters, version, state_era(state).index - 1);
+    MESSAGE_SET(parameters, fence_suspended, true);
+    parameters->unfenced_node = g_strdup("n1");
     Brood__Command *command = registering("n1", "web", epoch_of("web"), LIVES);
-    command->register_node->registration->past->terms = terms;
+    command->register_node->registration->past->parameters = parameters;
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__LOST));
     ck_assert_pstr_eq(state_child(state, "web")->node, "n1");
@@ -251,11 +251,11 @@ START_TEST(an_unreported_exit_is_accepted_after_a_recovery)
 }
 END_TEST
 
-START_TEST(an_agent_with_a_newer_index_raises_the_revision)
+START_TEST(an_agent_with_a_newer_index_raises_the_index)
 {
     run_child(state, "web", "n1");
     begin_era();
-    uint64_t newest = state_revision(state) + 1000000; /* a clock was behind */
+    uint64_t newest = state_index(state) + 1000000; /* a clock was behind */
     Brood__Command *command = register_node("n1", "n1", "boot");
     command->register_node->registration->past = g_new(Brood__AgentPast, 1);
     brood__agent_past__init(command->register_node->registration->past);
@@ -263,19 +263,19 @@ START_TEST(an_agent_with_a_newer_index_raises_the_revision)
     command->register_node->registration->past->newest_index = newest;
     struct apply_result result = apply(state, command);
     ck_assert_uint_gt(result.registered->index, newest);
-    ck_assert_uint_eq(result.revision, result.registered->index);
+    ck_assert_uint_eq(result.index, result.registered->index);
     apply_result_clear(&result);
 }
 END_TEST
 
-/* Both eras begin at the same revision, and the node with the newest epoch never returns. */
+/* Both eras begin at the same index, and the node with the newest epoch never returns. */
 START_TEST(a_second_recovery_from_one_copy_repeats_no_epoch)
 {
     put("web");
     g_autoptr(GByteArray) copy = bytes_of(state);
     begin_era();
     comes_back("n1", NULL, 0, NOTHING);
-    uint64_t seen_by_n1 = state_revision(state);
+    uint64_t seen_by_n1 = state_index(state);
     comes_back("n2", NULL, 0, NOTHING);
     settle_era();
     ck_assert(placed("web", "n2"));
@@ -324,15 +324,15 @@ START_TEST(an_authenticated_node_can_report_its_past_only_once)
     put("db"), put("web");
     begin_era();
     comes_back("n1", NULL, 0, NOTHING);
-    uint64_t heard = state_revision(state) + 1000;
+    uint64_t heard = state_index(state) + 1000;
     certified_comes_back("db", heard);
-    ck_assert_uint_gt(state_revision(state), heard);
+    ck_assert_uint_gt(state_index(state), heard);
     settle_era();
     certified_comes_back("db", heard); /* the answer was lost */
     ck_assert(!placed("db", "n1"));
-    uint64_t before = state_revision(state);
-    certified_comes_back("web", LIMIT_REVISION - 1);
-    ck_assert_uint_eq(state_revision(state), before + 1);
+    uint64_t before = state_index(state);
+    certified_comes_back("web", LIMIT_INDEX - 1);
+    ck_assert_uint_eq(state_index(state), before + 1);
     ck_assert(placed("web", "n1"));
 }
 END_TEST
@@ -359,7 +359,7 @@ START_TEST(a_node_name_that_a_held_child_waits_for_cannot_be_taken_over)
 END_TEST
 
 /* Its agent finds that out after it has registered, or knew it before. */
-START_TEST(an_unkillable_stray_is_an_event_and_its_name_waits)
+START_TEST(unkillable_orphan_blocks_placement)
 {
     put("web");
     begin_era();
@@ -408,6 +408,37 @@ START_TEST(a_recovery_removes_all_other_servers)
     ck_assert(state_server_was_removed(state, 1) && state_server_was_removed(state, 3));
     ck_assert(!state_server_was_removed(state, 2));
     ck_assert_uint_eq(state_next_server_id(state), 4);
+    restore_from_snapshot();
+    g_auto(GStrv) former = state_former_servers(state);
+    g_autofree char *listed = g_strjoinv(" ", former);
+    ck_assert_str_eq(listed, "api:3 api:2 api:1");
+}
+END_TEST
+
+START_TEST(the_id_of_an_era_follows_the_clock_but_never_decreases)
+{
+    message_autofree Brood__Command *sibling = era_command_new(state, HOUR_MS, NULL);
+    DO(era_command_new(state, HOUR_MS + 1, NULL));
+    uint64_t id = state_era(state).id;
+    ck_assert_uint_gt(id, sibling->begin_era->id);
+    restore_from_snapshot();
+    DO(era_command_new(state, 1, NULL));
+    ck_assert_uint_gt(state_era(state).id, id);
+}
+END_TEST
+
+START_TEST(an_era_takes_over_when_a_node_of_the_copy_returns)
+{
+    DO(register_node("old", "old", "boot"));
+    begin_era();
+    DO(register_node("new", "new", "boot"));
+    DO(register_node("new", "new", "boot"));
+    ck_assert(!state_era(state).taken_over);
+    DO(register_node("old", "old", "boot"));
+    restore_from_snapshot();
+    ck_assert(state_era(state).taken_over);
+    begin_era();
+    ck_assert(!state_era(state).taken_over);
 }
 END_TEST
 
@@ -416,8 +447,10 @@ Suite *suite_era(void)
     Suite *suite = suite_create("era");
     TCase *tests = tcase_create("recovered from an older copy");
     tcase_add_checked_fixture(tests, era_set_up, era_tear_down);
-    tcase_add_test(tests, a_recovery_skips_all_revisions_that_may_have_been_used);
-    tcase_add_test(tests, a_clock_that_is_wrong_does_not_use_revisions_up);
+    tcase_add_test(tests, the_id_of_an_era_follows_the_clock_but_never_decreases);
+    tcase_add_test(tests, an_era_takes_over_when_a_node_of_the_copy_returns);
+    tcase_add_test(tests, a_recovery_skips_all_indexes_that_may_have_been_used);
+    tcase_add_test(tests, a_clock_that_is_wrong_does_not_use_indexes_up);
     tcase_add_test(tests, a_recovery_keeps_a_child_that_runs_on_its_recorded_node);
     tcase_add_test(tests, a_recovery_invalidates_earlier_sessions);
     tcase_add_test(tests, no_child_is_placed_until_leases_from_before_a_recovery_expire);
@@ -428,12 +461,12 @@ Suite *suite_era(void)
     tcase_add_test(tests, a_child_awaiting_a_restart_gets_a_new_epoch_after_a_recovery);
     tcase_add_loop_test(tests, a_suspended_fence_is_learned_even_after_the_era_has_settled, 0, 2);
     tcase_add_test(tests, an_unreported_exit_is_accepted_after_a_recovery);
-    tcase_add_test(tests, an_agent_with_a_newer_index_raises_the_revision);
+    tcase_add_test(tests, an_agent_with_a_newer_index_raises_the_index);
     tcase_add_test(tests, an_authenticated_node_can_report_its_past_only_once);
     tcase_add_test(tests, a_second_recovery_from_one_copy_repeats_no_epoch);
     tcase_add_test(tests, a_held_stray_outlives_its_lease_though_the_state_lacks_its_name);
     tcase_add_loop_test(tests, a_node_name_that_a_held_child_waits_for_cannot_be_taken_over, 0, 3);
-    tcase_add_loop_test(tests, an_unkillable_stray_is_an_event_and_its_name_waits, 0, 2);
+    tcase_add_loop_test(tests, unkillable_orphan_blocks_placement, 0, 2);
     tcase_add_test(tests, a_recovery_removes_all_other_servers);
     suite_add_tcase(suite, tests);
     return suite;

@@ -2,6 +2,7 @@
  * worker crashes if its key is in `broken` or its program is BAD. */
 #include "lib/base/message.h"
 #include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/store/step_records.h"
 #include "raft_fsm/store/workload.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
@@ -119,27 +120,27 @@ static void retire(char key)
     DO(command);
 }
 
-static Brood__Deployment__State deployment_state(void)
+static Brood__Rollout__State rollout_state(void)
 {
-    return state_deployment(state, current)->head->state;
+    return state_rollout(state, current)->head->state;
 }
 
 static bool lacks_proof(void)
 {
-    return state_deployment(state, current)->changes[0].trial.lacks_proof;
+    return state_rollout(state, current)->changes[0].canary_state.lacks_proof;
 }
 
-static Brood__Deployment__State finish(void)
+static Brood__Rollout__State finish(void)
 {
-    for (int round = 0; round < 30 && deployment_state() == DEPLOYMENT(RUNNING); round++) {
-        uint64_t stable_index = state_revision(state);
+    for (int round = 0; round < 30 && rollout_state() == ROLLOUT(RUNNING); round++) {
+        uint64_t stable_index = state_index(state);
         for (const char *key = "abcdxy"; *key != '\0'; key++)
             run(*key);
-        DO(deployment_timeout(current, stable_index, 0));
+        DO(rollout_timeout(current, stable_index, 0));
     }
-    return deployment_state();
+    return rollout_state();
 }
-#define FINISH(end) ck_assert_msg(finish() == DEPLOYMENT(end), "%s", picture())
+#define FINISH(end) ck_assert_msg(finish() == ROLLOUT(end), "%s", picture())
 
 /* The keys a and b sleep, and b was used last. */
 static void set_up_sleepers(void)
@@ -265,7 +266,7 @@ START_TEST(a_release_is_tried_on_the_last_used_key_which_then_sleeps_again)
     retire('b');
     advance('b');
     ck_assert_ptr_null(key_failure(state_sleeper(state, name_of('b'))));
-    DO(WEB("'rollback'"));
+    DO(rollback_request("web", 0));
     FINISH(SUCCEEDED);
 }
 END_TEST
@@ -307,7 +308,7 @@ START_TEST(a_sleeper_is_the_canary_instead_of_a_failing_worker)
     FINISH(PAUSED);
     wake('a');
     ck_assert(program_of(worker('a')->spec) == 1 && program_of(worker('b')->spec) == GOOD);
-    DO(deployment_request(current, REQUEST(PROMOTE)));
+    DO(rollout_request(current, REQUEST(PROMOTE)));
     FINISH(SUCCEEDED);
 }
 END_TEST
@@ -318,7 +319,7 @@ START_TEST(neither_resuming_nor_replacing_a_failed_release_excuses_its_worker)
     DO(web_with(BAD, ON_DEMAND ",'update':{'on_failure':'pause'}"));
     FINISH(PAUSED);
     retire('b');
-    DO(deployment_request(current, REQUEST(RESUME)));
+    DO(rollout_request(current, REQUEST(RESUME)));
     FINISH(PAUSED);
     DO(web_with(EXITS, ON_DEMAND));
     FINISH(ROLLED_BACK);
@@ -331,7 +332,7 @@ START_TEST(a_key_that_broke_in_its_sleep_does_not_fail_a_good_release)
     DO(web_with(GOOD, ON_DEMAND));
     FINISH(SUCCEEDED);
     ck_assert(!lacks_proof() && !is_mixed());
-    ck_assert_uint_eq(state_deployment(state, current)->head->n_failing, 0);
+    ck_assert_uint_eq(state_rollout(state, current)->head->n_failing, 0);
 }
 END_TEST
 
@@ -348,6 +349,82 @@ START_TEST(a_release_is_unproven_until_one_of_the_failed_keys_works_with_it)
     DO(web_with(GOOD, ON_DEMAND));
     FINISH(SUCCEEDED);
     ck_assert(!lacks_proof());
+}
+END_TEST
+
+/* Leaves c as the only key. Its worker has just been restarted after its last crash. */
+static void crash_only_key(int crashes)
+{
+    DO(worker_request("a", true));
+    DO(worker_request("b", true));
+    wake('c');
+    for (int i = 0; i < crashes; i++) {
+        DO(report_spent(state, name_of('c')));
+        wake('c');
+    }
+    ck_assert(child_serves(worker('c')));
+    ck_assert(!worker_is_healthy(worker('c'), state_steady_ms(state)));
+}
+
+START_TEST(a_bad_release_is_rolled_back_although_its_only_key_has_just_crashed)
+{
+    crash_only_key(_i);
+    DO(web_with(BAD, ON_DEMAND));
+    FINISH(ROLLED_BACK);
+    ck_assert_int_eq(program_of(worker('c')->spec), 1);
+}
+END_TEST
+
+START_TEST(a_reversal_records_the_workers_that_it_has_restored)
+{
+    wake('a');
+    wake('b');
+    DO(web_with(BAD, ON_DEMAND));
+    FINISH(ROLLED_BACK);
+    g_autoptr(GPtrArray) steps = rollout_describe_steps(state, state_rollout(state, current));
+    size_t begun = 0;
+    size_t restored = 0;
+    EACH_POINTER (const Brood__RolloutStep, step, steps) {
+        if (!step->undo && step->has_revision) begun += 1;
+        if (step->undo && step->state == STEP(DONE)) restored += 1;
+    }
+    ck_assert_uint_gt(begun, 0);
+    ck_assert_uint_eq(restored, begun);
+    struct step_progress progress = rollout_count_steps(state_rollout(state, current));
+    ck_assert_uint_eq(progress.done, restored);
+    ck_assert_uint_eq(progress.total, restored);
+}
+END_TEST
+
+START_TEST(an_unplaceable_release_is_rolled_back_although_its_only_key_has_just_crashed)
+{
+    crash_only_key(1);
+    DO(web_with(GOOD, ON_DEMAND));
+    advance('c');
+    DO(assign(state, name_of('c'), NULL));
+    DO(rollout_timeout(current, 0, state_index(state)));
+    FINISH(ROLLED_BACK);
+}
+END_TEST
+
+START_TEST(a_bad_release_is_rolled_back_although_its_only_key_is_about_to_restart)
+{
+    crash_only_key(1);
+    DO(report_spent(state, name_of('c')));
+    DO(web_with(BAD, ON_DEMAND));
+    FINISH(ROLLED_BACK);
+}
+END_TEST
+
+START_TEST(an_only_key_that_fails_with_both_revisions_does_not_fail_the_release)
+{
+    crash_only_key(1);
+    broken = "c";
+    DO(web_with(GOOD, ON_DEMAND));
+    FINISH(SUCCEEDED);
+    ck_assert_int_eq(program_of(worker('c')->spec), GOOD);
+    if (worker('c')->node != NULL)
+        ck_assert_int_eq(program_of(child_assigned_spec(worker('c'))), GOOD);
 }
 END_TEST
 
@@ -416,7 +493,7 @@ START_TEST(whatever_other_keys_do_a_release_is_rolled_back_if_and_only_if_it_is_
     if (program != GOOD) {
         FINISH(ROLLED_BACK);
     } else {
-        if (finish() == DEPLOYMENT(PAUSED)) DO(deployment_request(current, REQUEST(PROMOTE)));
+        if (finish() == ROLLOUT(PAUSED)) DO(rollout_request(current, REQUEST(PROMOTE)));
         FINISH(SUCCEEDED);
     }
     ck_assert(!lacks_proof() && !is_mixed());
@@ -428,8 +505,7 @@ static void interfere(GRand *random)
 {
     static const char *const policies[] = {"", "'canary':1", "'on_failure':'pause'",
                                            "'on_failure':'continue'"};
-    static const char *const requests[] = {"rollback", "restart", "stop",
-                                           "start",    "start",   "remove"};
+    static const char *const requests[] = {"restart", "stop", "start", "start", "remove"};
     char key = "abcxy"[g_rand_int_range(random, 0, 5)];
     int wait_for_sleep_ms = g_rand_boolean(random) ? WORKER_SETTLE_MS : 0;
     g_autofree char *fields = g_strdup_printf(
@@ -439,15 +515,16 @@ static void interfere(GRand *random)
     case 0:
     case 1: ask(web_with(g_rand_int_range(random, 1, EXITS + 1), fields)); break;
     case 2:
-        ask(service_request("{'name':'web','kind':'%s'}",
-                            requests[g_rand_int_range(random, 0, 6)]));
+        if (g_rand_int_range(random, 0, 6) == 0) ask(rollback_request("web", 0));
+        else
+            ask(service_request("{'name':'web','kind':'%s'}",
+                                requests[g_rand_int_range(random, 0, 5)]));
         break;
     case 3:
-        ask(deployment_request(current,
-                               (Brood__DeploymentRequest__Kind)g_rand_int_range(random, 0, 5)));
+        ask(rollout_request(current, (Brood__RolloutRequest__Kind)g_rand_int_range(random, 0, 5)));
         break;
-    case 4: ask(deployment_timeout(current, state_revision(state), 0)); break;
-    case 5: ask(deployment_timeout(current, 0, state_revision(state))); break;
+    case 4: ask(rollout_timeout(current, state_index(state), 0)); break;
+    case 5: ask(rollout_timeout(current, 0, state_index(state))); break;
     case 6: ask(worker_request((char[]){key, '\0'}, true)); break;
     case 7: ask(CHILD(name_of(key), STOP)); break;
     case 8: ask(assign(state, name_of(key), NULL)); break;
@@ -474,13 +551,13 @@ START_TEST(after_any_commands_the_rollout_ends_and_only_serving_workers_stay_awa
         interfere(random);
     const struct change *change = state_change(state, "web");
     if (change != NULL) {
-        current = change->deployment->head->create_index;
+        current = change->rollout->head->create_index;
         finish();
         wait_ms(WORKER_SETTLE_MS);
         for (const char *key = "abcxy"; *key != '\0'; key++)
             retire(*key);
-        ck_assert_msg(finish() != DEPLOYMENT(RUNNING), "%s", picture());
-        ask(deployment_request(current, REQUEST(ABORT)));
+        ck_assert_msg(finish() != ROLLOUT(RUNNING), "%s", picture());
+        ask(rollout_request(current, REQUEST(ABORT)));
     }
     for (const char *key = "abcxy"; *key != '\0'; key++) {
         run(*key);
@@ -528,15 +605,15 @@ START_TEST(a_release_waits_for_all_workers_at_once_until_the_deadline)
     wake('a');
     wake('b');
     DO(web_with(GOOD, PATIENT));
-    DO(deployment_timeout(current, 0, state_revision(state)));
+    DO(rollout_timeout(current, 0, state_index(state)));
     retire('a');
     FINISH(RUNNING);
     ck_assert(is_awaited('a') && is_awaited('b'));
-    uint64_t waited_index = state_revision(state);
+    uint64_t waited_index = state_index(state);
     wait_ms(PATIENCE_MS);
     retire('a');
     retire('b');
-    DO(deployment_timeout(current, 0, waited_index));
+    DO(rollout_timeout(current, 0, waited_index));
     FINISH(SUCCEEDED);
     ck_assert_int_eq(program_of(worker('a')->spec), GOOD);
     ck_assert_int_eq(program_of(worker('b')->spec), GOOD);
@@ -593,7 +670,7 @@ START_TEST(a_rollback_does_not_wait_for_sleep)
     DO(web_with(GOOD, PATIENT));
     FINISH(SUCCEEDED);
     wake('a');
-    DO(WEB("'rollback'"));
+    DO(rollback_request("web", 0));
     FINISH(SUCCEEDED);
     ck_assert_int_eq(program_of(worker('a')->spec), 1);
 }
@@ -648,12 +725,21 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, neither_resuming_nor_replacing_a_failed_release_excuses_its_worker);
     tcase_add_test(tests, a_key_that_broke_in_its_sleep_does_not_fail_a_good_release);
     tcase_add_test(tests, a_release_is_unproven_until_one_of_the_failed_keys_works_with_it);
+    tcase_add_loop_test(tests, a_bad_release_is_rolled_back_although_its_only_key_has_just_crashed,
+                        1, 4);
+    tcase_add_test(tests,
+                   an_unplaceable_release_is_rolled_back_although_its_only_key_has_just_crashed);
+    tcase_add_test(tests, a_bad_release_is_rolled_back_although_its_only_key_is_about_to_restart);
+    tcase_add_test(tests, a_reversal_records_the_workers_that_it_has_restored);
+    tcase_add_test(tests, an_only_key_that_fails_with_both_revisions_does_not_fail_the_release);
     tcase_add_test(tests, exiting_at_once_fails_a_release_only_if_workers_did_not_do_so_before);
     tcase_add_test(tests, a_key_whose_node_is_lost_before_or_during_its_trial_is_passed_over);
-    tcase_add_loop_test(
-        tests, whatever_other_keys_do_a_release_is_rolled_back_if_and_only_if_it_is_bad, 0, 180);
-    tcase_add_loop_test(
-        tests, after_any_commands_the_rollout_ends_and_only_serving_workers_stay_awake, 0, 20);
+    tcase_add_loop_test(tests,
+                        whatever_other_keys_do_a_release_is_rolled_back_if_and_only_if_it_is_bad, 0,
+                        seed_count(180));
+    tcase_add_loop_test(tests,
+                        after_any_commands_the_rollout_ends_and_only_serving_workers_stay_awake, 0,
+                        seed_count(20));
     tcase_add_test(tests, the_agent_can_decline_an_idle_stop_without_a_handoff);
     tcase_add_loop_test(tests, an_interrupted_idle_stop_without_a_handoff_loses_no_state, 0, 4);
     tcase_add_test(tests, a_release_waits_for_all_workers_at_once_until_the_deadline);

@@ -66,8 +66,8 @@ START_TEST(a_move_stores_the_state)
     begin();
     ck_done(MOVE("n2"));
     ck_state(STOPPING);
-    ck_assert(!web()->want_down && web()->rare->handoff_index == state_revision(state));
-    ck_assert_uint_eq(web()->wanted_index, state_revision(state));
+    ck_assert(!web()->want_down && web()->rare->handoff_index == state_index(state));
+    ck_assert_uint_eq(web()->wanted_index, state_index(state));
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "{\"n\":7}"));
     ck_state(STOPPING);
     ck_assert(web()->want_down && web()->rare->handoff_index == 0);
@@ -200,7 +200,7 @@ START_TEST(a_new_answer_replaces_a_state_that_waits)
     ck_assert_uint_ne(web()->rare->handoff_index, 0);
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "5"));
     ck_assert_str_eq(stored(), "5");
-    ck_assert_uint_eq(web()->stored->index, state_revision(state));
+    ck_assert_uint_eq(web()->stored->index, state_index(state));
 }
 END_TEST
 
@@ -308,11 +308,11 @@ START_TEST(a_failed_handoff_cancels_a_move_but_not_a_restart)
     ck_done(MOVE("n2"));
     ck_done(report_handoff(state, "web", ANSWER(NOTHING), NULL));
     ck_state(RUNNING);
-    ck_assert_uint_eq(web()->rare->stayed_index, state_revision(state));
+    ck_assert_uint_eq(web()->rare->stayed_index, state_index(state));
     ck_assert_uint_eq(web()->rare->state_lost_index, 0);
     ck_done(child_request("web", BROOD__CHILD_REQUEST__KIND__RESTART, NULL));
     ck_done(report_handoff(state, "web", ANSWER(NOTHING), NULL));
-    ck_assert_uint_eq(web()->rare->state_lost_index, state_revision(state));
+    ck_assert_uint_eq(web()->rare->state_lost_index, state_index(state));
     ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     start_on("n1");
     ck_assert_ptr_nonnull(web()->rare->handoff_error);

@@ -1,6 +1,8 @@
 /* Which machine may use a node's name, and which id a joining server gets. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/key_rotation.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/tokens.h"
 #include "tests/unit/raft_fsm/build.h"
 
@@ -148,6 +150,22 @@ START_TEST(of_all_unexpired_certificates_for_a_name_only_its_owners_is_accepted)
 }
 END_TEST
 
+START_TEST(a_removal_is_kept_until_a_certificate_from_the_future_has_expired)
+{
+    const struct machine machine = {.key = "a", .issued_ms = now_ms + 100 * HOUR_MS};
+    EXPECT(NONE, join_node("n1", machine.key));
+    EXPECT(NONE, registration(&machine));
+    EXPECT(NONE, NODE(LOST));
+    EXPECT(NONE, NODE(REMOVE_NODE));
+    now_ms = machine.issued_ms;
+    sweep_after_restart();
+    EXPECT(UNAUTHORIZED, registration(&machine));
+    now_ms += 5 * HOUR_MS;
+    sweep_after_restart();
+    ck_assert_uint_eq(state_node_credentials_count(state), 0);
+}
+END_TEST
+
 START_TEST(a_name_is_reserved_for_a_while_after_a_join)
 {
     EXPECT(INVALID, join_node("n 1", "a"));
@@ -197,6 +215,63 @@ START_TEST(a_server_gets_one_id_and_no_other_machine_gets_it_after_it_has_starte
 }
 END_TEST
 
+static void start_machine_with_child(void)
+{
+    const struct machine machine = {.key = "key"};
+    EXPECT(NONE, join_node("n1", machine.key));
+    EXPECT(NONE, registration(&machine));
+    EXPECT(NONE, put_child("web", "x"));
+    EXPECT(NONE, assign(state, "web", "n1"));
+}
+
+START_TEST(a_removed_machine_keeps_its_children_until_its_lease_has_expired)
+{
+    bool force = _i == 1;
+    start_machine_with_child();
+    EXPECT(NONE, remove_machine("n1", 0, force));
+    sweep_after_restart();
+    ck_assert_int_eq(state_node_key(state, "n1") == NULL, force);
+    EXPECT(NONE, NODE(SILENT));
+    ck_assert_pstr_eq(state_child(state, "web")->node, "n1");
+    EXPECT(CONFLICT, join_node("n1", "other"));
+    EXPECT(NONE, NODE(LOST));
+    ck_assert(!state_has_machine(state, "n1"));
+    ck_assert(!state_is_rotating_keys(state));
+    EXPECT(CONFLICT, join_node("n1", "key"));
+    EXPECT(NONE, join_node("n1", "other"));
+}
+END_TEST
+
+START_TEST(an_uncordon_keeps_a_machine_that_is_still_draining)
+{
+    start_machine_with_child();
+    EXPECT(NONE, remove_machine("n1", 0, false));
+    EXPECT(NONE, NODE(UNCORDON));
+    EXPECT(NONE, NODE(LOST));
+    ck_assert_ptr_nonnull(state_node(state, "n1"));
+    ck_assert_pstr_eq(state_node_key(state, "n1"), "key");
+}
+END_TEST
+
+START_TEST(a_former_server_is_listed_and_its_removal_replaces_the_keys)
+{
+    EXPECT(NONE, join_server("n1", "a", 0));
+    EXPECT(EXISTS, join_server("n1", "b", 0));
+    EXPECT(CONFLICT, remove_machine("n1", 0, false)); /* the quorum was not checked */
+    Brood__Command *gone = message_new(&brood__command__descriptor);
+    gone->kind_case = BROOD__COMMAND__KIND_REMOVE_SERVER;
+    gone->remove_server = message_of(&brood__remove_server__descriptor, "{'id':1,'gone':true}");
+    EXPECT(NONE, gone);
+    EXPECT(NONE, revoke_token("node-n1"));
+    sweep_after_restart();
+    ck_assert(!state_is_rotating_keys(state));
+    EXPECT(NONE, remove_machine("n1", 0, false));
+    ck_assert(state_is_rotating_keys(state));
+    ck_assert(state_key_rotation(state)->with_authority);
+    ck_assert(state_has_machine(state, "n1"));
+}
+END_TEST
+
 Suite *suite_join(void)
 {
     Suite *suite = suite_create("join");
@@ -208,6 +283,11 @@ Suite *suite_join(void)
     tcase_add_test(tests, a_name_is_reserved_for_a_while_after_a_join);
     tcase_add_loop_test(tests, a_machine_whose_join_was_lost_in_a_restore_keeps_its_name, 0, 2);
     tcase_add_test(tests, a_server_gets_one_id_and_no_other_machine_gets_it_after_it_has_started);
+    tcase_add_test(tests, a_removal_is_kept_until_a_certificate_from_the_future_has_expired);
+    tcase_add_loop_test(tests, a_removed_machine_keeps_its_children_until_its_lease_has_expired, 0,
+                        2);
+    tcase_add_test(tests, an_uncordon_keeps_a_machine_that_is_still_draining);
+    tcase_add_test(tests, a_former_server_is_listed_and_its_removal_replaces_the_keys);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/commands/key_timers.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dynamic_users.h"
@@ -111,9 +112,23 @@ START_TEST(a_key_does_not_age_while_its_service_is_stopped_or_removed)
     DO(replace_state("old", "1"));
     DO(_i == 0 ? WEB("'stop'") : WEB("'remove'"));
     ck_assert_uint_eq(run_timers(START_MS + 6000), 0);
-    DO(at(START_MS + 6000, _i == 0 ? WEB("'start'") : WEB("'rollback'")));
+    DO(at(START_MS + 6000, _i == 0 ? WEB("'start'") : rollback_request("web", 0)));
     ck_assert_uint_eq(run_timers(START_MS + 10999), 0);
     ck_assert_uint_eq(run_timers(START_MS + 11000), 1);
+}
+END_TEST
+
+START_TEST(a_sleeper_says_whether_a_request_would_wake_it)
+{
+    deploy(web_with(1, ON_DEMAND));
+    DO(replace_state("old", "1"));
+    g_autofree char *name = worker_name("web", "old");
+    DO(WEB("'stop'"));
+    g_autoptr(child_scope) stopped = key_as_child(state, state_sleeper(state, name));
+    ck_assert_str_eq(stopped->reason, "its service is stopped");
+    DO(WEB("'start'"));
+    g_autoptr(child_scope) started = key_as_child(state, state_sleeper(state, name));
+    ck_assert_str_eq(started->reason, REASON_ASLEEP);
 }
 END_TEST
 
@@ -322,7 +337,7 @@ START_TEST(undoing_a_removal_or_a_pruning_release_restores_the_state)
     const char *name = create_with_state(_i % SHAPES, "7");
     deploy(_i < SHAPES ? WEB("'remove'") : prune());
     ck_assert_str_eq(state_of(name), "-");
-    deploy(_i < SHAPES ? WEB("'rollback'") : deployment_request(current, REQUEST(ROLLBACK)));
+    deploy(_i < SHAPES ? rollback_request("web", 0) : rollout_request(current, REQUEST(ROLLBACK)));
     ck_assert_str_eq(state_of(name), "7");
 }
 END_TEST
@@ -333,7 +348,7 @@ START_TEST(a_removal_that_is_undone_while_the_process_stops_restores_the_state)
     DO(_i % 2 == 0 ? WEB("'remove'") : prune());
     if (_i % 2 == 1) pass("api");
     ck_assert(state_child(state, name)->removing);
-    DO(deployment_request(current, REQUEST(ROLLBACK)));
+    DO(rollout_request(current, REQUEST(ROLLBACK)));
     ask(report_state(state, name, "8"));
     finish_stops();
     settle();
@@ -348,7 +363,7 @@ START_TEST(each_workload_that_has_had_a_name_gets_only_its_own_state)
     uint64_t first = current;
     create_with_state(_i % SHAPES, "8");
     deploy(WEB("'remove'"));
-    deploy(deployment_request(_i < SHAPES ? first : current, REQUEST(ROLLBACK)));
+    deploy(rollout_request(_i < SHAPES ? first : current, REQUEST(ROLLBACK)));
     ck_assert_str_eq(state_of(name), _i < SHAPES ? "7" : "8");
 }
 END_TEST
@@ -356,11 +371,11 @@ END_TEST
 START_TEST(returning_to_a_release_from_before_a_removal_restores_the_state)
 {
     const char *name = create_with_state(_i % SHAPES, "7");
-    uint64_t release = current;
+    uint64_t release = application_newest(state_application(state, "shop"))->number;
     deploy(_i < SHAPES ? WEB("'remove'") : prune());
-    deploy(WEB("'rollback'"));
+    deploy(rollback_request("web", 0));
     deploy(_i < SHAPES ? WEB("'remove'") : prune());
-    deploy(deployment_request(release, REQUEST(RESTORE)));
+    deploy(rollback_request("shop", release));
     ck_assert_str_eq(state_of(name), "7");
 }
 END_TEST
@@ -371,7 +386,7 @@ START_TEST(a_removal_is_not_undone_while_another_workload_has_the_name)
     deploy(WEB("'remove'"));
     uint64_t removal = current;
     create_with_state(_i, "8");
-    REFUSED(deployment_request(removal, REQUEST(ROLLBACK)), CONFLICT);
+    REFUSED(rollout_request(removal, REQUEST(ROLLBACK)), CONFLICT);
     ck_assert_str_eq(state_of(name), "8");
 }
 END_TEST
@@ -402,12 +417,12 @@ static Brood__Command *random_command(GRand *random)
     case 2: return replace_state(key, dice == 0 ? NULL : "12");
     case 3:
         return web_with(dice, dice < 2 ? WITH_DATA : ON_DEMAND ",'on_demand':{'expire_ms':900}");
-    case 4: return dice == 0 ? web_with(1, "'channel':true,'count':1") : WEB("'rollback'");
+    case 4: return dice == 0 ? web_with(1, "'channel':true,'count':1") : rollback_request("web", 0);
     case 5: return dice == 0 ? WEB("'remove','purge':true") : dice < 3 ? WEB("'remove'") : prune();
-    case 6: return deployment_request(current, (Brood__DeploymentRequest__Kind)dice);
+    case 6: return rollout_request(current, (Brood__RolloutRequest__Kind)dice);
     case 7: return dice == 0 ? WEB("'restart','discard_state':true") : CHILD(name, STOP);
     case 8: return advance_keys("web");
-    case 9: return deployment_timeout(current, state_revision(state), 0);
+    case 9: return rollout_timeout(current, state_index(state), 0);
     case 10: return report(state, name, BROOD__CHILD_STATE__COMPLETED, true);
     case 11: return report(state, dice < 2 ? "api" : name, BROOD__CHILD_STATE__RUNNING, false);
     case 12:
@@ -470,7 +485,7 @@ START_TEST(parameters_last_as_long_as_their_key)
     if (_i == 1) complete(name_of("a"));
     DO(WEB("'remove'"));
     finish_stops();
-    DO(WEB("'rollback'"));
+    DO(rollback_request("web", 0));
     settle();
     REFUSED(request_with_build("a", "two"), CONFLICT);
     DO(request_with_build("a", "one"));
@@ -502,19 +517,53 @@ START_TEST(workers_do_not_change_the_routes_and_a_release_keeps_the_route_while_
 }
 END_TEST
 
+START_TEST(a_reseal_resends_exposed_assignments_and_keeps_dynamic_users)
+{
+    DO(put_settings("{'route_key':'k'}"));
+    deploy(web_with(1, EXPOSED));
+    wake("a");
+    DO(reseal_stored(state, "0a0a0a0a"));
+    ck_assert_str_eq(state_route_secrets_key(state), "0a0a0a0a");
+    const struct child_record *worker = state_child(state, name_of("a"));
+    ck_assert_uint_eq(worker->wanted_index, state_index(state));
+    message_autofree Brood__DynamicUser *before = child_dynamic_user(worker, "k");
+    message_autofree Brood__DynamicUser *after = child_dynamic_user(worker, state_route_key(state));
+    ck_assert(message_equal(&before->base, &after->base));
+}
+END_TEST
+
 START_TEST(every_change_of_the_routes_raises_their_index)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
     DO(put_settings("{'route_key':'k'}"));
     for (uint64_t step = 0; step < 100; step++) {
         message_autofree Brood__Routes *before = state_routes(state, NULL);
-        uint64_t revision = state_revision(state);
+        uint64_t index = state_index(state);
         Brood__Command *command = step % 10 == 0 ? web_with(1, EXPOSED) : random_command(random);
         ask(at(START_MS + 100 * step, command));
         message_autofree Brood__Routes *after = state_routes(state, NULL);
-        ck_assert(message_equal(&before->base, &after->base) ||
-                  state_routes_index(state) > revision);
+        ck_assert(message_equal(&before->base, &after->base) || state_routes_index(state) > index);
     }
+}
+END_TEST
+
+START_TEST(the_description_of_data_on_a_node_names_each_sleeping_key)
+{
+    deploy(web_with(1, WITH_DATA));
+    static const char *const keys[] = {"a", "b"};
+    for (size_t i = 0; i < G_N_ELEMENTS(keys); i++) {
+        wake(keys[i]);
+        Brood__Command *command =
+            report(state, name_of(keys[i]), BROOD__CHILD_STATE__RUNNING, false);
+        MESSAGE_SET(command->report->report->children[0], started_at, START_MS);
+        DO(command);
+        complete(name_of(keys[i]));
+        ck_assert(!is_awake(keys[i]));
+    }
+    g_autofree char *text = claims_describe_node(state, "n1");
+    ck_assert_ptr_nonnull(text);
+    for (size_t i = 0; i < G_N_ELEMENTS(keys); i++)
+        ck_assert_msg(strstr(text, name_of(keys[i])) != NULL, "%s", text);
 }
 END_TEST
 
@@ -526,6 +575,7 @@ Suite *suite_keys(void)
     tcase_add_checked_fixture(tests, set_up_node, tear_down);
     tcase_add_test(tests, a_key_expires_after_its_last_use_unless_it_has_an_alarm);
     tcase_add_loop_test(tests, a_key_does_not_age_while_its_service_is_stopped_or_removed, 0, 2);
+    tcase_add_test(tests, a_sleeper_says_whether_a_request_would_wake_it);
     tcase_add_test(tests, a_release_expires_no_key_until_it_has_ended);
     tcase_add_test(tests, alarms_wake_workers_in_order_when_the_service_has_room_and_is_started);
     tcase_add_test(tests, an_alarm_that_was_not_handled_is_retried_ever_later);
@@ -549,11 +599,13 @@ Suite *suite_keys(void)
     tcase_add_loop_test(tests, a_purge_and_the_end_of_the_undo_period_delete_the_state, 0,
                         2 * SHAPES);
     tcase_add_loop_test(tests, random_removals_rollbacks_and_timers_keep_the_keys_consistent, 0,
-                        10);
+                        seed_count(10));
     tcase_add_loop_test(tests, parameters_last_as_long_as_their_key, 0, 2);
     tcase_add_test(tests,
                    workers_do_not_change_the_routes_and_a_release_keeps_the_route_while_it_is_used);
+    tcase_add_test(tests, a_reseal_resends_exposed_assignments_and_keeps_dynamic_users);
     tcase_add_loop_test(tests, every_change_of_the_routes_raises_their_index, 0, 5);
+    tcase_add_test(tests, the_description_of_data_on_a_node_names_each_sleeping_key);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -1,7 +1,8 @@
-/* The lease settings, the maintenance window, and the lease terms, also while an era settles. */
+/* The lease settings, the maintenance window, and the lease parameters, also while an era settles.
+ */
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/state_internal.h"
-#include "tests/lib/terms.h"
+#include "tests/lib/lease_parameters.h"
 #include "tests/unit/raft_fsm/build.h"
 
 static struct state *state;
@@ -48,13 +49,13 @@ START_TEST(a_recovery_does_not_resume_a_past_maintenance_window)
 }
 END_TEST
 
-START_TEST(the_terms_follow_the_settings_at_once_only_until_a_node_registers)
+START_TEST(the_parameters_follow_the_settings_at_once_only_until_a_node_registers)
 {
-    ck_assert_int_eq(state_lease_terms(state)->longest->lease_ms, 4000);
+    ck_assert_int_eq(state_lease_parameters(state)->longest->lease_ms, 4000);
     succeed(register_node("a", "id", "boot"));
     succeed(put_settings("{'lease_ms':2000}"));
     ck_assert_int_eq(state_settings(state).lease_ms, 2000);
-    ck_assert_int_eq(state_lease_terms(state)->lease_ms, 4000);
+    ck_assert_int_eq(state_lease_parameters(state)->lease_ms, 4000);
     expect_last_event("lease_ms", "changed from 4000 to 2000");
     uint64_t events = event_count();
     succeed(put_settings("{'lease_ms':2000,'maintenance_ms':0}"));
@@ -71,7 +72,7 @@ START_TEST(a_setting_out_of_range_is_named_and_changes_nothing)
                  {"{'lease_ms':3000,'kill_budget_ms':-1}", "/kill_budget_ms"},
                  {"{'lease_ms':3000,'max_outage_ms':604800001}", "/max_outage_ms"},
                  {"{'lease_ms':3000,'maintenance_ms':86400001}", "/maintenance_ms"},
-                 {"{'lease_ms':3000,'terms':{}}", "/terms"}};
+                 {"{'lease_ms':3000,'parameters':{}}", "/parameters"}};
     for (size_t i = 0; i < G_N_ELEMENTS(cases); i++) {
         struct apply_result result = apply(state, put_settings(cases[i].text));
         ck_assert_int_eq(result.fault.code, FAULT_INVALID);
@@ -82,17 +83,17 @@ START_TEST(a_setting_out_of_range_is_named_and_changes_nothing)
 }
 END_TEST
 
-START_TEST(terms_replace_only_the_version_that_they_were_planned_from)
+START_TEST(parameters_replace_only_the_version_that_they_were_planned_from)
 {
-    Brood__Command *late = put_terms(state, terms_new(4000, "ab", NULL));
-    succeed(put_terms(state, terms_new(4000, "abc", NULL)));
-    ck_assert_uint_eq(state_lease_terms(state)->version, state_revision(state));
+    Brood__Command *late = put_parameters(state, parameters_new(4000, "ab", NULL));
+    succeed(put_parameters(state, parameters_new(4000, "abc", NULL)));
+    ck_assert_uint_eq(state_lease_parameters(state)->version, state_index(state));
     ck_assert_int_eq(apply_code(state, late), FAULT_CONFLICT);
-    ck_assert_uint_eq(state_lease_terms(state)->witnesses->n_members, 3);
+    ck_assert_uint_eq(state_lease_parameters(state)->witnesses->n_members, 3);
 }
 END_TEST
 
-START_TEST(maintenance_ends_on_request_or_with_the_first_terms_after_its_end)
+START_TEST(maintenance_ends_on_request_or_with_the_first_parameters_after_its_end)
 {
     succeed(at(5000, put_settings("{'maintenance_ms':60000}")));
     ck_assert_uint_eq(state_settings(state).maintenance_until, 65000);
@@ -102,17 +103,17 @@ START_TEST(maintenance_ends_on_request_or_with_the_first_terms_after_its_end)
     expect_last_event("maintenance", "off");
 
     succeed(at(7000, put_settings("{'maintenance_ms':1000}")));
-    succeed(at(7999, put_terms(state, terms_new(4000, NULL, NULL))));
+    succeed(at(7999, put_parameters(state, parameters_new(4000, NULL, NULL))));
     ck_assert_int_eq(state_settings(state).maintenance_ms, 1000);
-    succeed(at(8000, put_terms(state, terms_new(4000, NULL, NULL))));
+    succeed(at(8000, put_parameters(state, parameters_new(4000, NULL, NULL))));
     ck_assert_int_eq(state_settings(state).maintenance_ms, 0);
     expect_last_event("maintenance", "off");
 }
 END_TEST
 
-START_TEST(a_snapshot_keeps_the_settings_and_the_terms)
+START_TEST(a_snapshot_keeps_the_settings_and_the_parameters)
 {
-    succeed(put_terms(state, terms_new(6000, "abc", "bcd")));
+    succeed(put_parameters(state, parameters_new(6000, "abc", "bcd")));
     succeed(at(5000, put_settings("{'max_outage_ms':1234,'maintenance_ms':60000}")));
     g_autoptr(GByteArray) bytes = bytes_of(state);
     struct state *restored = snapshot_restore(bytes->data, bytes->len, NULL);
@@ -120,19 +121,20 @@ START_TEST(a_snapshot_keeps_the_settings_and_the_terms)
     ck_assert_int_eq(state_settings(restored).max_outage_ms, 1234);
     ck_assert_int_eq(state_settings(restored).maintenance_ms, 60000);
     ck_assert_uint_eq(state_settings(restored).maintenance_until, 65000);
-    ck_assert(message_equal(&state_lease_terms(restored)->base, &state_lease_terms(state)->base));
+    ck_assert(message_equal(&state_lease_parameters(restored)->base,
+                            &state_lease_parameters(state)->base));
     state_free(restored);
 }
 END_TEST
 
-START_TEST(a_snapshot_with_impossible_settings_or_terms_is_refused)
+START_TEST(a_snapshot_with_impossible_settings_or_parameters_is_refused)
 {
     switch (_i) {
     case 0: state->lease_ms = 0; break;
     case 1: state->max_outage_ms = -1; break;
     case 2: state->maintenance_ms = LIMIT_MAINTENANCE_MS + 1; break;
-    case 3: state->terms->renew_ms = 0; break;
-    default: MESSAGE_SET(state->terms, version, state_revision(state) + 1);
+    case 3: state->lease_parameters->renew_ms = 0; break;
+    default: MESSAGE_SET(state->lease_parameters, version, state_index(state) + 1);
     }
     g_autoptr(GByteArray) bytes = bytes_of(state);
     ck_assert_ptr_null(snapshot_restore(bytes->data, bytes->len, NULL));
@@ -141,41 +143,42 @@ END_TEST
 
 /* ---------------------------------------------------------------- while an era settles */
 
-/* Node "a" registers, and reports terms of that version. */
-static void register_with(uint64_t version, Brood__LeaseTerms *terms)
+/* Node "a" registers, and reports parameters of that version. */
+static void register_with(uint64_t version, Brood__LeaseParameters *parameters)
 {
     Brood__Command *command = register_node("a", "id", "boot");
     command->register_node->registration->past = message_new(&brood__agent_past__descriptor);
-    command->register_node->registration->past->terms = terms;
-    terms->version = version;
+    command->register_node->registration->past->parameters = parameters;
+    parameters->version = version;
     succeed(command);
 }
 
 static bool is_gone(unsigned slot)
 {
-    return state_witness_is_gone(state, lease_terms_witness(state_lease_terms(state), slot));
+    return state_witness_is_gone(state,
+                                 lease_parameters_witness(state_lease_parameters(state), slot));
 }
 
 START_TEST(the_newest_witnesses_of_an_agent_are_adopted_only_while_an_era_settles)
 {
-    register_with(500, terms_new(5000, "ab", NULL));
-    ck_assert_ptr_null(state_lease_terms(state)->witnesses);
+    register_with(500, parameters_new(5000, "ab", NULL));
+    ck_assert_ptr_null(state_lease_parameters(state)->witnesses);
     succeed(era_command_new(state, 5000, NULL));
-    register_with(499, terms_new(5000, "abc", "a"));
-    register_with(500, terms_new(2000, "ab", NULL));
-    register_with(499, terms_new(6000, "abc", NULL));
-    register_with(501, terms_new(7000, "cba", NULL)); /* not sorted */
-    register_with(UINT64_MAX, terms_new(8000, "abc", NULL));
-    const Brood__LeaseTerms *terms = state_lease_terms(state);
-    ck_assert_uint_eq(terms->version, 500);
-    ck_assert_uint_eq(terms->witnesses->n_members, 2);
-    ck_assert_ptr_null(terms->next_witnesses);
-    ck_assert_int_eq(terms->longest->lease_ms, 5000);
-    ck_assert_int_eq(terms->lease_ms, 4000); /* an agent does not choose what is granted */
-    ck_assert_int_eq(apply_code(state, put_terms(state, terms_new(4000, "a", NULL))),
+    register_with(499, parameters_new(5000, "abc", "a"));
+    register_with(500, parameters_new(2000, "ab", NULL));
+    register_with(499, parameters_new(6000, "abc", NULL));
+    register_with(501, parameters_new(7000, "cba", NULL)); /* not sorted */
+    register_with(UINT64_MAX, parameters_new(8000, "abc", NULL));
+    const Brood__LeaseParameters *parameters = state_lease_parameters(state);
+    ck_assert_uint_eq(parameters->version, 500);
+    ck_assert_uint_eq(parameters->witnesses->n_members, 2);
+    ck_assert_ptr_null(parameters->next_witnesses);
+    ck_assert_int_eq(parameters->longest->lease_ms, 5000);
+    ck_assert_int_eq(parameters->lease_ms, 4000); /* an agent does not choose what is granted */
+    ck_assert_int_eq(apply_code(state, put_parameters(state, parameters_new(4000, "a", NULL))),
                      FAULT_CONFLICT);
     succeed(settle_era_command(state));
-    ck_assert_uint_eq(state_lease_terms(state)->version, state_revision(state));
+    ck_assert_uint_eq(state_lease_parameters(state)->version, state_index(state));
 }
 END_TEST
 
@@ -183,7 +186,7 @@ START_TEST(a_witness_that_the_copy_does_not_know_can_be_confirmed_dead)
 {
     const Brood__NodeChange__Kind confirm = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
     succeed(era_command_new(state, 5000, NULL));
-    register_with(500, terms_new(5000, "ab", "b"));
+    register_with(500, parameters_new(5000, "ab", "b"));
     ck_assert(!is_gone(1));
     ck_assert_int_eq(apply_code(state, node_change("c", confirm)), FAULT_NOT_FOUND);
     ck_assert_int_eq(apply_code(state, node_change("b", BROOD__NODE_CHANGE__KIND__DRAIN)),
@@ -200,7 +203,7 @@ END_TEST
 START_TEST(a_recovered_state_does_not_trust_its_record_that_a_witness_is_gone)
 {
     succeed(register_node("a", "id", "boot"));
-    succeed(put_terms(state, terms_new(4000, "ab", NULL)));
+    succeed(put_parameters(state, parameters_new(4000, "ab", NULL)));
     ck_assert(!is_gone(0) && is_gone(1));
     succeed(node_change("a", BROOD__NODE_CHANGE__KIND__LOST));
     ck_assert(is_gone(0));
@@ -221,12 +224,12 @@ Suite *suite_lease_settings(void)
     TCase *tests = tcase_create("lease settings");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_recovery_does_not_resume_a_past_maintenance_window);
-    tcase_add_test(tests, the_terms_follow_the_settings_at_once_only_until_a_node_registers);
+    tcase_add_test(tests, the_parameters_follow_the_settings_at_once_only_until_a_node_registers);
     tcase_add_test(tests, a_setting_out_of_range_is_named_and_changes_nothing);
-    tcase_add_test(tests, terms_replace_only_the_version_that_they_were_planned_from);
-    tcase_add_test(tests, maintenance_ends_on_request_or_with_the_first_terms_after_its_end);
-    tcase_add_test(tests, a_snapshot_keeps_the_settings_and_the_terms);
-    tcase_add_loop_test(tests, a_snapshot_with_impossible_settings_or_terms_is_refused, 0, 5);
+    tcase_add_test(tests, parameters_replace_only_the_version_that_they_were_planned_from);
+    tcase_add_test(tests, maintenance_ends_on_request_or_with_the_first_parameters_after_its_end);
+    tcase_add_test(tests, a_snapshot_keeps_the_settings_and_the_parameters);
+    tcase_add_loop_test(tests, a_snapshot_with_impossible_settings_or_parameters_is_refused, 0, 5);
     tcase_add_test(tests, the_newest_witnesses_of_an_agent_are_adopted_only_while_an_era_settles);
     tcase_add_test(tests, a_witness_that_the_copy_does_not_know_can_be_confirmed_dead);
     tcase_add_test(tests, a_recovered_state_does_not_trust_its_record_that_a_witness_is_gone);

@@ -110,6 +110,16 @@ START_TEST(a_max_children_that_a_manifest_takes_back_does_not_limit_it)
 }
 END_TEST
 
+START_TEST(a_cluster_without_a_name_refuses_a_manifest_for_a_named_one)
+{
+    struct apply_result result = apply(
+        state, apply_manifest("{'cluster':'prod','children':[{'name':'web','command':['1']}]}"));
+    ck_assert_int_eq(result.fault.code, FAULT_CONFLICT);
+    ck_assert_ptr_nonnull(strstr(result.fault.detail, "this cluster has no name"));
+    apply_result_clear(&result);
+}
+END_TEST
+
 Suite *suite_manifest(void)
 {
     Suite *suite = suite_create("manifest");
@@ -121,6 +131,7 @@ Suite *suite_manifest(void)
     tcase_add_test(tests, a_setting_confirmed_by_a_put_is_not_reset_by_a_manifest);
     tcase_add_test(tests, pruned_children_do_not_count_against_max_children);
     tcase_add_test(tests, a_max_children_that_a_manifest_takes_back_does_not_limit_it);
+    tcase_add_test(tests, a_cluster_without_a_name_refuses_a_manifest_for_a_named_one);
     suite_add_tcase(suite, tests);
     return suite;
 }

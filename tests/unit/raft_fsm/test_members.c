@@ -34,7 +34,7 @@ static void start(int i)
     Brood__Command *runs = report(state, db[i], BROOD__CHILD_STATE__RUNNING, false);
     MESSAGE_SET(runs->report->report->children[0], started_at, 1);
     DO(runs);
-    DO(deployment_timeout(current, state_revision(state), 0));
+    DO(rollout_timeout(current, state_index(state), 0));
 }
 
 /* Releases 1 and 2 have run well, with a member on each node. */
@@ -78,7 +78,7 @@ START_TEST(no_operation_stops_a_second_member_unless_it_is_forced)
     ck_assert_pstr_eq(member(1)->assigned->move_waits_for, db[0]);
     DO(NODE("n2", UNCORDON));
     DO(DB("'restart'"));
-    DO(DB("'rollback'"));
+    DO(rollback_request("db", 0));
     DO(db_release(3, ""));
     ck_others_serve();
     Brood__Command *forced = db_release(3, "");
@@ -251,6 +251,28 @@ START_TEST(a_member_whose_node_lost_a_label_is_removed_as_soon_as_the_budget_all
 }
 END_TEST
 
+START_TEST(a_drain_plan_counts_its_own_stops_against_the_budget)
+{
+    db = names[0];
+    state = state_new();
+    DO(register_node("n1", "n1", "boot"));
+    DO(db_release(1, ""));
+    for (int i = 0; i < 3; i++) {
+        DO(assign(state, db[i], "n1"));
+        Brood__Command *runs = report(state, db[i], BROOD__CHILD_STATE__RUNNING, false);
+        MESSAGE_SET(runs->report->report->children[0], started_at, 1);
+        DO(runs);
+    }
+    settle();
+
+    Brood__DrainRequest request = BROOD__DRAIN_REQUEST__INIT;
+    message_autofree Brood__DrainPlan *plan = drain_plan(state, state_node(state, "n1"), &request);
+    ck_assert_int_eq(plan->steps[0]->action, BROOD__DRAIN_STEP__ACTION__STOP);
+    ck_assert_pstr_eq(plan->steps[1]->waits_for, plan->steps[0]->name);
+    ck_assert(plan->blocked);
+}
+END_TEST
+
 Suite *suite_members(void)
 {
     Suite *suite = suite_create("members");
@@ -277,6 +299,7 @@ Suite *suite_members(void)
                         0, 2);
     tcase_add_loop_test(
         tests, a_member_whose_node_lost_a_label_is_removed_as_soon_as_the_budget_allows, 0, 3);
+    tcase_add_test(tests, a_drain_plan_counts_its_own_stops_against_the_budget);
     suite_add_tcase(suite, tests);
     return suite;
 }

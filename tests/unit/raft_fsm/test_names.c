@@ -174,7 +174,7 @@ START_TEST(a_node_that_joins_asks_for_a_rebalance_where_that_is_set)
     apply_code(state, register_node("n1", "n1", "boot")); /* its agent was started again */
     ck_assert_uint_eq(state_rebalance_index(state), 0);
     apply_code(state, register_node("n2", "n2", "boot"));
-    ck_assert_uint_eq(state_rebalance_index(state), state_revision(state));
+    ck_assert_uint_eq(state_rebalance_index(state), state_index(state));
     ck_same_after_restore();
     Brood__Command *done = rebalance_command(state, true);
     apply_code(state, rebalance_command(state, false)); /* asked for once more meanwhile */

@@ -51,12 +51,12 @@ START_TEST(after_an_outage_of_all_nodes_each_one_gets_its_share)
     ck_assert_uint_eq(state_rebalance_index(state), 0); /* n2 was there all the time */
     leave("n1"), leave("n2");
     join("n1");
-    ck_assert_uint_eq(state_rebalance_index(state), state_revision(state));
+    ck_assert_uint_eq(state_rebalance_index(state), state_index(state));
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
     state = snapshot_restore(bytes->data, bytes->len, NULL);
     join("n2");
-    ck_assert_uint_eq(state_rebalance_index(state), state_revision(state));
+    ck_assert_uint_eq(state_rebalance_index(state), state_index(state));
 }
 END_TEST
 

@@ -100,7 +100,7 @@ START_TEST(the_older_instance_hands_its_state_to_the_newer_one)
     ck_assert_str_eq(web()->node, "n2");
     ck_assert_str_eq(web()->rare->conflict_state->text, "{\"n\":3}");
     ck_assert_ptr_null(web()->stored);
-    ck_assert_uint_eq(web()->wanted_index, state_revision(state)); /* n2 is told */
+    ck_assert_uint_eq(web()->wanted_index, state_index(state)); /* n2 is told */
     ck_done(report_delivered(state, "web"));
     ck_assert_ptr_null(web()->rare->conflict_state);
     result = return_with(older); /* its agent had not killed it yet */

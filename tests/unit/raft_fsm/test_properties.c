@@ -4,11 +4,11 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/restart_policy.h"
+#include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/sealed_secrets.h"
-#include "tests/lib/terms.h"
+#include "tests/lib/lease_parameters.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
@@ -50,7 +50,7 @@ static Brood__Command *random_artifact_command(GRand *random, const struct state
     if (data_retained(state, name, "n1") != NULL)
         return forget_data("n1", name, g_rand_boolean(random));
     g_autofree char *sum = random_sum(random);
-    return g_rand_int_range(random, 0, 4) > 0 ? put_blob(sum, state_revision(state))
+    return g_rand_int_range(random, 0, 4) > 0 ? put_blob(sum, state_index(state))
                                               : delete_blob(sum);
 }
 
@@ -134,6 +134,13 @@ static Brood__Command *random_reseal(GRand *random, const struct state *state)
     while (reseal->n_items > 0 && g_rand_int_range(random, 0, 3) > 0)
         message_free(reseal->items[--reseal->n_items]);
     return command;
+}
+
+static Brood__Command *random_rotation(GRand *random, const char *name)
+{
+    Brood__Command *command =
+        put_secrets(name, g_rand_boolean(random) ? "'KEY':'new'" : "'KEY':null");
+    return sealed_by(random_key(random), command);
 }
 
 static Brood__Command *random_put(GRand *random, const char *name)
@@ -308,13 +315,25 @@ static void add_live(Brood__Command *command, const struct state *state, const c
     registration->children[0]->epoch = child_overlap_on(child, command->register_node->name);
 }
 
-/* Some of the settings are out of range, and some of the terms were planned from older ones. */
+static Brood__Command *random_server_settings(GRand *random)
+{
+    static const char *const changes[] = {
+        "{'settings':{'snapshot_dir':'/a'}}", "{'settings':{'snapshot_dir':''}}",
+        "{'settings':{'snapshot_dir':'/b','snapshot_keep':0}}",
+        "{'settings':{'api_names':['a.example'],'sets_api_names':true}}",
+        "{'initial_settings':{'snapshot_dir':'/c','snapshot_keep':2}}"};
+    return put_settings(changes[g_rand_int_range(random, 0, G_N_ELEMENTS(changes))]);
+}
+
+/* Some of the settings are out of range, and some of the parameters were planned from older ones.
+ */
 static Brood__Command *random_lease_command(GRand *random, const struct state *state)
 {
     static const char *const settings[] = {"lease_ms", "max_outage_ms", "maintenance_ms",
                                            "retention_ms", "node_retention_ms"};
     static const char *const sets[] = {NULL, "a", "abcde", "ba"};
     if (g_rand_int_range(random, 0, 4) == 0) return sweep_command();
+    if (g_rand_int_range(random, 0, 8) == 0) return random_server_settings(random);
     if (g_rand_boolean(random)) {
         const char *setting = settings[g_rand_int_range(random, 0, G_N_ELEMENTS(settings))];
         g_autofree char *text =
@@ -322,9 +341,9 @@ static Brood__Command *random_lease_command(GRand *random, const struct state *s
         return put_settings(text);
     }
     const char *witnesses = sets[g_rand_int_range(random, 0, 4)];
-    Brood__Command *command =
-        put_terms(state, terms_new(4000, witnesses, sets[g_rand_int_range(random, 0, 3)]));
-    if (g_rand_int_range(random, 0, 4) == 0) command->put_cluster->terms->version = 1;
+    Brood__Command *command = put_parameters(
+        state, parameters_new(4000, witnesses, sets[g_rand_int_range(random, 0, 3)]));
+    if (g_rand_int_range(random, 0, 4) == 0) command->put_cluster->parameters->version = 1;
     return command;
 }
 
@@ -343,19 +362,22 @@ static Brood__Command *random_command(GRand *random, const struct state *state)
         return command;
     }
     if (dice < 4) {
-        int kind = g_rand_int_range(random, 0, 11);
+        int kind = g_rand_int_range(random, 0, 12);
+        if (kind == 11) return remove_machine(node, 0, g_rand_boolean(random));
         if (kind < 9) return node_change(node, (Brood__NodeChange__Kind)kind);
         return node_condition(node, kind == 9 ? MACHINE(READ_ONLY) : MACHINE(NONE));
     }
     if (dice == 4) {
-        return g_rand_int_range(random, 0, 6) == 0 ? delete_supervisor("shop")
-                                                   : random_supervisor(random);
+        int kind = g_rand_int_range(random, 0, 6);
+        if (kind == 1) return remove_workloads("{'application':'shop'}");
+        return kind == 0 ? delete_supervisor("shop") : random_supervisor(random);
     }
     if (dice == 5) return random_name_command(random, state, child);
     if (dice == 6 && g_rand_int_range(random, 0, 4) == 0)
         return rebalance_command(state, g_rand_boolean(random));
     if (dice == 7 && g_rand_boolean(random)) return random_lease_command(random, state);
     if (dice == 8 && g_rand_boolean(random)) return random_reseal(random, state);
+    if (dice == 8 && g_rand_boolean(random)) return random_rotation(random, child);
     const struct child_record *found = state_child(state, child);
     if (found != NULL && found->spec->scheduled && dice < 12)
         return random_schedule_command(random, found);
@@ -380,10 +402,10 @@ static void ck_same_bytes(const struct state *a, const struct state *b, unsigned
                   "seed %u, step %d: the states differ", seed, step);
 }
 
-/* A follower that was left behind is on its way, unless something else decides about it. */
-static void find_stray_follower(const struct child_record *child, const struct state *state)
+/* A sidecar that was left behind is on its way, unless something else decides about it. */
+static void find_stray_sidecar(const struct child_record *child, const struct state *state)
 {
-    if (!follower_is_left_behind(state, child)) return;
+    if (!sidecar_is_left_behind(state, child)) return;
     ck_assert_msg(child->want_down || child->rare->handoff_index != 0 ||
                       child->assigned->misplaced != NULL || child->rare->turn == TURN(WAITS),
                   "'%s' does not follow its target", child->name);
@@ -394,7 +416,7 @@ static void ck_placements(const struct state *state)
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         ck_assert_uint_le(state_node_memory(state, at.node).assigned, NODE_MEMORY);
     EACH_CHILD (child, walk_children(state, NULL))
-        find_stray_follower(child, state);
+        find_stray_sidecar(child, state);
 }
 
 /* A sibling waits for the back-off of the child that exited, which may have the higher maximum. */
@@ -468,7 +490,8 @@ Suite *suite_properties(void)
     Suite *suite = suite_create("properties");
     TCase *tests = tcase_create("properties");
     tcase_set_timeout(tests, 120);
-    tcase_add_loop_test(tests, random_commands_preserve_invariants_and_determinism, 0, SEEDS);
+    tcase_add_loop_test(tests, random_commands_preserve_invariants_and_determinism, 0,
+                        seed_count(SEEDS));
     suite_add_tcase(suite, tests);
     return suite;
 }

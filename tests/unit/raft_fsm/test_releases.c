@@ -1,4 +1,4 @@
-/* Releases: several manifests and policies in one deployment, and their rollback. */
+/* Releases: several manifests and policies in one rollout, and their rollback. */
 #include "lib/base/message.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/step_records.h"
@@ -16,41 +16,39 @@ static Brood__Command *pair(int a, int b, const char *update_of_b)
         a, a, b, b, update_of_b);
 }
 
-static Brood__Command *roll_back(const char *owner, uint64_t to)
+static Brood__Command *roll_back(const char *owner)
 {
-    Brood__Command *command =
-        deployment_request(to, to != 0 ? REQUEST(RESTORE) : REQUEST(ROLLBACK));
-    command->deployment_request->owner = g_strdup(owner);
+    Brood__Command *command = rollout_request(0, REQUEST(ROLLBACK));
+    command->rollout_request->owner = g_strdup(owner);
     return command;
 }
 
 START_TEST(every_kind_of_rollback_restores_specs_policies_and_supervisors)
 {
     deploy(pair(1, 1, ""));
-    uint64_t first = current;
     DO(pair(2, _i < 4 ? 2 : 1, "'max_parallel':2"));
     if (_i % 4 >= 2) settle();
     if (_i % 4 == 3) deploy(pair(3, 3, "'max_parallel':3"));
     if (_i % 4 == 0) bring_up("a"), crash("a");
-    else DO(roll_back("git", _i % 4 == 3 ? first : 0));
+    else DO(_i % 4 == 3 ? rollback_request("x", 1) : roll_back("git"));
+    settle();
+    if (_i % 4 == 3) DO(rollback_request("y", 1));
     settle();
     struct apply_result again = apply(state, pair(1, 1, ""));
     ck_assert(again.fault.code == FAULT_NONE && !again.changed);
     apply_result_clear(&again);
-    REFUSED(roll_back("git", 0), CONFLICT);
-    REFUSED(roll_back("other", 0), NOT_FOUND);
-    REFUSED(roll_back("other", first), NOT_FOUND);
+    REFUSED(roll_back("git"), CONFLICT);
+    REFUSED(roll_back("other"), NOT_FOUND);
 }
 END_TEST
 
 START_TEST(a_rollback_is_refused_as_a_whole_if_another_owner_has_adopted_an_entry)
 {
     deploy(pair(1, 1, ""));
-    uint64_t first = current;
     deploy(pair(2, 2, ""));
     deploy(
         apply_manifest("{'owner':'new','adopt':true,'children':[{'name':'a','command':['9']}]}"));
-    REFUSED(roll_back("git", first), CONFLICT);
+    REFUSED(roll_back("git"), CONFLICT);
     expect_children("a=9 b-0=2 web-0=1 web-1=1 web-2=1");
 }
 END_TEST
@@ -60,9 +58,7 @@ START_TEST(a_rollback_of_a_supervisor_skips_a_release_that_changed_only_another)
     deploy(pair(1, 1, ""));
     deploy(pair(2, 1, ""));
     deploy(pair(2, 2, ""));
-    Brood__Command *command = roll_back(NULL, 0);
-    command->deployment_request->supervisor = g_strdup("x");
-    deploy(command);
+    deploy(rollback_request("x", 0));
     expect_children("a=1 b-0=2 web-0=1 web-1=1 web-2=1");
 }
 END_TEST
@@ -75,9 +71,9 @@ START_TEST(a_purge_keeps_the_failure_of_a_workload_with_a_similar_name)
     bring_up("db-proxy");
     DO(report(state, "db-proxy", BROOD__CHILD_STATE__FAILED, true));
     DO(service_request("{'name':'db','kind':'remove','purge':true}"));
-    ck_assert_uint_eq(state_deployment(state, number)->head->n_failing, 1);
+    ck_assert_uint_eq(state_rollout(state, number)->head->n_failing, 1);
     DO(service_request("{'name':'db-proxy','kind':'remove','purge':true}"));
-    ck_assert_uint_eq(state_deployment(state, number)->head->n_failing, 0);
+    ck_assert_uint_eq(state_rollout(state, number)->head->n_failing, 0);
 }
 END_TEST
 
@@ -86,17 +82,17 @@ START_TEST(an_unfinished_removal_is_not_undone_without_its_name_or_its_superviso
     DO(WEB("'remove'"));
     uint64_t removal = current;
     DO(_i == 0 ? put_name("web", "10.0.0.1", 60000) : delete_supervisor("shop"));
-    ck_assert(deployment_is_active(state_deployment(state, removal)));
+    ck_assert(rollout_is_active(state_rollout(state, removal)));
     enum fault_code code = _i == 0 ? FAULT_EXISTS : FAULT_CONFLICT;
-    ck_assert_int_eq(ask(WEB("'rollback'")), code);
-    ck_assert_int_eq(ask(deployment_request(removal, REQUEST(ROLLBACK))), code);
+    ck_assert_int_eq(ask(rollback_request("web", 0)), code);
+    ck_assert_int_eq(ask(rollout_request(removal, REQUEST(ROLLBACK))), code);
 }
 END_TEST
 
 START_TEST(an_unfinished_removal_can_be_undone_by_its_number)
 {
     DO(WEB("'remove'"));
-    deploy(deployment_request(current, REQUEST(ROLLBACK)));
+    deploy(rollout_request(current, REQUEST(ROLLBACK)));
     expect_children("web-0=1 web-1=1 web-2=1");
 }
 END_TEST
@@ -106,8 +102,8 @@ START_TEST(each_entry_follows_its_own_policy)
     deploy(pair(1, 1, ""));
     DO(pair(2, 2, "'max_parallel':0,'on_failure':'pause'"));
     bring_up("a"), bring_up("b-0");
-    Brood__Command *timeout = deployment_timeout(current, state_revision(state), 0);
-    MESSAGE_SET(timeout->deployment_timeout, stable_ms, 2000);
+    Brood__Command *timeout = rollout_timeout(current, state_index(state), 0);
+    MESSAGE_SET(timeout->rollout_timeout, stable_ms, 2000);
     DO(timeout);
     EXPECT("running: 2/done 2/watching");
     crash("b-0");
@@ -121,7 +117,7 @@ START_TEST(a_release_does_not_lock_an_entry_whose_spec_it_keeps)
     DO(pair(2, 1, "'canary':1"));
     uint64_t second = current;
     DO(service_request("{'name':'b','kind':'restart'}"));
-    ck_assert(deployment_is_active(state_deployment(state, second)));
+    ck_assert(rollout_is_active(state_rollout(state, second)));
     REFUSED(service_request("{'name':'a','kind':'restart'}"), CONFLICT);
 }
 END_TEST
@@ -149,14 +145,13 @@ START_TEST(a_withdrawn_release_begins_no_attempt_of_its_job)
 {
     enum { UNPLACED, RUNNING, AWAITS_RETRY } phase = _i % 3;
     enum { ABORTED, REVERSED, RESTORED } end = _i / 3;
-    uint64_t first = current;
     DO(release_with_job());
     if (phase != UNPLACED) bring_up("job");
     if (phase == AWAITS_RETRY) DO(report(state, "job", BROOD__CHILD_STATE__FAILED, true));
     ck_assert_ptr_nonnull(child_current_run(state_child(state, "job")));
     DO(end == RESTORED
-           ? deployment_request(first, REQUEST(RESTORE))
-           : deployment_request(current, end == ABORTED ? REQUEST(ABORT) : REQUEST(ROLLBACK)));
+           ? rollback_request("shop", 1)
+           : rollout_request(current, end == ABORTED ? REQUEST(ABORT) : REQUEST(ROLLBACK)));
     ck_assert(!state_child(state, "job")->want_down);
     if (phase == RUNNING) DO(report(state, "job", BROOD__CHILD_STATE__FAILED, true));
     ck_assert_ptr_null(child_current_run(state_child(state, "job")));
@@ -171,8 +166,8 @@ START_TEST(the_rollback_of_an_ended_release_withdraws_its_running_job)
     deploy(apply_manifest("{'supervisor':'shop','children':["
                           "{'name':'job','restart':'temporary','retries':3,'command':['j']},"
                           "{'name':'web','count':3,'command':['2']}]}"));
-    ck_assert(!deployment_is_active(state_deployment(state, current)));
-    DO(deployment_request(current, REQUEST(ROLLBACK)));
+    ck_assert(!rollout_is_active(state_rollout(state, current)));
+    DO(rollout_request(current, REQUEST(ROLLBACK)));
     ck_assert(!state_child(state, "job")->want_down);
     DO(report(state, "job", BROOD__CHILD_STATE__FAILED, true));
     ck_assert_ptr_null(child_current_run(state_child(state, "job")));
@@ -185,7 +180,7 @@ START_TEST(a_job_that_misses_the_deadline_is_stopped_and_not_retried)
     DO(release_with_job());
     if (phase != UNPLACED) bring_up("job");
     if (phase == AWAITS_RETRY) DO(report(state, "job", BROOD__CHILD_STATE__FAILED, true));
-    DO(deployment_timeout(current, 0, state_revision(state)));
+    DO(rollout_timeout(current, 0, state_index(state)));
     if (phase == RUNNING) {
         ck_assert(state_child(state, "job")->want_down);
         DO(report(state, "job", BROOD__CHILD_STATE__STOPPED, true));
@@ -208,8 +203,8 @@ START_TEST(an_overdue_job_can_be_tried_again_while_it_is_still_stopping)
 {
     DO(pausing_job(1));
     bring_up("job");
-    DO(deployment_timeout(current, 0, state_revision(state)));
-    DO(_i == 0 ? deployment_request(current, REQUEST(RESUME)) : pausing_job(2));
+    DO(rollout_timeout(current, 0, state_index(state)));
+    DO(_i == 0 ? rollout_request(current, REQUEST(RESUME)) : pausing_job(2));
     DO(report(state, "job", BROOD__CHILD_STATE__STOPPED, true));
     ck_assert_int_eq(state_child(state, "job")->state, BROOD__CHILD_STATE__PENDING);
     bring_up("job");
@@ -226,10 +221,10 @@ START_TEST(a_reversal_keeps_the_forward_steps_and_appends_its_own)
     crash("web-1");
     settle();
     const unsigned expected[] = {STEP(DONE), STEP(FAILED), STEP(SKIPPED), STEP(DONE), STEP(DONE)};
-    g_autoptr(GPtrArray) steps = deployment_describe_steps(state, state_deployment(state, current));
+    g_autoptr(GPtrArray) steps = rollout_describe_steps(state, state_rollout(state, current));
     ck_assert_uint_eq(steps->len, G_N_ELEMENTS(expected));
     for (guint i = 0; i < G_N_ELEMENTS(expected); i++) {
-        const Brood__DeploymentStep *step = steps->pdata[i];
+        const Brood__RolloutStep *step = steps->pdata[i];
         ck_assert_uint_eq(step->state, expected[i]);
         ck_assert(step->undo == (i >= 3));
     }
@@ -240,50 +235,46 @@ START_TEST(there_is_no_return_to_a_release_that_was_reversed)
 {
     deploy(pair(1, 1, ""));
     DO(pair(2, 2, ""));
-    uint64_t reversed = current;
     bring_up("a"), crash("a"), settle();
     deploy(pair(3, 3, ""));
-    REFUSED(roll_back("git", reversed), CONFLICT);
+    REFUSED(rollback_request("x", 2), CONFLICT);
 }
 END_TEST
 
 START_TEST(a_return_across_a_removal_restores_the_count_unless_it_was_scaled_since)
 {
     bool has_release_between = _i & 1, is_applied_again = _i & 2, is_scaled = _i & 4;
-    uint64_t first = current;
     if (has_release_between) deploy(web_with(2, "'count':2"));
     deploy(WEB("'remove'"));
-    deploy(is_applied_again ? web_with(3, "'count':4") : roll_back(NULL, first));
+    deploy(is_applied_again ? web_with(3, "'count':4") : rollback_request("shop", 1));
     if (is_scaled) deploy(WEB("'scale','count':6"));
     for (int i = 0; i < 2; i++) {
-        deploy(roll_back(NULL, first));
+        deploy(rollback_request("shop", 1));
         ck_assert_int_eq(state_service(state, "web")->count, is_scaled ? 6 : 3);
     }
 }
 END_TEST
 
-START_TEST(later_deployments_do_not_displace_a_removal)
+START_TEST(later_rollouts_do_not_displace_a_removal)
 {
     uint64_t first = current;
     deploy(WEB("'remove'"));
-    for (int i = 0; state_deployment(state, first) != NULL || i < 1100; i++)
+    for (int i = 0; state_rollout(state, first) != NULL || i < 1100; i++)
         ck_assert_int_eq(apply_code(state, apply_manifest("{'message':'%d','children':[]}", i)),
                          FAULT_NONE);
-    ck_assert_int_eq(apply_code(state, WEB("'rollback'")), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, rollback_request("web", 0)), FAULT_NONE);
 }
 END_TEST
 
-START_TEST(a_return_leaves_the_entries_of_other_owners_alone)
+START_TEST(a_return_leaves_the_other_applications_of_its_rollout_alone)
 {
-    uint64_t first = 0;
     for (int i = 1; i <= 2; i++) {
         deploy(
             apply_manifest("{'manifests':[{'owner':'x','children':[{'name':'a','command':['%d']}]},"
                            "{'owner':'y','children':[{'name':'b','command':['%d']}]}]}",
                            i, i));
-        if (i == 1) first = current;
     }
-    deploy(roll_back("x", first));
+    deploy(rollback_request("a", 1));
     expect_children("a=1 b=2 web-0=1 web-1=1 web-2=1");
 }
 END_TEST
@@ -322,8 +313,8 @@ Suite *suite_releases(void)
     tcase_add_test(tests, there_is_no_return_to_a_release_that_was_reversed);
     tcase_add_loop_test(
         tests, a_return_across_a_removal_restores_the_count_unless_it_was_scaled_since, 0, 8);
-    tcase_add_test(tests, later_deployments_do_not_displace_a_removal);
-    tcase_add_test(tests, a_return_leaves_the_entries_of_other_owners_alone);
+    tcase_add_test(tests, later_rollouts_do_not_displace_a_removal);
+    tcase_add_test(tests, a_return_leaves_the_other_applications_of_its_rollout_alone);
     tcase_add_test(tests, the_common_owner_of_the_entries_selects_what_is_pruned);
     suite_add_tcase(suite, tests);
     return suite;

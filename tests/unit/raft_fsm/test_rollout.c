@@ -1,8 +1,12 @@
-/* Deployments, command by command. */
+/* Rollouts, command by command. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/era.h"
-#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/records.h"
+#include "raft_fsm/store/step_index.h"
+#include "raft_fsm/store/workload.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
 
@@ -11,10 +15,10 @@ START_TEST(a_rollout_replaces_at_most_max_parallel_children_at_once)
     DO(release(2, "'max_parallel':2"));
     EXPECT("running: 2/starting 2/starting 1/waiting");
     bring_up("web-1");
-    DO(deployment_timeout(current, state_revision(state) - 1, 0));
+    DO(rollout_timeout(current, state_index(state) - 1, 0));
     EXPECT("running: 2/starting 2/watching 1/waiting");
     pass("web-1");
-    DO(deployment_timeout(current, 0, current)); /* decided before that progress */
+    DO(rollout_timeout(current, 0, current)); /* decided before that progress */
     EXPECT("running: 2/starting 2/done 2/starting");
 }
 END_TEST
@@ -35,11 +39,11 @@ START_TEST(nothing_is_replaced_while_a_member_of_its_group_is_down)
     DO(release(2, "'on_failure':'pause'"));
     pass("web-0"), pass("web-1");
     EXPECT("running: 2/done 2/done 1/waiting");
-    ck_assert_str_eq(state_deployment(state, current)->head->reason,
+    ck_assert_str_eq(state_rollout(state, current)->head->reason,
                      "'web-2' is waiting until 'other' is ready");
-    DO(deployment_timeout(current, 0, state_revision(state)));
+    DO(rollout_timeout(current, 0, state_index(state)));
     EXPECT("paused: 2/done 2/done 1/failed");
-    DO(deployment_request(current, REQUEST(RESUME)));
+    DO(rollout_request(current, REQUEST(RESUME)));
     bring_up("other");
     EXPECT("running: 2/done 2/done 2/starting");
 }
@@ -74,7 +78,7 @@ START_TEST(a_peer_that_goes_down_during_a_download_holds_the_stop_back)
     if (_i == 0) {
         bring_up("web-2");
     } else {
-        DO(deployment_request(current, REQUEST(ABORT)));
+        DO(rollout_request(current, REQUEST(ABORT)));
         DO(report_fetched(state, "web-0", NULL));
         ck_assert(!state_child(state, "web-0")->want_down);
         DO(release_with_artifact("'update':{'max_parallel':0},"));
@@ -125,9 +129,9 @@ START_TEST(a_restart_begins_the_stable_time_again)
 {
     DO(release(2, "'max_failures':2"));
     bring_up("web-0");
-    uint64_t seen = state_revision(state);
+    uint64_t seen = state_index(state);
     DO(report(state, "web-0", BROOD__CHILD_STATE__RUNNING, false));
-    DO(deployment_timeout(current, seen, 0));
+    DO(rollout_timeout(current, seen, 0));
     EXPECT("running: 2/watching 1/waiting 1/waiting");
 }
 END_TEST
@@ -146,7 +150,7 @@ START_TEST(a_rollback_skips_an_unfinished_release)
 {
     DO(release(2, ""));
     pass("web-0"), bring_up("web-1");
-    if (_i == 1) DO(deployment_request(current, REQUEST(ABORT)));
+    if (_i == 1) DO(rollout_request(current, REQUEST(ABORT)));
     DO(release(3, ""));
     bring_up("web-0"), crash("web-0"), pass("web-0"), pass("web-1");
     EXPECT("rolled_back: 1/done 1/done 1/skipped");
@@ -159,7 +163,7 @@ START_TEST(an_equal_manifest_joins_a_rollout_and_a_child_write_supersedes_it)
     DO(release(1, ""));
     ck_assert_uint_eq(current, first);
     DO(release(2, ""));
-    DO(deployment_request(current, REQUEST(PAUSE)));
+    DO(rollout_request(current, REQUEST(PAUSE)));
     pass("web-0");
     DO(release(2, ""));
     EXPECT("paused: 2/done 1/waiting 1/waiting");
@@ -170,8 +174,8 @@ START_TEST(an_equal_manifest_joins_a_rollout_and_a_child_write_supersedes_it)
         "{'update':{},'children':[{'name':'a','command':['2']},{'name':'b','command':['2']}]}"));
     DO(adopting(put_child("b", "9")));
     EXPECT("aborted: 2/starting 9/skipped");
-    ck_assert_int_eq(ask(deployment_request(current, REQUEST(RESUME))), FAULT_CONFLICT);
-    ck_assert_int_eq(ask(deployment_request(current, REQUEST(ROLLBACK))), FAULT_CONFLICT);
+    ck_assert_int_eq(ask(rollout_request(current, REQUEST(RESUME))), FAULT_CONFLICT);
+    ck_assert_int_eq(ask(rollout_request(current, REQUEST(ROLLBACK))), FAULT_CONFLICT);
 }
 END_TEST
 
@@ -180,7 +184,7 @@ START_TEST(the_former_manifest_ends_a_rollout_that_has_not_changed_a_child_yet)
     DO(release(2, "'start_first':true"));
     uint64_t reverted = current;
     DO(release(1, ""));
-    ck_assert(state_deployment(state, reverted)->head->state == DEPLOYMENT(ABORTED));
+    ck_assert(state_rollout(state, reverted)->head->state == ROLLOUT(ABORTED));
 
     DO(apply_manifest(
         "{'supervisor':'shop','children':[{'name':'job','restart':'temporary','command':['j']},"
@@ -188,7 +192,7 @@ START_TEST(the_former_manifest_ends_a_rollout_that_has_not_changed_a_child_yet)
     reverted = current;
     DO(apply_manifest("{'supervisor':'shop','prune':true,'children':[{'name':'web','count':3,'"
                       "command':['1']}]}"));
-    ck_assert(state_deployment(state, reverted)->head->state == DEPLOYMENT(ABORTED));
+    ck_assert(state_rollout(state, reverted)->head->state == ROLLOUT(ABORTED));
 }
 END_TEST
 
@@ -225,12 +229,12 @@ START_TEST(a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_
     pass("web-1"), pass("web-2");
     EXPECT("succeeded: j/done 2/done 2/done -/done");
     uint64_t undone = current;
-    DO(deployment_request(undone, REQUEST(ROLLBACK)));
-    DO(deployment_request(undone, REQUEST(ROLLBACK)));
+    DO(rollout_request(undone, REQUEST(ROLLBACK)));
+    DO(rollout_request(undone, REQUEST(ROLLBACK)));
     pass("web-2"), pass("web-0"), pass("web-1");
     EXPECT("succeeded: 1/done 1/done 1/done");
     ck_assert_uint_eq(state_child(state, "job")->generation, 1);
-    ck_assert(state_deployment(state, undone)->head->state == DEPLOYMENT(ROLLED_BACK));
+    ck_assert(state_rollout(state, undone)->head->state == ROLLOUT(ROLLED_BACK));
     ck_assert(!state_supervisor(state, "shop")->spec->has_max_restarts);
 }
 END_TEST
@@ -312,11 +316,11 @@ START_TEST(a_rollback_can_be_repeated_until_its_release_is_back)
     DO(release(2, ""));
     pass("web-0"), pass("web-1"), pass("web-2");
     uint64_t undone = current;
-    DO(deployment_request(undone, REQUEST(ROLLBACK)));
+    DO(rollout_request(undone, REQUEST(ROLLBACK)));
     pass("web-0"), pass("web-1"), pass("web-2");
-    DO(deployment_request(undone, REQUEST(ROLLBACK)));
+    DO(rollout_request(undone, REQUEST(ROLLBACK)));
     DO(release(2, ""));
-    ck_assert_int_eq(ask(deployment_request(undone, REQUEST(ROLLBACK))), FAULT_CONFLICT);
+    ck_assert_int_eq(ask(rollout_request(undone, REQUEST(ROLLBACK))), FAULT_CONFLICT);
 }
 END_TEST
 
@@ -364,40 +368,21 @@ START_TEST(a_recovery_pauses_a_rollout)
 }
 END_TEST
 
-START_TEST(generations_are_bounded_in_number_and_in_bytes)
-{
-    for (int i = 1; i <= 30; i++) {
-        g_autofree char *small = g_strdup_printf("/srv/%d/run", i),
-                        *large = g_strnfill(5000, (char)('A' + i));
-        apply_code(state, put_child("small", small));
-        apply_code(state, put_child("large", large));
-    }
-    struct generation newest[] = {child_generation(state_child(state, "small")),
-                                  child_generation(state_child(state, "large"))};
-    g_autoptr(GArray) small = history_list(&newest[0]), large = history_list(&newest[1]);
-    ck_assert_uint_eq(small->len, 1 + LIMIT_GENERATIONS);
-    ck_assert_uint_eq(large->len, 1 + LIMIT_HISTORY_BYTES / 5000);
-    message_autofree Brood__ChildSpec *oldest =
-        spec_unpack(g_array_index(small, struct generation, LIMIT_GENERATIONS).spec);
-    ck_assert_str_eq(oldest->command[0], "/srv/10/run");
-}
-END_TEST
-
-START_TEST(deployments_are_bounded)
+START_TEST(rollouts_are_bounded)
 {
     g_autofree char *large = g_strnfill(50000, 'x');
-    for (unsigned i = 0; i <= LIMIT_DEPLOYMENTS_BYTES / 100000 + 2; i++)
+    for (unsigned i = 0; i <= LIMIT_ROLLOUTS_BYTES / 100000 + 2; i++)
         apply_code(state,
                    apply_manifest("{'children':[{'name':'a','command':['%u','%s']}]}", i, large));
-    ck_assert_ptr_null(state_deployment(state, current));
-    for (int i = 1; i <= LIMIT_ROLLOUTS + 1; i++) /* first releases do not count */
+    ck_assert_ptr_null(state_rollout(state, current));
+    for (int i = 1; i <= LIMIT_ACTIVE_ROLLOUTS + 1; i++) /* first releases do not count */
         ck_assert_int_eq(
             apply_code(state, apply_manifest("{'children':[{'name':'a%d','command':['a']}]}", i)),
             FAULT_NONE);
-    for (int i = 1; i <= LIMIT_ROLLOUTS; i++)
+    for (int i = 1; i <= LIMIT_ACTIVE_ROLLOUTS; i++)
         ck_assert_int_eq(
             apply_code(state, apply_manifest("{'children':[{'name':'a%d','command':['b']}]}", i)),
-            i < LIMIT_ROLLOUTS ? FAULT_NONE : FAULT_LIMIT);
+            i < LIMIT_ACTIVE_ROLLOUTS ? FAULT_NONE : FAULT_LIMIT);
 }
 END_TEST
 
@@ -428,12 +413,22 @@ static const char *sealing_key; /* that of the leader; NULL: it has none */
 
 static Brood__Command *random_service_request(GRand *random)
 {
-    return service_request(
-        "{'name':'web','kind':%s}",
-        PICK(random, "'scale','count':1", "'scale','count':3", "'restart'", "'rollback'",
-             "'rollback','revision':1", "'rollback','pace':{'max_parallel':0}", "'stop'", "'start'",
-             "'start'", "'remove'", "'secrets','spec':{'name':'web','secrets':{'KEY':'one'}}",
-             "'secrets','spec':{'name':'web','secrets':{'KEY':null}}"));
+    if (g_rand_int_range(random, 0, 4) == 0) {
+        Brood__Command *back = rollback_request(PICK(random, "web", "shop"), 0);
+        Brood__RolloutRequest *request = back->rollout_request;
+        if (g_rand_boolean(random))
+            MESSAGE_SET(request, to, (uint64_t)g_rand_int_range(random, 1, 6));
+        if (g_rand_int_range(random, 0, 4) == 0) MESSAGE_APPEND(request, only, g_strdup("web"));
+        if (g_rand_int_range(random, 0, 4) == 0)
+            request->pace = message_of(&brood__pace__descriptor, "{'max_parallel':0}");
+        return back;
+    }
+    return service_request("{'name':'web','kind':%s}",
+                           PICK(random, "'scale','count':1", "'scale','count':3", "'restart'",
+                                "'stop'", "'start'", "'start'", "'remove'",
+                                "'secrets','spec':{'name':'web','secrets':{'KEY':'one'}}",
+                                "'secrets','spec':{'name':'web','secrets':{'KEY':'two'}}",
+                                "'secrets','spec':{'name':'web','secrets':{'KEY':null}}"));
 }
 
 static Brood__Command *random_node_command(GRand *random)
@@ -448,14 +443,13 @@ static Brood__Command *random_node_command(GRand *random)
     }
 }
 
-/* The newest deployment, or one of the few before it. */
-static Brood__Command *random_deployment_request(GRand *random)
+/* The newest rollout, or one of the few before it. */
+static Brood__Command *random_rollout_request(GRand *random)
 {
     uint64_t number = current;
     for (int back = g_rand_int_range(random, -3, 3); back > 0 && number > 1; back--)
-        while (--number > 1 && state_deployment(state, number) == NULL) {}
-    return deployment_request(number,
-                              (Brood__DeploymentRequest__Kind)g_rand_int_range(random, 0, 6));
+        while (--number > 1 && state_rollout(state, number) == NULL) {}
+    return rollout_request(number, (Brood__RolloutRequest__Kind)g_rand_int_range(random, 0, 5));
 }
 
 static void random_move(GRand *random)
@@ -464,14 +458,15 @@ static void random_move(GRand *random)
                             "web", "web.next", "web-n1", "other");
     int dice = g_rand_int_range(random, 0, 140), kind = g_rand_int_range(random, 0, 4);
     if (dice < 6) ask(random_manifest(random));
-    else if (dice < 10) ask(random_deployment_request(random));
-    else if (dice < 25) ask(deployment_timeout(current, state_revision(state), 0));
-    else if (dice < 27) ask(deployment_timeout(current, 0, state_revision(state)));
+    else if (dice < 10) ask(random_rollout_request(random));
+    else if (dice < 25) ask(rollout_timeout(current, state_index(state), 0));
+    else if (dice < 27) ask(rollout_timeout(current, 0, state_index(state)));
     else if (dice < 31) ask(report(state, name, BROOD__CHILD_STATE__BACKOFF, false));
     else if (dice < 34)
         ask(report(state, name, kind ? BROOD__CHILD_STATE__COMPLETED : BROOD__CHILD_STATE__FAILED,
                    true));
     else if (dice < 35) ask(report_spent(state, name));
+    else if (dice < 36 && kind == 1) ask(remove_workloads("{'application':'shop'}"));
     else if (dice < 36) ask(kind ? put_child(name, "9") : delete_supervisor("shop"));
     else if (dice < 39)
         ask(child_request(name, (Brood__ChildRequest__Kind)(kind + dice % 2), NULL));
@@ -481,13 +476,29 @@ static void random_move(GRand *random)
     else if (state_child(state, name) != NULL) bring_up(name);
 }
 
-START_TEST(a_deployment_ends_by_its_deadlines_after_random_events)
+/* Between rollouts, the history says what a deployed workload has. */
+static void ck_recorded(const char *name)
+{
+    struct workload workload;
+    if (!state_workload(state, name, &workload) || !workload.deployed) return;
+    if (state_change(state, name) != NULL) return;
+    const struct release_entry *entry =
+        application_entry(state_application_of(state, name), name, RELEASE_NOW);
+    ck_assert_msg(entry != NULL && entry->spec != NULL &&
+                      spec_equal(entry->spec, workload.newest.spec),
+                  "'%s' differs from its history after %s", name, picture());
+}
+
+START_TEST(a_rollout_ends_by_its_deadlines_after_random_events)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
-    for (int i = 0; i < 300; i++)
+    for (int i = 0; i < 300; i++) {
         random_move(random);
+        ck_recorded("web");
+        ck_recorded("other");
+    }
     for (int i = 0; i < 20; i++)
-        DO(deployment_timeout(current, state_revision(state), state_revision(state)));
+        DO(rollout_timeout(current, state_index(state), state_index(state)));
     ck_assert_msg(!g_str_has_prefix(picture(), "running"), "%s", picture());
 }
 END_TEST
@@ -521,6 +532,53 @@ START_TEST(replacing_the_secrets_key_does_not_change_the_course_of_rollouts)
     tear_down(), set_up();
     g_autofree char *found = course_with_reseals((guint32)_i, true);
     ck_assert(strcmp(found, expected) == 0);
+}
+END_TEST
+
+START_TEST(a_request_of_a_rollout_for_a_missing_child_changes_nothing)
+{
+    g_autoptr(GByteArray) before = bytes_of(state);
+    rollout_request_child(state, "web-3", BROOD__CHILD_REQUEST__KIND__RESTART);
+    g_autoptr(GByteArray) after = bytes_of(state);
+    ck_assert_uint_eq(after->len, before->len);
+    ck_assert_mem_eq(after->data, before->data, before->len);
+}
+END_TEST
+
+START_TEST(a_rollout_lists_a_limited_number_of_failing_children)
+{
+    DO(apply_manifest("{'update':{'max_parallel':0,'on_failure':'continue'},'children':["
+                      "{'name':'api','count':%d,'command':['1']}]}",
+                      LIMIT_FAILING + 1));
+    DO(rollout_timeout(current, 0, state_index(state)));
+    const struct rollout *rollout = state_rollout(state, current);
+    ck_assert_uint_eq(rollout->by_state[STEP(FAILED)], LIMIT_FAILING + 1);
+    ck_assert_uint_eq(rollout->head->n_failing, LIMIT_FAILING);
+}
+END_TEST
+
+START_TEST(a_search_omits_the_steps_that_have_no_free_slot)
+{
+    DO(release(2, "'max_parallel':1"));
+    const struct rollout *rollout = state_rollout(state, current);
+    struct step_search search = steps_of_rollout(rollout, STEPS_WAITING);
+    ck_assert_ptr_nonnull(steps_next(rollout, &search));
+    search = steps_of_rollout(rollout, STEPS_WAITING);
+    search.used_slots = 1;
+    ck_assert_ptr_null(steps_next(rollout, &search));
+}
+END_TEST
+
+START_TEST(if_index_detects_a_release_whose_steps_have_not_begun)
+{
+    const char *db = "{'name':'db','command':['1']}";
+    const char *api = "{'name':'api','command':['1'],'after':{'db':'ready'}}";
+    DO(apply_manifest("{'children':[%s]}", db));
+    Brood__Command *stale = release(2, "");
+    MESSAGE_SET(stale->apply_manifest, if_index, state_index(state));
+    DO(apply_manifest("{'children':[%s,%s]}", db, api));
+    ck_assert_ptr_null(state_child(state, "api"));
+    ck_assert_int_eq(ask(stale), FAULT_PRECONDITION);
 }
 END_TEST
 
@@ -558,12 +616,15 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, a_peer_that_is_down_does_not_block_the_child_that_it_comes_after);
     tcase_add_test(tests, a_surge_replica_serves_on_when_its_rollout_is_superseded);
     tcase_add_test(tests, a_recovery_pauses_a_rollout);
-    tcase_add_test(tests, generations_are_bounded_in_number_and_in_bytes);
-    tcase_add_test(tests, deployments_are_bounded);
-    tcase_add_loop_test(tests, a_deployment_ends_by_its_deadlines_after_random_events, 0,
-                        seeds != NULL ? atoi(seeds) : 15);
+    tcase_add_test(tests, rollouts_are_bounded);
+    tcase_add_loop_test(tests, a_rollout_ends_by_its_deadlines_after_random_events, 0,
+                        seeds != NULL ? atoi(seeds) : seed_count(15));
     tcase_add_loop_test(tests, replacing_the_secrets_key_does_not_change_the_course_of_rollouts, 0,
-                        seeds != NULL ? atoi(seeds) : 5);
+                        seeds != NULL ? atoi(seeds) : seed_count(5));
+    tcase_add_test(tests, a_request_of_a_rollout_for_a_missing_child_changes_nothing);
+    tcase_add_test(tests, a_rollout_lists_a_limited_number_of_failing_children);
+    tcase_add_test(tests, a_search_omits_the_steps_that_have_no_free_slot);
+    tcase_add_test(tests, if_index_detects_a_release_whose_steps_have_not_begun);
     suite_add_tcase(suite, tests);
     return suite;
 }

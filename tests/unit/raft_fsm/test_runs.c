@@ -1,6 +1,7 @@
 /* The runs of a job, and what has to wait for them. */
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "raft_fsm/store/events.h"
 #include "raft_fsm/store/runs.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 
@@ -219,7 +220,7 @@ START_TEST(a_waiting_migration_does_not_run_after_its_rollout_has_ended)
     DO(migration(1));
     begin_attempt();
     DO(migration(2));
-    DO(deployment_request(current, _i == 0 ? REQUEST(ABORT) : REQUEST(ROLLBACK)));
+    DO(rollout_request(current, _i == 0 ? REQUEST(ABORT) : REQUEST(ROLLBACK)));
     END(COMPLETED);
     EXPECT_RUNS("1/succeeded");
     DO(migration(2));
@@ -278,8 +279,8 @@ START_TEST(a_stopped_job_never_counts_as_done)
     if (_i == 1) END(STOPPED);
     for (int again = 0; again < 2; again++) {
         DO(migration(2));
-        ck_assert(state_deployment(state, current)->head->state != DEPLOYMENT(SUCCEEDED));
-        ck_assert_uint_eq(state_deployment(state, current)->head->n_failing, 1);
+        ck_assert(state_rollout(state, current)->head->state != ROLLOUT(SUCCEEDED));
+        ck_assert_uint_eq(state_rollout(state, current)->head->n_failing, 1);
     }
 }
 END_TEST
@@ -361,6 +362,31 @@ START_TEST(a_drain_waits_for_each_replica_of_a_service_of_jobs)
 }
 END_TEST
 
+START_TEST(an_open_run_does_not_count_against_keep_runs)
+{
+    for (int i = 0; i < 2; i++) {
+        DO(run_job("1", 0));
+        begin_attempt();
+        end_attempt(BROOD__CHILD_STATE__COMPLETED);
+    }
+    DO(run_job("1", 0));
+    begin_attempt();
+    ck_assert_uint_eq(state_child(state, "job")->rare->n_runs, 3);
+    end_attempt(BROOD__CHILD_STATE__COMPLETED);
+    ck_assert_uint_eq(state_child(state, "job")->rare->n_runs, 2);
+}
+END_TEST
+
+START_TEST(the_first_run_of_a_job_is_not_started_a_second_time)
+{
+    DO(run_job("1", 0));
+    g_autoptr(GPtrArray) events = state_child_events(state, "job");
+    ck_assert_uint_gt(events->len, 0);
+    EACH_POINTER (const struct event, event, events)
+        ck_assert_str_ne(event->type, "start");
+}
+END_TEST
+
 Suite *suite_runs(void)
 {
     Suite *suite = suite_create("runs");
@@ -385,6 +411,8 @@ Suite *suite_runs(void)
     tcase_add_test(tests, a_drain_stops_waiting_for_a_child_that_is_no_longer_a_job);
     tcase_add_loop_test(tests, a_drain_waits_for_a_job_whose_target_has_left, 0, 2);
     tcase_add_test(tests, a_drain_waits_for_each_replica_of_a_service_of_jobs);
+    tcase_add_test(tests, an_open_run_does_not_count_against_keep_runs);
+    tcase_add_test(tests, the_first_run_of_a_job_is_not_started_a_second_time);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -3,7 +3,7 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/format.h"
-#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
@@ -12,11 +12,11 @@
 static void report_keys(unsigned id, const char *keys)
 {
     g_autofree char *text =
-        g_strdup_printf("{'id':%u,'release':{'version':'0.1.0','format':%d,'secrets_keys':[%s]}}",
+        g_strdup_printf("{'id':%u,'report':{'version':'0.1.0','format':%d,'secrets_keys':[%s]}}",
                         id, STATE_FORMAT, keys);
     Brood__Command *command = message_new(&brood__command__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_PUT_SERVER_RELEASE;
-    command->put_server_release = message_of(&brood__put_server_release__descriptor, text);
+    command->kind_case = BROOD__COMMAND__KIND_PUT_SERVER_REPORT;
+    command->put_server_report = message_of(&brood__put_server_report__descriptor, text);
     DO(command);
 }
 
@@ -38,7 +38,7 @@ static Brood__Command *shop_with(const char *value)
 {
     return apply_manifest("{'supervisor':'shop','update':{},'children':["
                           "{'name':'web','count':3,'command':['1'],'secrets':{'KEY':'web-%s'}},"
-                          "{'name':'db','command':['1'],'secrets':{'KEY':'db-%s'}}]}",
+                          "{'name':'db','command':['1'],'secrets':{'DB':'db-%s'}}]}",
                           value, value);
 }
 
@@ -106,29 +106,6 @@ START_TEST(a_reseal_reaches_every_copy_of_a_secret_and_changes_nothing_else)
 
     pass("web-1"), pass("web-2"), pass("db");
     ck_assert_msg(g_str_has_prefix(picture(), "succeeded"), "%s", picture());
-    DO(service_request("{'name':'web','kind':'rollback','revision':2}"));
-    message_autofree Brood__ChildSpec *spec = spec_unpack(state_service(state, "web")->spec);
-    ck_assert_str_eq(secrets_find(spec, "KEY")->sealed_with, "NEWKEY");
-    ck_assert_mem_eq(secrets_find(spec, "KEY")->value.data, "web-one", 7);
-}
-END_TEST
-
-START_TEST(a_reseal_reaches_the_last_good_generation_beyond_the_history)
-{
-    DO(sealed_by("OLDKEY", db_with(0)));
-    bring_up("db");
-    for (unsigned i = 2; i < LIMIT_GENERATIONS + 5; i++)
-        DO(apply_manifest("{'update':{},'children':[{'name':'db','command':['%u']}]}", i));
-    struct generation newest = child_generation(state_child(state, "db"));
-    g_autoptr(GArray) list = history_list(&newest);
-    ck_assert_ptr_nonnull(history_find(list, 1));
-    ck_assert_ptr_null(history_find(list, 2));
-    all_report_keys("'NEWKEY'");
-    g_autofree char *before = meaning();
-    DO(reseal_stored(state, "NEWKEY"));
-    g_autofree char *after = meaning();
-    ck_assert_str_eq(after, before);
-    ck_assert(!state_mentions("OLDKEY"));
 }
 END_TEST
 
@@ -161,7 +138,46 @@ START_TEST(a_plain_secret_is_refused_once_a_server_or_a_stored_secret_has_a_key)
         ck_assert_ptr_nonnull(strstr(result.fault.detail, "server 3 with a --secrets-key-file"));
         apply_result_clear(&result);
     }
-    DO(put_child("db", "2")); /* it keeps the stored one */
+    DO(put_child("db", "2")); /* it has no value */
+}
+END_TEST
+
+static enum fault_code rotate(void)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_ROTATE_KEYS;
+    command->rotate_keys = message_new(&brood__rotate_keys__descriptor);
+    return apply_code(state, command);
+}
+
+static enum fault_code advance_rotation(uint64_t index, const char *key)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_ADVANCE_KEY_ROTATION;
+    command->advance_key_rotation = message_new(&brood__advance_key_rotation__descriptor);
+    command->advance_key_rotation->index = index;
+    command->advance_key_rotation->key = g_strdup(key);
+    command->advance_key_rotation->digest = g_strdup(key);
+    return apply_code(state, command);
+}
+
+START_TEST(a_key_rotation_refuses_early_and_outdated_steps)
+{
+    ck_assert_int_eq(rotate(), FAULT_CONFLICT);
+    all_report_keys("'OLDKEY'");
+    DO(sealed_by("OLDKEY", db_with(0)));
+    ck_assert_int_eq(rotate(), FAULT_NONE);
+    uint64_t index = state_key_rotation(state)->index;
+    ck_assert_int_eq(advance_rotation(index, NULL), FAULT_CONFLICT);
+    ck_assert_int_eq(advance_rotation(index, "NEWKEY"), FAULT_NONE);
+    ck_assert_int_eq(advance_rotation(index, "OTHER"), FAULT_CONFLICT);
+
+    index = state_key_rotation(state)->index;
+    ck_assert_int_eq(advance_rotation(index, NULL), FAULT_CONFLICT);
+    ck_assert_int_eq(apply_code(state, reseal_stored(state, "NEWKEY")), FAULT_CONFLICT);
+    all_report_keys("'OLDKEY','NEWKEY'");
+    ck_assert_int_eq(advance_rotation(index, NULL), FAULT_NONE);
+    DO(reseal_stored(state, "NEWKEY"));
 }
 END_TEST
 
@@ -173,10 +189,10 @@ Suite *suite_sealed_secrets(void)
     tcase_add_checked_fixture(tests, set_up_servers, tear_down);
     tcase_add_loop_test(tests, a_reseal_reaches_every_copy_of_a_secret_and_changes_nothing_else, 0,
                         2);
-    tcase_add_test(tests, a_reseal_reaches_the_last_good_generation_beyond_the_history);
     tcase_add_test(tests, a_reseal_is_refused_unless_all_servers_seal_with_its_key);
     tcase_add_loop_test(tests, a_plain_secret_is_refused_once_a_server_or_a_stored_secret_has_a_key,
                         0, 2);
+    tcase_add_test(tests, a_key_rotation_refuses_early_and_outdated_steps);
     suite_add_tcase(suite, tests);
     return suite;
 }

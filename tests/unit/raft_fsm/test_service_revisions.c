@@ -1,7 +1,6 @@
 /* Services: revisions, rollbacks, secrets, and the rights that a rollout needs. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/history.h"
 #include "raft_fsm/store/tokens.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 #include <string.h>
@@ -17,9 +16,8 @@ START_TEST(a_rollback_covers_the_replicas_that_were_added_since)
     deploy(release(2, ""));
     uint64_t bad = current;
     deploy(WEB("'scale','count':4"));
-    deploy(_i == 0 ? WEB("'rollback'") : deployment_request(bad, REQUEST(ROLLBACK)));
+    deploy(_i == 0 ? rollback_request("web", 0) : rollout_request(bad, REQUEST(ROLLBACK)));
     expect_children("web-0=1 web-1=1 web-2=1 web-3=1");
-    ck_assert_uint_eq(state_service(state, "web")->lineage.returns_to, 1);
     ck_assert_uint_eq(state_child(state, "web-3")->lineage.revision, 3);
 }
 END_TEST
@@ -27,22 +25,12 @@ END_TEST
 START_TEST(a_second_rollback_skips_the_rolled_back_revision)
 {
     deploy(release(2, "")), deploy(release(3, ""));
-    deploy(WEB("'rollback'")), deploy(WEB("'rollback'"));
+    deploy(rollback_request("web", 0)), deploy(rollback_request("web", 0));
     expect_children("web-0=1 web-1=1 web-2=1");
-    REFUSED(WEB("'rollback'"), CONFLICT);
-    REFUSED(WEB("'rollback','revision':9"), NOT_FOUND);
-    deploy(WEB("'rollback','revision':3"));
+    REFUSED(rollback_request("web", 0), CONFLICT);
+    REFUSED(rollback_request("web", 9), NOT_FOUND);
+    deploy(rollback_request("web", 3));
     expect_children("web-0=3 web-1=3 web-2=3");
-}
-END_TEST
-
-START_TEST(a_rollback_keeps_the_secrets_that_were_changed_since)
-{
-    deploy(release(2, ""));
-    uint64_t bad = current;
-    deploy(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"));
-    deploy(_i == 0 ? WEB("'rollback'") : deployment_request(bad, REQUEST(ROLLBACK)));
-    expect_children("web-0=1new web-1=1new web-2=1new");
 }
 END_TEST
 
@@ -57,16 +45,17 @@ START_TEST(a_secret_that_breaks_the_first_replica_is_taken_back)
 }
 END_TEST
 
-START_TEST(a_rollout_goes_on_after_a_new_secret_or_count)
+START_TEST(a_rollout_goes_on_after_a_new_count_and_admits_no_new_name)
 {
     DO(release(2, ""));
     uint64_t rollout = current;
     pass("web-0");
     DO(WEB("'scale','count':4"));
     EXPECT("running: 2/done 2/starting 1/waiting 2/starting");
-    deploy(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"));
+    REFUSED(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"), CONFLICT);
+    settle();
     ck_assert_uint_eq(current, rollout);
-    expect_children("web-0=2new web-1=2new web-2=2new web-3=2new");
+    expect_children("web-0=2 web-1=2 web-2=2 web-3=2");
 }
 END_TEST
 
@@ -76,7 +65,7 @@ START_TEST(a_put_of_a_new_secret_does_not_mark_a_failed_release_as_good)
     DO(apply_manifest(
         "{'update':{'on_failure':'pause'},'children':[{'name':'db','command':['2']}]}"));
     bring_up("db"), crash("db");
-    if (_i == 1) DO(deployment_request(current, REQUEST(ABORT)));
+    if (_i == 1) DO(rollout_request(current, REQUEST(ABORT)));
     Brood__Command *put = put_child("db", "2");
     message_free(put->put_child->spec);
     put->put_child->spec = message_of(&brood__child_spec__descriptor,
@@ -85,19 +74,19 @@ START_TEST(a_put_of_a_new_secret_does_not_mark_a_failed_release_as_good)
     ck_assert(g_str_has_prefix(picture(), "aborted"));
     DO(apply_manifest("{'update':{},'children':[{'name':'db','command':['3']}]}"));
     bring_up("db"), crash("db"), settle();
-    expect_children("db=1new web-0=1 web-1=1 web-2=1");
+    expect_children("db=1 web-0=1 web-1=1 web-2=1");
 }
 END_TEST
 
 START_TEST(the_last_good_revision_outlasts_any_number_of_bad_ones)
 {
-    for (int i = 0; i < LIMIT_GENERATIONS + 3; i++) {
+    for (int i = 0; i < LIMIT_KEPT_RELEASES + 3; i++) {
         DO(release(10 + i, "'on_failure':'pause'"));
         bring_up("web-0"), crash("web-0");
-        DO(deployment_request(current, REQUEST(ABORT)));
+        DO(rollout_request(current, REQUEST(ABORT)));
     }
     ck_assert(is_mixed());
-    deploy(WEB("'rollback'"));
+    deploy(rollback_request("web", 0));
     expect_children("web-0=1 web-1=1 web-2=1");
     ck_assert(!is_mixed());
 }
@@ -114,12 +103,12 @@ START_TEST(a_revision_ran_well_although_another_child_failed)
 }
 END_TEST
 
-START_TEST(a_long_run_is_recorded_before_its_process_ends)
+START_TEST(a_stable_run_is_recorded_before_its_process_ends)
 {
     DO(release(2, "'max_parallel':0"));
     bring_up("web-0"), bring_up("web-1"), bring_up("web-2");
-    DO(deployment_request(current, REQUEST(ABORT)));
-    DO(at(_i == 0 ? 500000 : 700000, WEB("'stop'")));
+    DO(rollout_request(current, REQUEST(ABORT)));
+    DO(at(_i == 0 ? 1000 : 10000, WEB("'stop'")));
     ck_assert_int_eq(state_service(state, "web")->lineage.ran_well, _i);
 }
 END_TEST
@@ -127,9 +116,12 @@ END_TEST
 START_TEST(a_rollback_can_be_hurried)
 {
     deploy(release(2, ""));
-    DO(WEB("'rollback'"));
+    DO(rollback_request("web", 0));
     EXPECT("running: 1/starting 2/waiting 2/waiting");
-    DO(WEB("'rollback','pace':{'max_parallel':0,'stable_ms':0}"));
+    Brood__Command *hurry = rollback_request("web", 0);
+    hurry->rollout_request->pace =
+        message_of(&brood__pace__descriptor, "{'max_parallel':0,'stable_ms':0}");
+    DO(hurry);
     bring_up("web-0"), bring_up("web-1"), bring_up("web-2");
     EXPECT("succeeded: 1/done 1/done 1/done");
 }
@@ -138,29 +130,29 @@ END_TEST
 START_TEST(a_manifest_returns_to_an_earlier_release)
 {
     uint64_t first = current;
-    REFUSED(deployment_request(first, REQUEST(ROLLBACK)), CONFLICT);
+    REFUSED(rollout_request(first, REQUEST(ROLLBACK)), CONFLICT);
     deploy(
         apply_manifest("{'supervisor':'shop','update':{},'children':["
                        "{'name':'web','count':2,'command':['2']},{'name':'x','command':['x']}]}"));
-    uint64_t second = current;
     deploy(apply_manifest(
         "{'supervisor':'shop','prune':true,'children':[{'name':'y','command':['y']}]}"));
     ck_assert_ptr_null(state_service(state, "web"));
-    deploy(deployment_request(second, REQUEST(RESTORE)));
+    deploy(rollback_request("shop", 2));
     expect_children("web-0=2 web-1=2 x=x");
     ck_assert_ptr_nonnull(state_service(state, "web")->update);
-    deploy(deployment_request(first, REQUEST(RESTORE)));
+    deploy(rollback_request("shop", 1));
     expect_children("web-0=1 web-1=1 web-2=1");
 }
 END_TEST
 
 START_TEST(a_release_spares_the_last_replica_that_serves_and_a_rollback_does_not)
 {
+    deploy(web_with(1, "'count':2"));
     deploy(web_with(2, "'count':2"));
     DO(CHILD("web-1", RESTART));
     DO(report(state, "web-1", BROOD__CHILD_STATE__STOPPED, true));
     DO(assign(state, "web-1", NULL));
-    DO(_i == 0 ? web_with(1, "'count':2") : WEB("'rollback'"));
+    DO(_i == 0 ? web_with(1, "'count':2") : rollback_request("web", 0));
     DO(assign(state, "web-1", NULL));
     ck_assert_int_eq(state_child(state, "web-0")->want_down, _i);
 }
@@ -184,7 +176,7 @@ END_TEST
 START_TEST(a_lower_count_removes_a_replica_that_a_rollback_has_spared)
 {
     DO(web_with(2, "'count':2"));
-    DO(deployment_request(current, REQUEST(ROLLBACK)));
+    DO(rollout_request(current, REQUEST(ROLLBACK)));
     DO(WEB("'scale','count':1"));
     settle();
     expect_children("web-0=1");
@@ -194,7 +186,7 @@ END_TEST
 START_TEST(a_rollback_starts_a_replica_that_is_down_with_its_target)
 {
     crash("web-1");
-    DO(WEB("'rollback','revision':1"));
+    DO(rollback_request("web", 1));
     ck_assert(state_child(state, "web-1")->want_down);
     settle();
     EXPECT("succeeded: 1/done");
@@ -206,7 +198,7 @@ START_TEST(a_rollback_that_interrupts_a_removal_keeps_the_policy)
     DO(apply_manifest("{'supervisor':'shop','update':{},'prune':true,'allow_empty':true,"
                       "'children':[]}"));
     expect_children("");
-    DO(WEB("'rollback','revision':1"));
+    DO(rollback_request("web", 1));
     ck_assert_ptr_nonnull(state_service(state, "web")->update);
 }
 END_TEST
@@ -216,7 +208,7 @@ START_TEST(a_child_becomes_a_service_and_back_with_its_secrets)
     deploy(web_with(1, "'secrets':{'KEY':'kept'}"));
     expect_children("web=1kept");
     ck_assert_ptr_null(state_service(state, "web"));
-    DO(web_with(2, "'count':2"));
+    DO(web_with(2, "'count':2,'secrets':{'KEY':{'set':true}}"));
     expect_children("web=1kept web-0=2kept web-1=2kept");
     settle();
     expect_children("web-0=2kept web-1=2kept");
@@ -230,15 +222,16 @@ START_TEST(a_token_needs_the_rights_for_the_revision_that_it_returns_to)
     g_autofree char *ci = token_with("{'right':'deploy','scope':'supervisor:shop','users':['www']},"
                                      "{'right':'operate','scope':'all'}");
     deploy(by_token(ci, WEB("'scale','count':2")));
-    REFUSED(by_token(ci, WEB("'rollback'")), FORBIDDEN);
+    REFUSED(by_token(ci, rollback_request("web", 0)), FORBIDDEN);
     deploy(apply_manifest("{'children':[{'name':'db','count':1,'user':'www','command':['d']}]}"));
     DO(by_token(ci, service_request("{'name':'db','kind':'restart'}")));
-    static const char *const writes[] = {"'remove'", "'scale','count':0", "'rollback','revision':1",
+    static const char *const writes[] = {"'remove'", "'scale','count':0",
                                          "'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"};
     for (size_t i = 0; i < G_N_ELEMENTS(writes); i++)
         REFUSED(by_token(ci, service_request("{'name':'db','kind':%s}", writes[i])), FORBIDDEN);
+    REFUSED(by_token(ci, rollback_request("db", 1)), FORBIDDEN);
     deploy(service_request("{'name':'db','kind':'remove'}"));
-    REFUSED(by_token(ci, service_request("{'name':'db','kind':'rollback'}")), FORBIDDEN);
+    REFUSED(by_token(ci, rollback_request("db", 0)), FORBIDDEN);
     REFUSED(by_token(ci, service_request("{'name':'db','kind':'remove','purge':true}")), FORBIDDEN);
     DO(put_child("own-0", "x"));
     REFUSED(by_token(ci, apply_manifest("{'supervisor':'shop','adopt':true,'children':["
@@ -251,7 +244,7 @@ END_TEST
 
 static void expect_reason(const char *words)
 {
-    const char *reason = state_deployment(state, current)->head->reason;
+    const char *reason = state_rollout(state, current)->head->reason;
     ck_assert_msg(strstr(reason, words) != NULL, "%s", reason);
 }
 
@@ -265,11 +258,11 @@ START_TEST(a_rollout_pauses_when_its_token_is_revoked_and_another_resumes_it)
     expect_reason("has been revoked");
 
     g_autofree char *next = token_with(SHOP_AS_ROOT);
-    DO(by_token(next, deployment_request(current, REQUEST(RESUME))));
+    DO(by_token(next, rollout_request(current, REQUEST(RESUME))));
     EXPECT("running: 2/done 2/starting 1/waiting");
     DO(revoke_token(next));
     EXPECT("paused: 2/done 2/starting 1/waiting");
-    deploy(deployment_request(current, REQUEST(RESUME)));
+    deploy(rollout_request(current, REQUEST(RESUME)));
 }
 END_TEST
 
@@ -279,7 +272,7 @@ START_TEST(a_rollout_pauses_before_its_first_write_after_its_token_has_expired)
     g_autofree char *ci = g_strdup(state_token_after(state, NULL)->token->id);
     DO(by_token(ci, web_with(2, "'count':3")));
     bring_up("web-0");
-    DO(at(MUCH_LATER_MS, deployment_timeout(current, state_revision(state), 0)));
+    DO(at(MUCH_LATER_MS, rollout_timeout(current, state_index(state), 0)));
     EXPECT("paused: 2/done 1/waiting 1/waiting");
     expect_reason("has expired");
 }
@@ -298,14 +291,15 @@ START_TEST(a_rollout_without_its_token_may_succeed_but_does_not_roll_back)
 }
 END_TEST
 
-START_TEST(a_long_run_is_recorded_while_per_node_replicas_are_removed)
+START_TEST(a_stable_run_is_recorded_while_per_node_replicas_are_removed)
 {
     DO(register_node("n2", "n2", "boot"));
     DO(apply_manifest("{'children':[{'name':'log','count':'per_node','command':['l']},"
                       "{'name':'mon','count':'per_node','command':['m']}]}"));
     DO(assign(state, "log-n2", "n2"));
+    bring_up("log-n1");
     bring_up("log-n2");
-    DO(deployment_request(current, REQUEST(ABORT)));
+    DO(rollout_request(current, REQUEST(ABORT)));
     DO(at(MUCH_LATER_MS, NODE("n2", DRAIN)));
     ck_assert(state_service(state, "log")->lineage.ran_well);
     ck_assert_ptr_null(state_child(state, "mon-n2"));
@@ -316,7 +310,7 @@ START_TEST(a_child_that_replaces_a_service_does_not_share_its_good_run)
 {
     DO(web_with(2, "'groups':[]"));
     bring_up("web");
-    DO(deployment_request(current, REQUEST(PAUSE)));
+    DO(rollout_request(current, REQUEST(PAUSE)));
     DO(at(MUCH_LATER_MS, report(state, "web", BROOD__CHILD_STATE__BACKOFF, false)));
     ck_assert(!state_child(state, "web")->lineage.ran_well);
 }
@@ -327,14 +321,13 @@ START_TEST(a_rollback_is_refused_if_a_name_that_it_needs_is_taken)
     if (_i == 0) {
         deploy(web_with(2, "'count':2"));
         DO(put_child("web-2", "x"));
-        REFUSED(deployment_request(current, REQUEST(ROLLBACK)), EXISTS);
+        REFUSED(rollout_request(current, REQUEST(ROLLBACK)), EXISTS);
         return;
     }
     deploy(apply_manifest("{'supervisor':'s','children':[{'name':'db-0','command':['1']}]}"));
-    uint64_t first = current;
     deploy(
         apply_manifest("{'supervisor':'s','children':[{'name':'db','count':1,'command':['2']}]}"));
-    REFUSED(deployment_request(first, REQUEST(RESTORE)), CONFLICT);
+    REFUSED(rollback_request("s", 1), CONFLICT);
 }
 END_TEST
 
@@ -342,7 +335,7 @@ START_TEST(a_stopped_service_is_still_stopped_when_a_rollback_creates_it_again)
 {
     DO(WEB("'stop'"));
     deploy(apply_manifest("{'supervisor':'shop','prune':true,'allow_empty':true,'children':[]}"));
-    deploy(deployment_request(current, REQUEST(ROLLBACK)));
+    deploy(rollout_request(current, REQUEST(ROLLBACK)));
     ck_assert(state_service(state, "web")->stopped);
     ck_assert_int_eq(state_child(state, "web-0")->desired, BROOD__DESIRED__DESIRED_STOPPED);
 }
@@ -355,30 +348,8 @@ START_TEST(a_rollback_does_not_stop_replicas_of_a_service_that_was_started_since
     DO(apply_manifest("{'supervisor':'shop','update':{},'children':[{'name':'db','command':['d']},"
                       "{'name':'web','count':2,'command':['1']}]}"));
     DO(WEB("'start'"));
-    DO(deployment_request(current, REQUEST(ROLLBACK)));
+    DO(rollout_request(current, REQUEST(ROLLBACK)));
     ck_assert_int_eq(state_child(state, "web-2")->desired, BROOD__DESIRED__DESIRED_RUNNING);
-}
-END_TEST
-
-START_TEST(a_repeated_rollback_does_not_bring_a_secret_back)
-{
-    deploy(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'leaked'}}"));
-    deploy(release(2, ""));
-    deploy(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"));
-    deploy(WEB("'rollback','revision':2")), deploy(WEB("'rollback','revision':2"));
-    expect_children("web-0=1new web-1=1new web-2=1new");
-}
-END_TEST
-
-START_TEST(a_secret_that_joins_a_release_is_taken_back_only_if_that_fails)
-{
-    DO(release(2, ""));
-    DO(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"));
-    bring_up("web-0");
-    if (_i == 0) crash("web-0");
-    else DO(WEB("'rollback'"));
-    settle();
-    expect_children(_i == 0 ? "web-0=1 web-1=1 web-2=1" : "web-0=1new web-1=1new web-2=1new");
 }
 END_TEST
 
@@ -386,7 +357,7 @@ START_TEST(a_replica_that_a_rollback_no_longer_deletes_counts_for_the_budget)
 {
     DO(web_with(2, "'count':2"));
     pass("web-0"), bring_up("web-1");
-    DO(WEB("'rollback'"));
+    DO(rollback_request("web", 0));
     crash("web-2"), pass("web-0");
     ck_assert(!state_child(state, "web-1")->want_down);
 }
@@ -397,8 +368,8 @@ START_TEST(a_refused_undo_does_not_name_the_supervisor)
     deploy(WEB("'remove'"));
     if (_i == 1) DO(delete_supervisor("shop"));
     g_autofree char *id = token_with("{'right':'deploy','scope':'supervisor:other'}");
-    struct apply_result result = apply(state, by_token(id, WEB("'rollback'")));
-    ck_assert_int_eq(result.fault.code, FAULT_FORBIDDEN);
+    struct apply_result result = apply(state, by_token(id, rollback_request("web", 0)));
+    ck_assert_int_eq(result.fault.code, _i == 0 ? FAULT_FORBIDDEN : FAULT_NOT_FOUND);
     ck_assert_ptr_null(strstr(result.fault.detail, "shop"));
     apply_result_clear(&result);
 }
@@ -412,13 +383,12 @@ Suite *suite_service_revisions(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_loop_test(tests, a_rollback_covers_the_replicas_that_were_added_since, 0, 2);
     tcase_add_test(tests, a_second_rollback_skips_the_rolled_back_revision);
-    tcase_add_loop_test(tests, a_rollback_keeps_the_secrets_that_were_changed_since, 0, 2);
     tcase_add_test(tests, a_secret_that_breaks_the_first_replica_is_taken_back);
-    tcase_add_test(tests, a_rollout_goes_on_after_a_new_secret_or_count);
+    tcase_add_test(tests, a_rollout_goes_on_after_a_new_count_and_admits_no_new_name);
     tcase_add_loop_test(tests, a_put_of_a_new_secret_does_not_mark_a_failed_release_as_good, 0, 2);
     tcase_add_test(tests, the_last_good_revision_outlasts_any_number_of_bad_ones);
     tcase_add_test(tests, a_revision_ran_well_although_another_child_failed);
-    tcase_add_loop_test(tests, a_long_run_is_recorded_before_its_process_ends, 0, 2);
+    tcase_add_loop_test(tests, a_stable_run_is_recorded_before_its_process_ends, 0, 2);
     tcase_add_test(tests, a_rollback_can_be_hurried);
     tcase_add_test(tests, a_manifest_returns_to_an_earlier_release);
     tcase_add_loop_test(
@@ -432,14 +402,11 @@ Suite *suite_service_revisions(void)
     tcase_add_test(tests, a_rollout_pauses_before_its_first_write_after_its_token_has_expired);
     tcase_add_loop_test(tests, a_rollout_without_its_token_may_succeed_but_does_not_roll_back, 0,
                         2);
-    tcase_add_test(tests, a_long_run_is_recorded_while_per_node_replicas_are_removed);
+    tcase_add_test(tests, a_stable_run_is_recorded_while_per_node_replicas_are_removed);
     tcase_add_test(tests, a_child_that_replaces_a_service_does_not_share_its_good_run);
     tcase_add_loop_test(tests, a_rollback_is_refused_if_a_name_that_it_needs_is_taken, 0, 2);
     tcase_add_test(tests, a_stopped_service_is_still_stopped_when_a_rollback_creates_it_again);
     tcase_add_test(tests, a_rollback_does_not_stop_replicas_of_a_service_that_was_started_since);
-    tcase_add_test(tests, a_repeated_rollback_does_not_bring_a_secret_back);
-    tcase_add_loop_test(tests, a_secret_that_joins_a_release_is_taken_back_only_if_that_fails, 0,
-                        2);
     tcase_add_test(tests, a_replica_that_a_rollback_no_longer_deletes_counts_for_the_budget);
     tcase_add_loop_test(tests, a_refused_undo_does_not_name_the_supervisor, 0, 2);
     tcase_add_loop_test(tests, a_replica_without_a_node_protects_the_last_one_whatever_the_limit, 1,

@@ -32,7 +32,7 @@ START_TEST(a_replica_without_a_node_does_not_hold_the_others_back)
     DO(CHILD("web-2", RESTART));
     DO(report(state, "web-2", BROOD__CHILD_STATE__STOPPED, true));
     DO(assign(state, "web-2", NULL));
-    DO(_i == 0 ? WEB("'rollback'") : release(1, ""));
+    DO(_i == 0 ? rollback_request("web", 0) : release(1, ""));
     DO(assign(state, "web-2", NULL));
     /* It takes the place of the first, which has none then. */
     DO(report(state, "web-0", BROOD__CHILD_STATE__STOPPED, true));
@@ -68,8 +68,8 @@ START_TEST(a_lower_count_keeps_a_replica_that_serves_in_the_place_of_a_broken_on
     DO(WEB("'scale','count':1"));
     crash("web-0");
     expect_children("web-0=1 web-1=1");
-    DO(deployment_timeout(current, 0, state_revision(state)));
-    DO(deployment_timeout(current, 0, state_revision(state)));
+    DO(rollout_timeout(current, 0, state_index(state)));
+    DO(rollout_timeout(current, 0, state_index(state)));
     ck_assert(g_str_has_prefix(picture(), "failed") && is_mixed());
     DO(WEB("'scale','count':1,'pace':{'max_parallel':0}"));
     expect_children("web-0=1");
@@ -80,7 +80,7 @@ START_TEST(scaling_does_not_resume_an_aborted_rollout)
 {
     DO(release(2, ""));
     pass("web-0"), bring_up("web-1");
-    DO(deployment_request(current, REQUEST(ABORT)));
+    DO(rollout_request(current, REQUEST(ABORT)));
     REFUSED(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"), CONFLICT);
     deploy(WEB("'scale','count':4"));
     expect_children("web-0=2 web-1=2 web-2=1 web-3=1");
@@ -96,7 +96,7 @@ static void report_reload(const char *name, bool is_reopened, const char *troubl
     status->incarnation = child->incarnation;
     MESSAGE_SET(status, reloaded_index, child->assigned->reload_index);
     MESSAGE_SET(status, reloading, is_reopened);
-    status->reload_trouble = g_strdup(trouble);
+    status->reload_error = g_strdup(trouble);
     DO(command);
 }
 
@@ -145,12 +145,12 @@ END_TEST
 START_TEST(canaries_wait_for_promotion)
 {
     DO(release(2, "'canary':1,'max_parallel':2"));
-    REFUSED(deployment_request(current, REQUEST(PROMOTE)), CONFLICT);
+    REFUSED(rollout_request(current, REQUEST(PROMOTE)), CONFLICT);
     settle();
     EXPECT("paused: 2/done 1/waiting 1/waiting");
-    REFUSED(deployment_request(current, REQUEST(RESUME)), CONFLICT);
-    if (_i == 0) DO(deployment_request(current, REQUEST(PROMOTE)));
-    else if (_i == 1) DO(WEB("'rollback'"));
+    REFUSED(rollout_request(current, REQUEST(RESUME)), CONFLICT);
+    if (_i == 0) DO(rollout_request(current, REQUEST(PROMOTE)));
+    else if (_i == 1) DO(rollback_request("web", 0));
     else crash("web-0");
     settle();
     EXPECT(_i == 0 ? "succeeded: 2/done 2/done 2/done" : "rolled_back: 1/done 1/skipped 1/skipped");
@@ -165,7 +165,7 @@ START_TEST(inherited_surge_replicas_allow_no_more_canaries)
     DO(release(3, "'start_first':true,'max_parallel':2,'canary':1"));
     settle();
     EXPECT("paused: 3/done 2/waiting 1/waiting");
-    deploy(deployment_request(current, REQUEST(PROMOTE)));
+    deploy(rollout_request(current, REQUEST(PROMOTE)));
 }
 END_TEST
 
@@ -177,7 +177,7 @@ START_TEST(a_stopped_replica_is_no_canary_and_holds_nothing_up)
                       "{'name':'x','command':['x'],'after':{'web':'ready'}}]}"));
     settle();
     EXPECT("paused: 1/waiting 2/done 1/waiting -/waiting");
-    deploy(deployment_request(current, REQUEST(PROMOTE)));
+    deploy(rollout_request(current, REQUEST(PROMOTE)));
 }
 END_TEST
 
@@ -199,10 +199,10 @@ START_TEST(the_time_to_stop_does_not_count_against_the_deadline)
 {
     deploy(web_with(1, "'count':3,'shutdown_ms':9000,'stop_delay_ms':1000"));
     DO(web_with(2, "'count':3,'shutdown_ms':500"));
-    ck_assert_uint_eq(deployment_grace_ms(state, state_deployment(state, current)), 10000);
-    uint64_t before = state_revision(state);
+    ck_assert_uint_eq(rollout_grace_ms(state, state_rollout(state, current)), 10000);
+    uint64_t before = state_index(state);
     DO(report(state, "web-0", BROOD__CHILD_STATE__STOPPED, true));
-    DO(deployment_timeout(current, 0, before));
+    DO(rollout_timeout(current, 0, before));
     EXPECT("running: 2/starting 1/waiting 1/waiting");
 }
 END_TEST
@@ -252,8 +252,13 @@ END_TEST
 
 START_TEST(a_plan_id_binds_the_content)
 {
-    Brood__Command *others[] = {release(3, ""), release(2, "'max_parallel':0"),
-                                web_with(2, "'count':1")};
+    Brood__Command *others[] = {release(3, ""),           release(2, "'max_parallel':0"),
+                                web_with(2, "'count':1"), release(2, ""),
+                                release(2, ""),           release(2, "")};
+    MESSAGE_SET(others[3]->apply_manifest, force, true);
+    MESSAGE_SET(others[4]->apply_manifest, stable_ms, 0);
+    others[5]->apply_manifest->update = message_new(&brood__update_policy__descriptor);
+    MESSAGE_SET(others[5]->apply_manifest->update, canary, 0);
     uint64_t reviewed = plan_id_of(release(2, ""));
     for (size_t i = 0; i < G_N_ELEMENTS(others); i++) {
         MESSAGE_SET(others[i]->apply_manifest, if_plan, reviewed);
@@ -363,7 +368,7 @@ END_TEST
 START_TEST(pruning_removes_both_a_service_and_the_child_of_its_name)
 {
     DO(web_with(2, "'groups':[]"));
-    DO(deployment_request(current, REQUEST(ABORT)));
+    DO(rollout_request(current, REQUEST(ABORT)));
     deploy(apply_manifest("{'supervisor':'shop','prune':true,'children':"
                           "[{'name':'db','command':['d']}]}"));
     expect_children("db=d");
@@ -378,7 +383,7 @@ START_TEST(a_step_that_finishes_a_download_waits_for_the_name_of_its_surge_repli
                       0));
     pass("web-0.next");
     ck_assert_ptr_nonnull(state_child(state, "web-0")->prefetch);
-    DO(deployment_request(current, REQUEST(ABORT)));
+    DO(rollout_request(current, REQUEST(ABORT)));
     bring_up("web-0.next");
     DO(put_child("web-0.next", "x"));
     DO(WEB("'scale','count':4"));
@@ -389,7 +394,7 @@ END_TEST
 START_TEST(a_restart_does_not_use_an_aborted_revision_for_a_surge_replica)
 {
     DO(release(2, "'start_first':true"));
-    DO(deployment_request(current, REQUEST(ABORT)));
+    DO(rollout_request(current, REQUEST(ABORT)));
     DO(WEB("'restart'"));
     expect_children("web-0=1 web-0.next=1 web-1=1 web-2=1");
     ck_assert_uint_eq(state_child(state, "web-0.next")->lineage.revision, 1);
@@ -412,7 +417,7 @@ START_TEST(only_a_count_of_zero_removes_every_replica_that_serves)
     REFUSED(WEB("'scale','count':1"), CONFLICT);
     REFUSED(web_with(1, "'count':'per_node','placement':{'require':['zone == none']}"), CONFLICT);
     deploy(WEB("'scale','count':0"));
-    REFUSED(deployment_request(current, REQUEST(ROLLBACK)), CONFLICT);
+    REFUSED(rollout_request(current, REQUEST(ROLLBACK)), CONFLICT);
 }
 END_TEST
 
@@ -422,7 +427,7 @@ START_TEST(the_old_replicas_that_a_lower_count_removes_wait_for_the_promotion)
                       "{'name':'web','count':1,'command':['2']}]}"));
     settle();
     EXPECT("paused: 2/done 1/waiting 1/waiting");
-    deploy(deployment_request(current, REQUEST(PROMOTE)));
+    deploy(rollout_request(current, REQUEST(PROMOTE)));
 }
 END_TEST
 

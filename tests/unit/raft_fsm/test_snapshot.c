@@ -1,5 +1,4 @@
 #include "lib/base/message.h"
-#include "raft_fsm/store/format.h"
 #include "raft_fsm/store/state_internal.h"
 #include "tests/unit/raft_fsm/build.h"
 
@@ -70,18 +69,17 @@ START_TEST(an_idempotency_key_with_the_maximum_time_is_restored)
 }
 END_TEST
 
-START_TEST(a_snapshot_of_an_older_format_is_refused)
+START_TEST(a_snapshot_without_a_format_is_refused)
 {
     g_autoptr(GByteArray) bytes = g_byte_array_new();
     g_autoptr(GError) error = NULL;
     Brood__SnapshotHeader header = BROOD__SNAPSHOT_HEADER__INIT;
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
-    MESSAGE_SET(&header, format, STATE_FORMAT_OLDEST - 1);
     record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_HEADER;
     record.header = &header;
     snapshot_append(bytes, &record);
     ck_assert_ptr_null(snapshot_restore(bytes->data, bytes->len, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "an older build"));
+    ck_assert_ptr_nonnull(strstr(error->message, "has no format version"));
 }
 END_TEST
 
@@ -93,7 +91,7 @@ Suite *suite_snapshot(void)
     tcase_add_test(tests, a_restored_state_gives_the_same_bytes);
     tcase_add_test(tests, a_damaged_snapshot_is_rejected_with_the_position);
     tcase_add_test(tests, an_idempotency_key_with_the_maximum_time_is_restored);
-    tcase_add_test(tests, a_snapshot_of_an_older_format_is_refused);
+    tcase_add_test(tests, a_snapshot_without_a_format_is_refused);
     suite_add_tcase(suite, tests);
     suite_add_tcase(suite, child_map_tests());
     suite_add_tcase(suite, snapshot_file_tests());

@@ -193,7 +193,7 @@ static void check_and_count(const struct state *state)
 
 static void check_if_small(const struct state *state)
 {
-    uint64_t commands = state->revision - state->era.index;
+    uint64_t commands = state->index - state->era.index;
     if (commands <= SMALL_STATE && events_end_position(state->events) <= SMALL_STATE)
         check_and_count(state);
 }
@@ -204,7 +204,7 @@ static void apply_entry(struct state *state, Brood__Command *command, uint64_t p
 {
     size_t size = entry_size(command);
     g_autofree uint8_t *entry = g_malloc(size);
-    entry_pack(command, proposer, state_revision(state) + 1, entry);
+    entry_pack(command, proposer, state_index(state) + 1, entry);
     message_free(command);
     struct apply_result result;
     ck_assert(state_apply_entry(state, entry, size, &result));
@@ -236,7 +236,7 @@ static void add_sleeper(struct state *state)
 static void add_prefetch(struct state *state)
 {
     g_autofree char *sum = g_strnfill(64, 'a');
-    apply_entry(state, put_blob(sum, state_revision(state)), 8);
+    apply_entry(state, put_blob(sum, state_index(state)), 8);
     apply_entry(state, put_child("cache", "/first"), 8);
     run_child(state, "cache", "n1");
     apply_entry(state, with_blob(put_child("cache", "/third"), sum), 8);
@@ -253,6 +253,10 @@ START_TEST(values_that_no_other_suite_sets_are_restored)
     Brood__Command *command = apply_manifest("{'children':[{'name':'db','command':['/bin/db']}]}");
     command->idempotency_key = g_strdup("once");
     apply_entry(state, command, 8);
+    command = put_settings("{'settings':{'snapshot_dir':'/mnt'}}");
+    MESSAGE_SET(command->put_cluster, backup_at, 5000);
+    MESSAGE_SET(command, steady_ms, 5000);
+    apply_entry(state, command, 7);
     command = put_name("notifier", "10.0.0.1", 1000);
     command->put_name->spec->notifier_error = g_strdup("refused");
     apply_entry(state, command, 8);
@@ -260,6 +264,13 @@ START_TEST(values_that_no_other_suite_sets_are_restored)
     run_child(state, "api", "n1");
     add_sleeper(state);
     add_prefetch(state);
+    for (int i = 0; i < 2; i++) /* the second release lists "kept" without changing it */
+        apply_entry(state,
+                    apply_manifest("{'supervisor':'idle','children':["
+                                   "{'name':'kept','command':['x'],'count':0},"
+                                   "{'name':'new','command':['%d'],'count':0}]}",
+                                   i),
+                    8);
     command = report(state, "api", BROOD__CHILD_STATE__RUNNING, false);
     Brood__ChildStatus *status = command->report->report->children[0];
     MESSAGE_SET(status, ready, true);

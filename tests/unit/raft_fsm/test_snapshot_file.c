@@ -39,7 +39,7 @@ START_TEST(a_snapshot_file_round_trips_its_state_and_description)
     ck_assert_str_eq(contents.description->version, "1.2.3");
     ck_assert_uint_eq(contents.description->server_id, 7);
     ck_assert_uint_eq(contents.description->saved_at, origin.at_ms);
-    ck_assert_uint_eq(contents.description->revision, state_revision(state));
+    ck_assert_uint_eq(contents.description->index, state_index(state));
     ck_assert_uint_eq(contents.description->children, 3);
     ck_assert_uint_eq(contents.description->nodes, 2);
     ck_assert_uint_eq(contents.description->supervisors, 2);
@@ -121,11 +121,8 @@ END_TEST
 START_TEST(foreign_files_and_unsupported_formats_are_rejected)
 {
     static const char later[] = "brood snapshot 4\n and what nobody knows yet, in some bytes more";
-    static const char older[] =
-        "brood snapshot 2\n and what is no longer known, in some bytes more";
     static const char other[] = "#!/bin/sh\necho this is a script, and longer than a checksum is\n";
     expect_refusal((const uint8_t *)later, strlen(later), "it has format 4");
-    expect_refusal((const uint8_t *)older, strlen(older), "it has format 2");
     expect_refusal((const uint8_t *)other, strlen(other), "it is not a brood snapshot");
 }
 END_TEST

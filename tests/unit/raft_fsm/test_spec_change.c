@@ -174,11 +174,11 @@ START_TEST(adding_apart_from_separates_children_as_far_as_nodes_allow)
     ck_assert_ptr_nonnull(strstr(second->reason, "no other node fits, so it is not moved"));
     apply_result_clear(&result);
     ck_assert(state_child(state, "web-0")->want_down);
-    uint64_t deployment = state_revision(state);
+    uint64_t rollout = state_index(state);
     apply_code(state, report(state, "web-0", BROOD__CHILD_STATE__STOPPED, true));
     apply_code(state, assign(state, "web-0", "n2"));
     apply_code(state, report(state, "web-0", BROOD__CHILD_STATE__RUNNING, false));
-    apply_code(state, deployment_timeout(deployment, state_revision(state), 0));
+    apply_code(state, rollout_timeout(rollout, state_index(state), 0));
     const struct child_record *stays = state_child(state, "web-1");
     ck_assert(!stays->want_down);
     ck_assert_ptr_nonnull(strstr(stays->reason, "run 'brood child move web-1' to move it"));

@@ -52,7 +52,7 @@ START_TEST(a_stop_waits_until_its_dependent_has_exited_or_cannot)
         DO(stuck);
     }
     EXPECT_WAIT("db", NULL);
-    ck_assert_uint_eq(child("db")->wanted_index, state_revision(state));
+    ck_assert_uint_eq(child("db")->wanted_index, state_index(state));
 }
 END_TEST
 
@@ -118,7 +118,7 @@ START_TEST(a_release_suspends_a_dependent_until_its_dependency_has_passed_or_fai
         bring_up("db");
         crash("db");
     } else {
-        DO(deployment_request(current, REQUEST(PAUSE)));
+        DO(rollout_request(current, REQUEST(PAUSE)));
     }
     bring_up("app");
     ck_assert(child_serves(child("app")));

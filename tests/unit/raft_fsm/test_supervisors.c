@@ -55,7 +55,7 @@ START_TEST(spelling_out_the_defaults_is_no_change)
     MESSAGE_SET(full->put_supervisor->spec, max_seconds, 5);
     MESSAGE_SET(full->put_supervisor->spec, on_limit, BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_CHILD);
     ck_assert_int_eq(apply_code(state, brief), FAULT_NONE);
-    uint64_t index = state_revision(state);
+    uint64_t index = state_index(state);
     ck_assert_int_eq(apply_code(state, full), FAULT_NONE);
     ck_assert_uint_eq(state_supervisor(state, "shop")->modify_index, index);
 }

@@ -257,14 +257,40 @@ START_TEST(random_planned_stops_always_leave_a_ready_process_and_finally_no_surg
     }
     for (int i = 0; i < 3; i++)
         DO(NODE(nodes[i], UNCORDON));
-    ask(deployment_request(current, REQUEST(RESUME))); /* lost nodes may have paused it */
+    ask(rollout_request(current, REQUEST(RESUME))); /* lost nodes may have paused it */
     for (int round = 0; round < 20; round++) {
         advance(web, 0);
         advance(surge, 0);
     }
     ck_assert_msg(child_waiting_for(child(web)) == WAITING_FOR(NOTHING), "%s", child(web)->reason);
-    ck_assert(!state_deployment(state, current)->head->rolling_back);
+    ck_assert(!state_rollout(state, current)->head->rolling_back);
     ck_assert_ptr_null(state_child(state, surge));
+}
+END_TEST
+
+START_TEST(scaling_during_a_rollout_keeps_the_surge_replica_of_a_restart)
+{
+    deploy_web(0, "");
+    count = "'count':3,";
+    DO(web_release(1, ""));
+    run_on("web-1", "n1");
+    DO(CHILD("web-1", RESTART));
+    ck_assert(child("web-1.next")->rare->surge);
+    DO(assign(state, "web-1.next", "n2"));
+    DO(WEB("'scale','count':4"));
+    ck_assert(!child("web-1.next")->want_down);
+}
+END_TEST
+
+START_TEST(cancelling_a_drain_does_not_touch_a_child_that_is_already_stopping)
+{
+    deploy_web(0, "");
+    run_child(state, "db", "n1");
+    DO(NODE("n1", DRAIN));
+    ck_assert(child("db")->want_down);
+    uint64_t modify_index = child("db")->modify_index;
+    DO(NODE("n1", UNCORDON));
+    ck_assert_uint_eq(child("db")->modify_index, modify_index);
 }
 END_TEST
 
@@ -290,6 +316,8 @@ Suite *suite_surge(void)
     tcase_add_loop_test(
         tests, random_planned_stops_always_leave_a_ready_process_and_finally_no_surge_replica, 0,
         8);
+    tcase_add_test(tests, scaling_during_a_rollout_keeps_the_surge_replica_of_a_restart);
+    tcase_add_test(tests, cancelling_a_drain_does_not_touch_a_child_that_is_already_stopping);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -6,8 +6,8 @@
 #include "raft_fsm/commands/exec_target.h"
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/access.h"
-#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/rollouts.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
@@ -180,11 +180,11 @@ START_TEST(a_manifest_that_prunes_cannot_supersede_a_foreign_rollout)
     DO(put_supervisor("bank", -1));
     DO(apply_manifest(
         "{'owner':'git','update':{},'children':[" ENTRY("ledger", ",'supervisor':'bank'") "]}"));
-    uint64_t foreign = state_revision(state);
+    uint64_t foreign = state_index(state);
     FORBIDDEN(by_token(ci, apply_manifest("{'owner':'git','prune':true,"
                                           "'children':[" ENTRY("web", "") "]}")));
     DO(by_token(ci, apply_manifest("{'owner':'git','children':[" ENTRY("web", "") "]}")));
-    ck_assert(deployment_is_active(state_deployment(state, foreign)));
+    ck_assert(rollout_is_active(state_rollout(state, foreign)));
 }
 END_TEST
 
@@ -406,7 +406,7 @@ START_TEST(exec_requires_the_right_to_deploy_as_the_user_of_the_running_process)
     ck_assert_int_eq(exec_code(ci, "db", NULL), FAULT_FORBIDDEN);
     /* The root process keeps running while the artifact is fetched. */
     g_autofree char *sum = g_strnfill(64, 'a');
-    DO(put_blob(sum, state_revision(state)));
+    DO(put_blob(sum, state_index(state)));
     DO(with_blob(put_with("db", "'user':'www'"), sum));
     ck_assert_ptr_nonnull(state_child(state, "db")->prefetch);
     ck_assert_int_eq(exec_code(ci, "db", NULL), FAULT_FORBIDDEN);
@@ -481,7 +481,7 @@ START_TEST(a_rollback_restores_no_right_that_its_caller_lacks)
     DO(apply_manifest(WEB_MANIFEST, delegations[_i].fields));
     DO(apply_manifest(WEB_MANIFEST, "'user':'www'"));
     DO(by_token(ci, put_member("own", "web", false))); /* it controls the present spec */
-    Brood__Command *back = service_request("{'name':'web','kind':'rollback','revision':1}");
+    Brood__Command *back = rollback_request("web", 1);
     ck_assert_int_eq(apply_code(state, by_token(ci, back)), delegations[_i].code);
 }
 END_TEST

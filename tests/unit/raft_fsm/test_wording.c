@@ -3,13 +3,13 @@
  * Apart from their reasons, the two states must stay equal. */
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
 static struct state *state, *reworded;
-static uint64_t deployment; /* the newest */
+static uint64_t rollout; /* the newest */
 
 static bool is_for_people(const char *field)
 {
@@ -62,11 +62,11 @@ static void run(Brood__Command *command)
     ck_assert_ptr_nonnull(reworded);
     ck_assert_int_eq(apply_code(reworded, message_copy(&command->base)), FAULT_NONE);
     struct apply_result result = apply(state, command);
-    if (result.deployment != 0) deployment = result.deployment;
+    if (result.rollout != 0) rollout = result.rollout;
     apply_result_clear(&result);
     g_autoptr(GByteArray) a = reworded_bytes(state, false), b = reworded_bytes(reworded, false);
     ck_assert_msg(a->len == b->len && memcmp(a->data, b->data, a->len) == 0,
-                  "the states differ at revision %" G_GUINT64_FORMAT, state_revision(state));
+                  "the states differ at revision %" G_GUINT64_FORMAT, state_index(state));
 }
 
 static void bring_up(const char *name)
@@ -104,13 +104,13 @@ static void tear_down(void)
 START_TEST(a_rollback_starts_the_children_that_their_supervisor_has_stopped)
 {
     release(2, "'max_restarts':0,'on_limit':'stop_all',");
-    run(deployment_request(deployment, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE));
+    run(rollout_request(rollout, BROOD__ROLLOUT_REQUEST__KIND__PAUSE));
     run(report(state, "web-0", BROOD__CHILD_STATE__STOPPED, true));
     run(assign(state, "web-0", "n1"));
     run(report(state, "web-0", BROOD__CHILD_STATE__BACKOFF, false));
     run(report(state, "web-1", BROOD__CHILD_STATE__STOPPED, true));
     ck_assert_int_eq(state_child(reworded, "web-1")->state, BROOD__CHILD_STATE__FAILED);
-    run(deployment_request(deployment, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
+    run(rollout_request(rollout, BROOD__ROLLOUT_REQUEST__KIND__ROLLBACK));
     ck_assert_int_eq(state_child(reworded, "web-1")->state, BROOD__CHILD_STATE__PENDING);
 }
 END_TEST
@@ -126,7 +126,7 @@ START_TEST(a_failed_step_reports_the_last_failure_of_its_child)
     status->reason = g_strdup("starting (once more)");
     status->last_failure = g_strdup("exited with code 3");
     run(command);
-    const Brood__Deployment *head = state_deployment(state, deployment)->head;
+    const Brood__Rollout *head = state_rollout(state, rollout)->head;
     ck_assert_uint_eq(head->n_failing, 1);
     ck_assert_str_eq(head->failing[0]->reason, "exited with code 3");
 }
@@ -151,7 +151,7 @@ START_TEST(a_step_waits_for_a_new_health_check_and_reports_its_failure)
     status->incarnation = 2;
     status->last_failure = g_strdup("health check failed");
     run(command);
-    const Brood__Deployment *head = state_deployment(state, deployment)->head;
+    const Brood__Rollout *head = state_rollout(state, rollout)->head;
     ck_assert_uint_eq(head->n_failing, 1);
     ck_assert_str_eq(head->failing[0]->reason, "health check failed");
 }
@@ -164,11 +164,11 @@ START_TEST(a_rollout_that_stays_blocked_does_not_change)
     run(put_member("g", "web-0", false));
     run(put_member("g", "web-1", false));
     release(2, "");
-    uint64_t index = state_deployment(state, deployment)->head->modify_index;
-    ck_assert_uint_ne(state_deployment(state, deployment)->blocked_by, 0);
+    uint64_t index = state_rollout(state, rollout)->head->modify_index;
+    ck_assert_uint_ne(state_rollout(state, rollout)->blocked_by, 0);
     run(put_child("peer", "2"));
-    run(deployment_timeout(deployment, 0, 0));
-    ck_assert_uint_eq(state_deployment(reworded, deployment)->head->modify_index, index);
+    run(rollout_timeout(rollout, 0, 0));
+    ck_assert_uint_eq(state_rollout(reworded, rollout)->head->modify_index, index);
 }
 END_TEST
 
@@ -187,7 +187,7 @@ START_TEST(a_child_that_stays_misplaced_does_not_change)
     bring_up("db");
     patch_node("{'labels':{'zone':'b'}}");
     uint64_t index = state_child(state, "db")->modify_index;
-    ck_assert_uint_eq(index, state_revision(state));
+    ck_assert_uint_eq(index, state_index(state));
     patch_node("{'labels':{'zone':'c'}}");
     run(register_node("n1", "n1", "boot"));
     ck_assert_uint_eq(state_child(reworded, "db")->modify_index, index);

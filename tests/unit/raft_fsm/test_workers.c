@@ -94,12 +94,12 @@ END_TEST
 START_TEST(a_worker_that_wakes_during_a_canary_is_updated_only_after_the_promotion)
 {
     DO(web_with(2, CANARY));
-    uint64_t deployment = current;
+    uint64_t rollout = current;
     wake("c");
     ck_assert_uint_eq(child_revision(worker("c")), 1);
-    current = deployment;
+    current = rollout;
     settle();
-    deploy(deployment_request(deployment, REQUEST(PROMOTE)));
+    deploy(rollout_request(rollout, REQUEST(PROMOTE)));
     ck_assert_uint_eq(child_revision(worker("c")), 2);
 }
 END_TEST
@@ -107,13 +107,13 @@ END_TEST
 START_TEST(a_release_neither_fails_for_deleted_workers_nor_creates_them_again)
 {
     DO(web_with(2, ON_DEMAND));
-    uint64_t deployment = current;
+    uint64_t rollout = current;
     DO(worker_request("a", true));
     DO(worker_request("b", true));
     bring_up(name_of("a"));
     bring_up(name_of("b"));
     pass(name_of("c"));
-    ck_assert_int_eq(state_deployment(state, deployment)->head->state, DEPLOYMENT(SUCCEEDED));
+    ck_assert_int_eq(state_rollout(state, rollout)->head->state, ROLLOUT(SUCCEEDED));
     ck_assert(worker("a") == NULL && worker("b") == NULL);
 }
 END_TEST
@@ -131,7 +131,9 @@ START_TEST(a_rollback_of_one_name_discards_the_states_of_no_other)
     DO(apply_manifest("{'supervisor':'shop','update':{},'children':[" API
                       ",{'name':'web','command':['2']," ON_DEMAND "}]}",
                       2));
-    REFUSED(service_request("{'name':'api','kind':'rollback','discard_state':true}"), CONFLICT);
+    Brood__Command *back = rollback_request("api", 0);
+    MESSAGE_SET(back->rollout_request, discard_state, true);
+    REFUSED(back, CONFLICT);
     ck_assert_ptr_nonnull(worker("c")->stored);
 }
 END_TEST
@@ -141,7 +143,7 @@ START_TEST(a_release_prunes_sleeping_workers_only_if_it_succeeds)
     put_to_sleep("a");
     put_to_sleep("b");
     DO(apply_manifest("{'supervisor':'shop','prune':true,'update':{},'children':[" API "]}", 1));
-    DO(deployment_request(current, REQUEST(ABORT)));
+    DO(rollout_request(current, REQUEST(ABORT)));
     ck_assert_ptr_nonnull(worker("c"));
     deploy(
         apply_manifest("{'supervisor':'shop','prune':true,'update':{},'children':[" API "]}", 2));
@@ -185,14 +187,17 @@ static Brood__Command *random_command(GRand *random)
     case 0:
     case 1: return worker_request(key, dice == 0);
     case 2: return web_with(dice, g_rand_boolean(random) ? CANARY : ON_DEMAND);
-    case 3: return dice == 0 ? WEB("'rollback'") : dice == 1 ? WEB("'restart'") : WEB("'start'");
+    case 3:
+        return dice == 0   ? rollback_request("web", 0)
+               : dice == 1 ? WEB("'restart'")
+                           : WEB("'start'");
     case 4:
         return dice > 0                 ? CHILD(name, STOP)
                : g_rand_boolean(random) ? WEB("'remove'")
                                         : WEB("'stop'");
     case 5:
-        return deployment_request(change != NULL ? change->deployment->head->create_index : 0,
-                                  (Brood__DeploymentRequest__Kind)g_rand_int_range(random, 0, 5));
+        return rollout_request(change != NULL ? change->rollout->head->create_index : 0,
+                               (Brood__RolloutRequest__Kind)g_rand_int_range(random, 0, 5));
     case 6: return report_handoff(state, name, (Brood__HandoffResponse__Kind)dice, "7");
     case 7:
         return report(state, name,
@@ -230,8 +235,9 @@ Suite *suite_workers(void)
     tcase_add_test(tests, a_release_prunes_sleeping_workers_only_if_it_succeeds);
     tcase_add_test(tests, a_broken_worker_gives_its_place_to_another_key);
     tcase_add_test(tests, waking_and_sleeping_do_not_renew_the_restart_budget_of_the_supervisor);
-    tcase_add_loop_test(
-        tests, random_requests_and_releases_leave_sleeping_workers_on_the_newest_revision, 0, 20);
+    tcase_add_loop_test(tests,
+                        random_requests_and_releases_leave_sleeping_workers_on_the_newest_revision,
+                        0, seed_count(20));
     suite_add_tcase(suite, tests);
     return suite;
 }

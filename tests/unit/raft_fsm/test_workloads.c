@@ -1,6 +1,7 @@
 /* Workloads behave alike without a count (_i == 0) and with a count of 1 (_i == 1). */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/sealed_secrets.h"
@@ -47,21 +48,10 @@ static bool stores_secrets(void)
 
 static void advance_clock(uint64_t ms)
 {
-    Brood__Command *command = deployment_timeout(current, 0, 0);
+    Brood__Command *command = rollout_timeout(current, 0, 0);
     command->at_ms = state_steady_ms(state) + ms;
     DO(command);
 }
-
-START_TEST(a_wrong_secret_is_rolled_back)
-{
-    deploy(entry(_i, 1, "", ",'secrets':{'KEY':'old'}"));
-    DO(SECRET("wrong"));
-    bring_up(INSTANCE), crash(INSTANCE), settle();
-    EXPECT("rolled_back: 1/done");
-    EXPECT_INSTANCE("1old");
-    ck_assert_uint_eq(child_revision(state_child(state, INSTANCE)), 3);
-}
-END_TEST
 
 START_TEST(a_changed_policy_creates_no_revision_and_governs_a_restart)
 {
@@ -72,18 +62,6 @@ START_TEST(a_changed_policy_creates_no_revision_and_governs_a_restart)
     DO(WEB("'restart'"));
     ck_assert_ptr_nonnull(state_child(state, _i == 0 ? "web.next" : "web-0.next"));
     ck_assert(child_is_up(state_child(state, INSTANCE)));
-}
-END_TEST
-
-START_TEST(a_rollback_keeps_a_secret_that_was_set_during_a_pause)
-{
-    deploy(entry(_i, 1, "", ""));
-    DO(entry(_i, 2, "", ""));
-    DO(deployment_request(current, REQUEST(PAUSE)));
-    DO(SECRET("new"));
-    DO(WEB("'rollback'"));
-    settle();
-    EXPECT_INSTANCE("1new");
 }
 END_TEST
 
@@ -103,7 +81,7 @@ START_TEST(a_rollback_restores_a_removed_workload_with_its_secrets_and_policy)
         DO(_i == 0 && way == 1 ? CHILD("web", REMOVE) : WEB("'remove'"));
         expect_children("");
         if (way > 0) settle();
-        DO(way == 2 ? deployment_request(current, REQUEST(ROLLBACK)) : WEB("'rollback'"));
+        DO(way == 2 ? rollout_request(current, REQUEST(ROLLBACK)) : rollback_request("web", 0));
         settle();
         EXPECT_INSTANCE("1key");
         ck_assert(child_is_up(state_child(state, INSTANCE)) && web().start_first);
@@ -120,7 +98,7 @@ START_TEST(a_removed_workload_is_erased_after_the_time_limit)
     ck_assert(stores_secrets());
     advance_clock(LIMIT_RETENTION_DEFAULT_MS / 2);
     ck_assert(!stores_secrets());
-    REFUSED(WEB("'rollback'"), NOT_FOUND);
+    REFUSED(rollback_request("web", 0), NOT_FOUND);
 }
 END_TEST
 
@@ -131,7 +109,7 @@ START_TEST(a_purge_erases_a_workload_during_its_rollout_or_after_its_removal)
         if (removed) deploy(WEB("'remove'"));
         DO(WEB("'remove','purge':true"));
         ck_assert(!stores_secrets());
-        REFUSED(WEB("'rollback'"), NOT_FOUND);
+        REFUSED(rollback_request("web", 0), NOT_FOUND);
         REFUSED(WEB("'remove','purge':true"), NOT_FOUND);
     }
 }
@@ -140,7 +118,7 @@ END_TEST
 START_TEST(a_purge_erases_an_unchanged_entry_from_a_running_release)
 {
     deploy(entry(_i, 1, "", ",'secrets':{'KEY':'key'}"));
-    DO(entry(_i, 1, "", "},{'name':'db','command':['d']"));
+    DO(entry(_i, 1, "", ",'secrets':{'KEY':'key'}},{'name':'db','command':['d']"));
     DO(WEB("'remove','purge':true"));
     bring_up(INSTANCE);
     ck_assert(!stores_secrets());
@@ -152,9 +130,22 @@ START_TEST(undoing_the_removal_of_a_job_does_not_run_it)
 {
     DO(entry(_i, 1, "", JOB));
     bring_up(INSTANCE), complete(INSTANCE);
+    for (int round = 0; round < 2; round++) {
+        deploy(WEB("'remove'"));
+        DO(rollback_request("web", 0));
+        ck_assert_int_eq(state_child(state, INSTANCE)->state, BROOD__CHILD_STATE__COMPLETED);
+    }
+    DO(entry(_i, 2, "", JOB));
+    ck_assert(child_wants_to_run(state_child(state, INSTANCE)));
+}
+END_TEST
+
+START_TEST(a_removed_job_that_had_not_completed_returns_stopped)
+{
+    DO(entry(_i, 1, "", JOB));
     deploy(WEB("'remove'"));
-    DO(WEB("'rollback'"));
-    ck_assert(!child_wants_to_run(state_child(state, INSTANCE)));
+    DO(rollback_request("web", 0));
+    ck_assert_int_eq(state_child(state, INSTANCE)->state, BROOD__CHILD_STATE__STOPPED);
 }
 END_TEST
 
@@ -180,12 +171,12 @@ START_TEST(a_new_secret_does_not_run_a_job_again)
 }
 END_TEST
 
-START_TEST(a_failed_release_returns_to_a_direct_write_only_if_that_has_run_well)
+START_TEST(a_failed_release_returns_to_a_direct_write_only_if_that_is_serving)
 {
     deploy(apply_manifest("{'children':[{'name':'web','command':['1']}]}"));
     DO(adopting(put_child("web", "2")));
     bring_up("web");
-    if (_i == 1) advance_clock(MUCH_LATER_MS);
+    if (_i == 0) crash("web");
     DO(apply_manifest("{'children':[{'name':'web','command':['3']}]}"));
     bring_up("web"), crash("web"), settle();
     expect_children(_i == 1 ? "web=2" : "web=1");
@@ -215,16 +206,14 @@ START_TEST(adding_or_removing_the_count_is_planned_as_an_update)
 }
 END_TEST
 
-/* Expects the number, command and secret of each revision, newest first. */
+/* Expects the number, command and secret of each release, newest first. */
 static void expect_history(const char *expected)
 {
-    struct generation newest = web().newest;
-    g_autoptr(GArray) list = history_list(&newest);
+    g_autoptr(GPtrArray) entries = workload_entries(state_application(state, "shop"), "web");
     g_autoptr(GString) text = g_string_new(NULL);
-    for (guint i = 0; i < list->len; i++) {
-        const struct generation *each = &g_array_index(list, struct generation, i);
+    EACH_POINTER (const struct release_entry, each, entries) {
         message_autofree Brood__ChildSpec *spec = spec_unpack(each->spec);
-        g_string_append_printf(text, " %d=%s%s", (int)each->number, spec->command[0],
+        g_string_append_printf(text, " %d=%s%s", (int)each->release, spec->command[0],
                                spec->n_secrets > 0 ? "s" : "");
     }
     ck_assert_str_eq(text->str + 1, expected);
@@ -239,74 +228,13 @@ static Brood__Command *after_db(bool counted, int number)
                           number, number, counted ? ",'count':1" : "");
 }
 
-static void set_secret_while_waiting(int _i)
-{
-    deploy(after_db(_i, 1));
-    DO(after_db(_i, 2));
-    DO(SECRET("new"));
-    expect_history("3=2s 2=2 1=1");
-    struct workload workload = web();
-    message_autofree Brood__Service *shown = workload_describe(state, &workload);
-    ck_assert(shown->revision == 3 && shown->outdated == 1 && shown->spec->n_secrets == 1);
-    ck_assert(child_is_up(state_child(state, INSTANCE)));
-    ck_assert_uint_eq(child_revision(state_child(state, INSTANCE)), 1);
-}
-
 static void expect_settled(int _i, const char *history)
 {
     settle();
     expect_history(history);
     const struct child_record *child = state_child(state, INSTANCE);
     ck_assert(child_is_up(child) && spec_equal(child->spec, web().newest.spec));
-    ck_assert_uint_eq(child_revision(child), g_ascii_strtoull(history, NULL, 10));
 }
-
-START_TEST(an_early_secret_joins_the_release_and_outlives_it)
-{
-    set_secret_while_waiting(_i);
-    expect_settled(_i, "3=2s 2=2 1=1");
-    DO(WEB("'rollback'"));
-    expect_settled(_i, "4=1s 3=2s 2=2 1=1");
-}
-END_TEST
-
-START_TEST(an_early_secret_survives_a_rollback_before_its_turn)
-{
-    set_secret_while_waiting(_i);
-    DO(WEB("'rollback'"));
-    expect_settled(_i, "4=1s 3=2s 2=2 1=1");
-}
-END_TEST
-
-START_TEST(an_early_secret_is_rolled_back_with_a_failed_release)
-{
-    set_secret_while_waiting(_i);
-    bring_up("db"), crash("db");
-    ck_assert(child_is_up(state_child(state, INSTANCE)));
-    expect_settled(_i, "4=1 3=2s 2=2 1=1");
-}
-END_TEST
-
-START_TEST(an_early_secret_survives_an_abort)
-{
-    set_secret_while_waiting(_i);
-    DO(deployment_request(current, REQUEST(ABORT)));
-    REFUSED(SECRET("newer"), CONFLICT);
-    DO(after_db(_i, 3));
-    expect_settled(_i, "4=3s 3=2s 2=2 1=1");
-}
-END_TEST
-
-START_TEST(an_early_secret_is_refused_if_the_history_cannot_hold_it)
-{
-    g_autofree char *large = g_strnfill(LIMIT_HISTORY_BYTES, 'x');
-    set_secret_while_waiting(0);
-    REFUSED(
-        service_request(
-            "{'name':'web','kind':'secrets','spec':{'name':'web','secrets':{'KEY':'%s'}}}", large),
-        CONFLICT);
-}
-END_TEST
 
 START_TEST(a_secret_needs_the_rights_for_the_spec_that_it_joins)
 {
@@ -314,9 +242,6 @@ START_TEST(a_secret_needs_the_rights_for_the_spec_that_it_joins)
     g_autofree char *ci =
         token_with("{'right':'deploy','scope':'supervisor:shop','users':['www']}");
     DO(after_db(_i, 2));
-    REFUSED(by_token(ci, SECRET("new")), FORBIDDEN);
-    DO(SECRET("new"));
-    DO(deployment_request(current, REQUEST(ABORT)));
     REFUSED(by_token(ci, SECRET("new")), FORBIDDEN);
 }
 END_TEST
@@ -328,8 +253,8 @@ START_TEST(adding_or_removing_the_count_keeps_the_history)
     DO(entry(!_i, 3, "", ""));
     expect_settled(!_i, "3=3 2=2 1=1");
     deploy(SECRET("new"));
-    DO(WEB("'rollback','revision':1"));
-    expect_settled(_i, "5=1s 4=3s 3=3 2=2 1=1");
+    DO(rollback_request("web", 1));
+    expect_settled(_i, "5=1 4=3s 3=3 2=2 1=1");
 }
 END_TEST
 
@@ -338,7 +263,7 @@ START_TEST(a_failed_change_of_the_count_stays_in_the_history)
     deploy(entry(!_i, 1, "", ""));
     DO(entry(_i, 2, "", ""));
     bring_up(INSTANCE), crash(INSTANCE);
-    expect_settled(!_i, "3=1 2=2 1=1");
+    expect_settled(!_i, "2=2 1=1");
 }
 END_TEST
 
@@ -346,7 +271,7 @@ START_TEST(a_rollback_restores_a_removed_count)
 {
     deploy(entry(false, 1, "", ",'count':2"));
     deploy(entry(false, 2, "", ""));
-    deploy(WEB("'rollback'"));
+    deploy(rollback_request("web", 0));
     expect_children("web-0=1 web-1=1");
 }
 END_TEST
@@ -356,9 +281,7 @@ Suite *suite_workloads(void)
     Suite *suite = suite_create("workloads");
     TCase *tests = tcase_create("workloads");
     tcase_add_checked_fixture(tests, set_up_node, tear_down);
-    tcase_add_loop_test(tests, a_wrong_secret_is_rolled_back, 0, 2);
     tcase_add_loop_test(tests, a_changed_policy_creates_no_revision_and_governs_a_restart, 0, 2);
-    tcase_add_loop_test(tests, a_rollback_keeps_a_secret_that_was_set_during_a_pause, 0, 2);
     tcase_add_loop_test(tests, stopping_a_new_workload_does_not_remove_it, 0, 2);
     tcase_add_loop_test(tests, a_rollback_restores_a_removed_workload_with_its_secrets_and_policy,
                         0, 2);
@@ -367,20 +290,16 @@ Suite *suite_workloads(void)
                         2);
     tcase_add_loop_test(tests, a_purge_erases_an_unchanged_entry_from_a_running_release, 0, 2);
     tcase_add_loop_test(tests, undoing_the_removal_of_a_job_does_not_run_it, 0, 2);
+    tcase_add_loop_test(tests, a_removed_job_that_had_not_completed_returns_stopped, 0, 2);
     tcase_add_loop_test(tests, a_new_secret_does_not_run_a_job_again, 0, 2);
-    tcase_add_loop_test(tests, a_failed_release_returns_to_a_direct_write_only_if_that_has_run_well,
+    tcase_add_loop_test(tests, a_failed_release_returns_to_a_direct_write_only_if_that_is_serving,
                         0, 2);
     tcase_add_loop_test(tests, a_deployed_workload_is_not_replaced_or_deleted_by_accident, 0, 2);
     tcase_add_loop_test(tests, adding_or_removing_the_count_is_planned_as_an_update, 0, 2);
-    tcase_add_loop_test(tests, an_early_secret_joins_the_release_and_outlives_it, 0, 2);
-    tcase_add_loop_test(tests, an_early_secret_survives_a_rollback_before_its_turn, 0, 2);
-    tcase_add_loop_test(tests, an_early_secret_is_rolled_back_with_a_failed_release, 0, 2);
-    tcase_add_loop_test(tests, an_early_secret_survives_an_abort, 0, 2);
     tcase_add_loop_test(tests, a_secret_needs_the_rights_for_the_spec_that_it_joins, 0, 2);
     tcase_add_loop_test(tests, adding_or_removing_the_count_keeps_the_history, 0, 2);
     tcase_add_loop_test(tests, a_failed_change_of_the_count_stays_in_the_history, 0, 2);
     tcase_add_test(tests, a_rollback_restores_a_removed_count);
-    tcase_add_test(tests, an_early_secret_is_refused_if_the_history_cannot_hold_it);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -11,7 +11,7 @@ import signal
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import assert_stays, expect, expect_equal, wait_until
+from tests.lib.harness import assert_stays, wait_until
 from tests.lib.programs import fetch
 from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.security.test_authorization import holder
@@ -49,37 +49,40 @@ def test_a_sweep_removes_only_unused_empty_directories_and_unused_old_output(clu
     cluster.programs["agent-n1"].flags += ("--log-retention", "1s")
     cluster.start()
     kept = "data/filled data/monthly logs/monthly logs/recent"
-    wait_until(
-        "a sweep", lambda: expect_equal(listed(cluster), kept, "the files") or True, every=0.5
-    )
-    expect_equal(brood(cluster, "logs", "monthly", "--run", "1"), "monthly\n", "the kept output")
+
+    def is_swept():
+        assert listed(cluster) == kept
+        return True
+
+    wait_until("a sweep", is_swept, every=0.5)
+    assert brood(cluster, "logs", "monthly", "--run", "1") == "monthly\n", "the kept output"
 
     for days, permitted in ((0, ["empty"]), (8, [])):
         now = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days)
         sweep = {"names": ["empty", "monthly"], "sent_at": f"{now:%FT%T}.000Z"}
         names = cluster.api("POST", "/v1/agents/n1/sweep", sweep)["names"]
-        expect_equal(names, permitted, f"with a clock that is {days} days ahead")
+        assert names == permitted, f"with a clock that is {days} days ahead"
 
 
 @pytest.mark.cluster(servers=1, agents=1, closed=True)
 def test_what_a_removed_child_has_left_can_be_listed_read_and_deleted(cluster):
     epoch = run_job(cluster, "db", "mkdir a; touch a/rows; ln -s ../kept link", **BOUND)
     run_job(cluster, "kept", "touch rows", remove=False, **BOUND)
-    expect_equal(listed(cluster, "--unused"), "binding/db data/db logs/db", "what is unused")
-    expect_equal(brood(cluster, "data", "n1", "-o", "name"), "db\nkept\n", "all")
+    assert listed(cluster, "--unused") == "binding/db data/db logs/db", "what is unused"
+    assert brood(cluster, "data", "n1", "-o", "name") == "db\nkept\n", "all"
     tenant = holder(cluster, "tenant", "read supervisor:other")
     for option, value in (("epoch", epoch), ("node", "n1")):
-        expect_equal(brood(cluster, "logs", "db", f"--{option}={value}"), "db\n", option)
+        assert brood(cluster, "logs", "db", f"--{option}={value}") == "db\n", option
         cluster.api("GET", f"/v1/children/db/logs?{option}={value}", status=404, headers=tenant)
-    expect_equal(brood(cluster, "logs", "db", "-f", f"--epoch={epoch}"), "db\n", "followed")
+    assert brood(cluster, "logs", "db", "-f", f"--epoch={epoch}") == "db\n", "followed"
 
     cluster.api("DELETE", "/v1/nodes/n1/data/kept?force", status=409)
     cluster.api("DELETE", "/v1/nodes/n1/data/.given", status=400)
     cluster.api("DELETE", "/v1/nodes/n1/data/db?dry_run")
-    expect("data/db" in listed(cluster), "a dry run deletes nothing")
+    assert "data/db" in listed(cluster), "a dry run deletes nothing"
     wait_until("the agent has let go of db", lambda: brood(cluster, "data", "rm", "n1", "db"))
-    expect_equal(listed(cluster), "data/kept logs/kept", "what is left")
-    expect(os.path.exists(f"{cluster.data}/agent-n1/data/kept/rows"), "no link is followed")
+    assert listed(cluster) == "data/kept logs/kept", "what is left"
+    assert os.path.exists(f"{cluster.data}/agent-n1/data/kept/rows"), "no link is followed"
     brood(cluster, "data", "rm", "n1", "db", exits=3)
     brood(cluster, "logs", "db", "--node=n1", exits=3)
     run_job(cluster, "db", "test ! -e a", **BOUND)  # it does not wait for the deleted data
@@ -110,14 +113,14 @@ def test_all_nodes_are_listed_and_only_their_servers_may_delete_files(cluster):
     wait_until("no sweep holds the name", lambda: brood(cluster, "data", "rm", "n2", "link"))
     node = cluster.node("n2")
     for query in ("", "&instance=", f"&instance={node['id']}"):
-        expect_equal(fetch(node["http"], "DELETE", f"/v1/data?name=b{query}").status, 403, query)
-    expect_equal(os.listdir(top), ["b"], "what is left")
+        assert fetch(node["http"], "DELETE", f"/v1/data?name=b{query}").status == 403, query
+    assert os.listdir(top) == ["b"], "what is left"
     rows = [line.split()[:2] for line in brood(cluster, "data").splitlines()]
-    expect_equal(rows, [["NODE", "NAME"], ["n1", "a"], ["n2", "b"]], "the table")
+    assert rows == [["NODE", "NAME"], ["n1", "a"], ["n2", "b"]], "the table"
     cluster.programs["agent-n1"].stop()
     wait_until("n1 is gone", lambda: cluster.node("n1")["state"] in ("left", "lost"))
     text = brood(cluster, "data", "-o", "name", exits=4)
-    expect(text.startswith("b\n") and "'n1' has no running agent" in text, text)
+    assert text.startswith("b\n") and "'n1' has no running agent" in text, text
 
 
 @pytest.mark.cluster(kind=Cluster, servers=2, agents=1)
@@ -126,7 +129,7 @@ def test_a_leader_without_a_quorum_deletes_nothing(cluster):
     leader = cluster.wait_leader()
     cluster.server(3 - leader).end(signal.SIGKILL)
     cluster.api("DELETE", "/v1/nodes/n1/data/db", status=(503, 504), server=leader, again=False)
-    expect((top / "db/rows").exists(), "the data is still there")
+    assert (top / "db/rows").exists(), "the data is still there"
     cluster.start()
 
 
@@ -154,13 +157,13 @@ def test_no_child_starts_with_the_files_of_a_slow_or_interrupted_deletion(cluste
         assert_stays("the start waits", (top / "slow").exists, 0.5, equal_to=False)
         (top / ".deleted-slow/hangs").unlink()
         response = deletion.result()  # on a stalled machine, the server stops waiting
-        expect(response.status in (204, 504), response)
+        assert response.status in (204, 504), response
         cluster.wait_state("slow", "completed")
 
         deletion = begin_deletion("cut")
         agent.stop()
-        expect(not re.search("killed by signal (6|11)", agent.log_text()), "it has not crashed")
-        expect_equal(deletion.result().status, 504, "the outcome is unknown")
+        assert not re.search("killed by signal (6|11)", agent.log_text()), "it has not crashed"
+        assert deletion.result().status == 504, "the outcome is unknown"
     agent.environment.clear()
     agent.flags += ("--log-retention", "1s")
     cluster.start()

@@ -10,7 +10,7 @@ import signal
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS, Cluster
-from tests.lib.harness import call, expect, expect_equal, isolate_mounts, remark, wait_until
+from tests.lib.harness import call, isolate_mounts, wait_until
 
 ON_N1 = {"command": ["/bin/sleep", "1000"], "placement": {"prefer": ["node == n1"]}}
 
@@ -50,22 +50,21 @@ def wait_condition(cluster, condition):
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=2)
 def test_a_node_without_inodes_fails_no_job_and_is_avoided_until_it_has_some(cluster):
     if not isolate_mounts():
-        remark("not tried: it needs the right to mount")
-        return
+        pytest.skip("needs the right to mount")
     disk = os.path.join(cluster.data, "agent-n1")
     with on_small_disk(cluster.programs["agent-n1"], disk, "size=8m,nr_inodes=200"):
         wait_until(
             "n1 reports its new disk",
             lambda: (cluster.node("n1")["resources"] or {}).get("total_inodes") == 200,
         )
-        expect(cluster.node("n1")["resources"]["free_pids"] > 0, cluster.node("n1"))
+        assert cluster.node("n1")["resources"]["free_pids"] > 0, cluster.node("n1")
         files = use_all_inodes(disk)
         job = cluster.put({"name": "job", "restart": "temporary", **ON_N1})
-        expect_equal(job["node"], "n2", "the job's node")
+        assert job["node"] == "n2"
         wait_condition(cluster, "low_inodes")
-        expect("inodes" in cluster.problems()["node_condition"], cluster.problems())
+        assert "inodes" in cluster.problems()["node_condition"], cluster.problems()
         web = cluster.put({"name": "web", **ON_N1})
-        expect_equal((web["node"], web["restarts"]), ("n2", 0), "the node and the failed starts")
+        assert (web["node"], web["restarts"]) == ("n2", 0), "the node and the failed starts"
         for file in files:
             file.unlink()
         wait_condition(cluster, "none")
@@ -75,8 +74,7 @@ def test_a_node_without_inodes_fails_no_job_and_is_avoided_until_it_has_some(clu
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_a_full_log_disk_and_a_missing_data_directory_are_conditions(cluster):
     if not isolate_mounts():
-        remark("not tried: it needs the right to mount")
-        return
+        pytest.skip("needs the right to mount")
     directory = pathlib.Path(cluster.data, "agent-n1")
     logs = directory / "logs"
     logs.mkdir(exist_ok=True)
@@ -94,8 +92,7 @@ def test_a_full_log_disk_and_a_missing_data_directory_are_conditions(cluster):
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0)
 def test_a_server_reports_that_it_is_almost_out_of_inodes(cluster):
     if not isolate_mounts():
-        remark("not tried: it needs the right to mount")
-        return
+        pytest.skip("needs the right to mount")
     server = cluster.server(1)
     with on_small_disk(server, server.directory, "size=200m,nr_inodes=400"):
         cluster.wait_ready()
@@ -109,8 +106,7 @@ def test_a_server_reports_that_it_is_almost_out_of_inodes(cluster):
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_old_artifacts_make_room_for_a_download(cluster):
     if not isolate_mounts():
-        remark("not tried: it needs the right to mount")
-        return
+        pytest.skip("needs the right to mount")
     disk = os.path.join(cluster.data, "agent-n1")
     with on_small_disk(cluster.programs["agent-n1"], disk, "size=8m"):
         old = pathlib.Path(disk, "artifacts", "0123456789abcdef")
@@ -120,7 +116,7 @@ def test_old_artifacts_make_room_for_a_download(cluster):
         build.write_bytes(bytes(4 << 20))
         blob = cluster.run("push", str(build)).stdout.strip()
         cluster.put({"name": "web", "artifacts": [{"blob": blob, "to": "build"}], **ON_N1})
-        expect(not old.exists(), "the old artifacts are still there")
+        assert not old.exists(), "the old artifacts are still there"
 
 
 @pytest.mark.manual
@@ -128,8 +124,7 @@ def test_old_artifacts_make_room_for_a_download(cluster):
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=2)
 def test_a_release_moves_a_replica_from_a_full_node(cluster):
     if not isolate_mounts():
-        remark("not tried: it needs the right to mount")
-        return
+        pytest.skip("needs the right to mount")
 
     def release(size):
         build = pathlib.Path(cluster.directory, "build")
@@ -139,16 +134,16 @@ def test_a_release_moves_a_replica_from_a_full_node(cluster):
         manifest = pathlib.Path(cluster.directory, "web.json")
         manifest.write_text(json.dumps({"children": [web]}))
         done = cluster.run("apply", "-f", str(manifest))
-        expect_equal(done.returncode, 0, done.stderr)
+        assert done.returncode == 0, done.stderr
         return cluster.wait_all_running(1)[0]["node"]
 
     disk = os.path.join(cluster.data, "agent-n1")
     with on_small_disk(cluster.programs["agent-n1"], disk, "size=8m"):
         wait_until("n1 is ready", lambda: cluster.node("n1")["state"] == "ready")
-        expect_equal(release(1), "n1", "the first node")
+        assert release(1) == "n1", "the first node"
         pathlib.Path(disk, "filler").write_bytes(bytes(7500 << 10))
         wait_condition(cluster, "low_space")
-        expect_equal(release(2 << 20), "n2", "the node of the second release")
+        assert release(2 << 20) == "n2", "the node of the second release"
 
 
 @pytest.mark.manual
@@ -163,7 +158,7 @@ def test_a_node_that_cannot_record_an_exit_fails_over_and_keeps_its_held_child(c
     os.kill(web["pid"], signal.SIGKILL)
     wait_condition(cluster, "exits_blocked")
     wait_until("web runs on n2", lambda: cluster.children("state=running&node=n2"), 60, 0.2)
-    expect_equal(cluster.wait_state("held", "running")["pid"], held["pid"], "the held process")
+    assert cluster.wait_state("held", "running")["pid"] == held["pid"], "the held process"
     resource.prlimit(agent, resource.RLIMIT_FSIZE, (hard, hard))
     wait_condition(cluster, "unreliable")
 
@@ -176,7 +171,7 @@ def test_an_agent_without_file_descriptors_is_a_problem(cluster):
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, limits[1]))
     try:
         wait_condition(cluster, "low_pids")
-        expect("open files" in cluster.problems()["node_condition"], cluster.problems())
+        assert "open files" in cluster.problems()["node_condition"], cluster.problems()
     finally:
         resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
     wait_condition(cluster, "none")

@@ -11,7 +11,7 @@ import time
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.harness import assert_stays, process_alive, remark, wait_until
 from tests.lib.programs import Program
 
 
@@ -61,12 +61,11 @@ def test_killing_an_agent_restarts_no_child(cluster):
     )
     after = by_name(cluster.wait_all_running(12), "pid")
     for name, pid in before.items():
-        expect_equal(after[name], pid, f"the pid of {name}")
-        expect_equal(len(cluster.starts(name)), 1, f"starts of {name}")
-    expect(
-        all(node["state"] == "ready" for node in cluster.nodes()),
-        f"a node is not ready: {cluster.nodes()}",
-    )
+        assert after[name] == pid, f"the pid of {name}"
+        assert len(cluster.starts(name)) == 1, f"starts of {name}"
+    assert all(
+        node["state"] == "ready" for node in cluster.nodes()
+    ), f"a node is not ready: {cluster.nodes()}"
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=30000)
@@ -89,8 +88,8 @@ def test_queued_starts_can_be_cancelled_and_survive_an_agent_crash(cluster):
         starts = wait_until(
             f"{name} has recorded its start", lambda name=name: cluster.starts(name)
         )
-        expect_equal([start[2] for start in starts], [pid], f"the processes of {name}")
-    expect_equal(cluster.starts("z"), [], "starts of the one that was stopped in the queue")
+        assert [start[2] for start in starts] == [pid], f"the processes of {name}"
+    assert cluster.starts("z") == [], "starts of the one that was stopped in the queue"
 
 
 @pytest.mark.cluster(servers=1, lease_ms=300000)
@@ -99,7 +98,7 @@ def test_killing_a_warden_ends_its_children_at_once_and_they_run_again(cluster):
     children = witnesses(cluster, 12, "beat=100", "fork")
     mine = [child for child in children if child["node"] == "n2"]
     others = {child["spec"]["name"]: child["pid"] for child in children if child["node"] != "n2"}
-    expect(mine, "nothing runs on n2")
+    assert mine, "nothing runs on n2"
     cluster.kill("warden-n2")
     began = time.monotonic()
     wait_until(
@@ -118,7 +117,7 @@ def test_killing_a_warden_ends_its_children_at_once_and_they_run_again(cluster):
     wait_until("they run again under their names", again, every=0.05)
     remark(f"gone after {gone * 1000:.0f} ms, all running after {time.monotonic() - began:.1f} s")
     for name, pid in others.items():
-        expect_equal(cluster.child(name)["pid"], pid, f"the pid of {name} on another node")
+        assert cluster.child(name)["pid"] == pid, f"the pid of {name} on another node"
 
 
 @pytest.mark.cluster(servers=1, restart=False, lease_ms=SHORT_LEASE_MS)
@@ -126,7 +125,7 @@ def test_children_of_a_dead_node_fail_over_to_other_nodes(cluster):
     """Warden and agent of a node are killed together and not started again."""
     children = witnesses(cluster, 30, "beat=100", "fork")
     mine = {child["spec"]["name"]: child for child in children if child["node"] == "n3"}
-    expect(len(mine) >= 5, f"only {len(mine)} children on n3")
+    assert len(mine) >= 5, f"only {len(mine)} children on n3"
     began = time.monotonic()
     cluster.kill_node("n3")
 
@@ -142,7 +141,7 @@ def test_children_of_a_dead_node_fail_over_to_other_nodes(cluster):
         every=0.1,
     )
     remark(f"{len(mine)} names after {time.monotonic() - began:.1f} s")
-    expect_equal(cluster.node("n3")["state"], "lost", "the node's state")
+    assert cluster.node("n3")["state"] == "lost"
 
 
 @pytest.mark.cluster(servers=3, agents=2, lease_ms=SHORT_LEASE_MS, restart=False)
@@ -150,7 +149,7 @@ def test_a_silent_node_fences_its_children_before_they_run_elsewhere(cluster):
     """Its agent is stopped (SIGSTOP), so that no renewal is sent; the warden keeps the lease."""
     children = witnesses(cluster, 10, "beat=20", "stubborn", "fork", shutdown_ms=300)
     mine = {child["spec"]["name"]: child for child in children if child["node"] == "n1"}
-    expect(mine, "nothing runs on n1")
+    assert mine, "nothing runs on n1"
     agent = cluster.kill("agent-n1", signal.SIGSTOP)
     try:
 
@@ -160,7 +159,7 @@ def test_a_silent_node_fences_its_children_before_they_run_elsewhere(cluster):
 
         wait_until("its names run on n2", moved, every=0.05)
         for name, child in mine.items():
-            expect(not process_alive(child["pid"]), f"{name} still lives on n1")
+            assert not process_alive(child["pid"]), f"{name} still lives on n1"
     finally:
         os.kill(agent, signal.SIGCONT)
     wait_until("the node is back", lambda: cluster.node("n1")["state"] == "ready", every=0.1)
@@ -188,8 +187,8 @@ def test_a_resumed_old_agent_does_not_kill_the_children_of_a_new_warden(cluster)
         )
         os.kill(halted, signal.SIGCONT)
         wait_until("the halted one has ended", lambda: not process_alive(halted))
-        expect(process_alive(child["pid"]), "it has ended what was not its own")
-        expect_equal(cluster.child("web")["pid"], child["pid"], "the child's pid")
+        assert process_alive(child["pid"]), "it has ended what was not its own"
+        assert cluster.child("web")["pid"] == child["pid"]
     finally:
         second.terminate()
         second.wait()
@@ -232,7 +231,7 @@ def test_a_resumed_old_agent_does_not_overwrite_the_records_of_its_successor(clu
             before = records.read_bytes()
             os.kill(halted, signal.SIGCONT)
             wait_until("the halted agent ends", lambda: not process_alive(halted))
-            expect(records.read_bytes() == before, "the successor's records have been changed")
+            assert records.read_bytes() == before, "the successor's records have been changed"
         finally:
             cluster.kill("agent-n1", signal.SIGCONT)
             second.terminate()
@@ -251,8 +250,8 @@ def test_an_agent_whose_warden_died_before_it_began_leaves_the_pid_file_alone(cl
             text=True,
             check=False,
         )
-    expect_equal(cluster.pid("agent-n1"), successor, "the pid in the file")
-    expect("the warden has exited" in late.stderr, f"it says: {late.stderr}")
+    assert cluster.pid("agent-n1") == successor, "the pid in the file"
+    assert "the warden has exited" in late.stderr, f"it says: {late.stderr}"
 
 
 @pytest.mark.cluster(servers=1, lease_ms=SHORT_LEASE_MS, restart=False)
@@ -267,17 +266,18 @@ def test_a_held_child_keeps_running_when_its_node_is_silent(cluster):
             "the held child runs", lambda: process_alive(held["pid"]), 1.5 * cluster.lease_ms / 1000
         )
         child = cluster.child("held")
-        expect_equal(
-            (child["node"], child["epoch"], child["state"]),
-            (held["node"], held["epoch"], "unknown"),
-            "the held child",
+        assert (child["node"], child["epoch"], child["state"]) == (
+            held["node"],
+            held["epoch"],
+            "unknown",
         )
     finally:
         os.kill(agent, signal.SIGCONT)
     child = cluster.wait_state("held", "running")
-    expect_equal(
-        (child["pid"], child["epoch"]), (held["pid"], held["epoch"]), "the held child afterwards"
-    )
+    assert (child["pid"], child["epoch"]) == (
+        held["pid"],
+        held["epoch"],
+    ), "the held child afterwards"
 
 
 @pytest.mark.cluster(servers=1, agents=2, lease_ms=10000)
@@ -311,16 +311,14 @@ def test_child_output_is_kept_across_agent_restarts(cluster):
         wait_until("the node is ready", lambda: cluster.node(node)["state"] == "ready")
     wait_for_more_output()
     numbers = logged()
-    expect(
-        len(numbers) > 50 and numbers == sorted(set(numbers)),
-        f"{len(numbers)} lines, in disorder or twice",
-    )
+    assert len(numbers) > 50 and numbers == sorted(
+        set(numbers)
+    ), f"{len(numbers)} lines, in disorder or twice"
     # What an agent had read and not yet written goes with it: at a line each 20 ms one at most.
     missing = sorted(set(range(1, numbers[-1] + 1)) - set(numbers))
-    expect(
-        len(missing) <= 3 and all(b > a + 1 for a, b in zip(missing, missing[1:])),
-        f"lines are missing: {missing[:10]}",
-    )
+    assert len(missing) <= 3 and all(
+        b > a + 1 for a, b in zip(missing, missing[1:])
+    ), f"lines are missing: {missing[:10]}"
     remark(f"{len(numbers)} lines")
 
 
@@ -329,7 +327,7 @@ def test_node_shutdown_stops_all_processes_and_moves_the_children(cluster):
     """SIGTERM to the node's `brood agent` is a clean leave: nobody waits for its lease."""
     children = witnesses(cluster, 8, "beat=50", "fork")
     mine = [child for child in children if child["node"] == "n1"]
-    expect(mine, "nothing runs on n1")
+    assert mine, "nothing runs on n1"
     began = time.monotonic()
     warden = cluster.kill("warden-n1", signal.SIGTERM)
     wait_until("the warden has ended", lambda: not process_alive(warden))
@@ -337,11 +335,10 @@ def test_node_shutdown_stops_all_processes_and_moves_the_children(cluster):
         "all run on n2", lambda: len(cluster.children("state=running&node=n2")) == 8, every=0.05
     )
     remark(f"after {time.monotonic() - began:.1f} s")
-    expect(
-        not any(process_alive(child["pid"]) for child in mine),
-        "processes of the node that left live on",
-    )
-    expect_equal(cluster.node("n1")["state"], "left", "the node's state")
+    assert not any(
+        process_alive(child["pid"]) for child in mine
+    ), "processes of the node that left live on"
+    assert cluster.node("n1")["state"] == "left"
 
 
 @pytest.mark.cluster(servers=1, agents=2, restart=False)
@@ -356,13 +353,13 @@ def test_a_node_that_leaves_while_its_agent_is_restarted_tells_the_servers(clust
     wardens.append(cluster.kill("warden-n2", signal.SIGTERM))
     os.kill(agent, signal.SIGKILL)
     wait_until("the wardens have ended", lambda: not any(map(process_alive, wardens)))
-    expect(not any(process_alive(child["pid"]) for child in children), "a child lives on")
+    assert not any(process_alive(child["pid"]) for child in children), "a child lives on"
     told = {
         event["name"]
         for event in cluster.events(after)
         if event["topic"] == "node" and event.get("reason") == "its agent was stopped"
     }
-    expect_equal(told, {"n1", "n2"}, "the nodes that reported their leave")
+    assert told == {"n1", "n2"}, "the nodes that reported their leave"
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=10000, restart=False)
@@ -380,7 +377,7 @@ def test_a_warden_that_dies_while_the_leave_is_reported_leaves_no_lease_behind(c
     os.kill(warden, signal.SIGKILL)
     wait_until("the agent has ended", lambda: not process_alive(agent))
     os.kill(server, signal.SIGCONT)
-    expect_equal(list(pathlib.Path(cluster.data).glob("*/lease")), [], "stored leases")
+    assert list(pathlib.Path(cluster.data).glob("*/lease")) == [], "stored leases"
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -389,7 +386,7 @@ def test_sigterm_to_the_agent_alone_does_not_shut_down_the_node(cluster):
     at once, as a service manager signals a whole control group, are a leave that is told."""
     children = witnesses(cluster, 6, "beat=50")
     before = {child["spec"]["name"]: (child["node"], child["pid"]) for child in children}
-    expect(any(node == "n1" for node, _ in before.values()), "nothing runs on n1")
+    assert any(node == "n1" for node, _ in before.values()), "nothing runs on n1"
 
     def registrations():
         with open(os.path.join(cluster.data, "agent-n1.log"), encoding="utf-8") as log:
@@ -400,7 +397,7 @@ def test_sigterm_to_the_agent_alone_does_not_shut_down_the_node(cluster):
         cluster.kill("agent-n1", signal_number)
         wait_until("another agent has registered", lambda k=known: registrations() > k, every=0.05)
     found = {child["spec"]["name"]: (child["node"], child["pid"]) for child in cluster.children()}
-    expect_equal(found, before, "children, after the network half has ended twice")
+    assert found == before, "children, after the network half has ended twice"
     after = cluster.events()[-1]["index"]
     agent, warden = cluster.pid("agent-n1"), cluster.pid("warden-n1")
     os.kill(agent, signal.SIGTERM)

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS, Cluster
-from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.harness import assert_stays, process_alive, remark, wait_until
 from tests.lib.programs import Agent
 
 
@@ -42,13 +42,13 @@ def test_a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster)
             cluster.lease_ms / 1000 + 1,
             equal_to=[node["id"], node["session"]],
         )
-        expect(cluster.node("n9")["id"] != node["id"], "two nodes have one id")
+        assert cluster.node("n9")["id"] != node["id"], "two nodes have one id"
         for name, pid in before.items():
-            expect_equal(cluster.child(name)["pid"], pid, f"the pid of {name}")
+            assert cluster.child(name)["pid"] == pid, f"the pid of {name}"
     finally:
         for copy in copies:
             copy.stop()
-    expect(all(process_alive(pid) for pid in before.values()), "the copies' end has ended children")
+    assert all(process_alive(pid) for pid in before.values()), "the copies' end has ended children"
 
 
 @pytest.mark.timeout(90)
@@ -87,7 +87,7 @@ def test_an_agent_refuses_another_cluster_until_it_is_told_to_join(cluster):
     data = os.path.join(cluster.data, "agent-n1")
     pid = cluster.put(cluster.witness_spec("web"))["pid"]
     own = cluster.api("GET", "/v1/cluster")["cluster_id"]
-    expect(f"new, empty cluster with the id {own}" in server.log_text(), "the server's log")
+    assert f"new, empty cluster with the id {own}" in server.log_text(), "the server's log"
 
     def swap_disk(away, back=None):
         server.stop()
@@ -105,8 +105,8 @@ def test_an_agent_refuses_another_cluster_until_it_is_told_to_join(cluster):
             "the new cluster says so",
             lambda: (done := cluster.run("status")).returncode == 1 and done.stdout,
         )
-        expect(f"node n1 at 127.0.0.1 belongs to cluster {own}" in status, status)
-        expect_equal(cluster.nodes(), [], "the nodes of the new cluster")
+        assert f"node n1 at 127.0.0.1 belongs to cluster {own}" in status, status
+        assert cluster.nodes() == [], "the nodes of the new cluster"
 
     swap_disk(".real")
     expect_refusal()
@@ -120,7 +120,7 @@ def test_an_agent_refuses_another_cluster_until_it_is_told_to_join(cluster):
     wait_until(
         "the agent is back", lambda: re.search("lease granted(?!.*delete)", local_status(), re.S)
     )
-    expect_equal(cluster.wait_state("web", "running")["pid"], pid, "the child's pid")
+    assert cluster.wait_state("web", "running")["pid"] == pid, "the child's pid"
 
     swap_disk(".real", ".empty")
     agent.stop()
@@ -149,10 +149,9 @@ def test_when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(
 
         said = wait_until("moves are held", alarm, every=0.05)
         remark(said)
-        expect(
-            'brood_problems{code="moves_held"} 1' in cluster.get("/metrics").text,
-            "the metrics do not say that moves are held",
-        )
+        assert (
+            'brood_problems{code="moves_held"} 1' in cluster.get("/metrics").text
+        ), "the metrics do not say that moves are held"
         assert_stays(
             "the children's nodes",
             lambda: {name: cluster.child(name)["node"] for name in places},
@@ -166,8 +165,6 @@ def test_when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(
     cluster.wait_all_running(8)
     remark(f"all run again {time.monotonic() - began:.1f} s after the agents")
     wait_until("moves are not held any more", lambda: not alarm(), every=0.05)
-    expect_equal(
-        {child["spec"]["name"]: child["node"] for child in cluster.children()},
-        places,
-        "where they run",
-    )
+    assert {
+        child["spec"]["name"]: child["node"] for child in cluster.children()
+    } == places, "where they run"

@@ -9,7 +9,7 @@ import uuid
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS, Cluster
-from tests.lib.harness import wait_until
+from tests.lib.harness import skip_part, wait_until
 from tests.system.e2e.children.test_data import brood
 
 # Adds the message to a file in each of its directories, and replies with their contents. It delays
@@ -125,6 +125,8 @@ def test_a_new_key_starts_without_the_files_of_a_deleted_one(cluster):
     assert append(cluster, "e") == "e"
     if os.geteuid() == 0:  # otherwise, this directory is not shared
         assert pathlib.Path("/var/log", TOP, "notes").read_text() == "abcde"
+    else:
+        skip_part("a shared log directory needs root")
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.harness import assert_stays, process_alive, remark, wait_until
 from tests.lib.programs import connect
 from tests.system.e2e.servers.test_failover import SLOW_TIMERS
 
@@ -35,7 +35,7 @@ def test_an_agent_that_is_stopped_hands_all_its_children_over(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=50", count=100)])
     before = cluster.wait_all_running(100, 60)
     mine = [child for child in before if child["node"] == "n2"]
-    expect(len(mine) >= 25, f"only {len(mine)} of 100 on n2")
+    assert len(mine) >= 25, f"only {len(mine)} of 100 on n2"
     wait_until("they take the signal", lambda: all(cluster.starts(child["name"]) for child in mine))
     began = time.monotonic()
     cluster.kill("warden-n2", signal.SIGTERM)
@@ -47,19 +47,16 @@ def test_an_agent_that_is_stopped_hands_all_its_children_over(cluster):
     wait_until("all 100 run on the other nodes", away, 60 * cluster.slow, 0.1)
     remark(f"{len(mine)} children ran elsewhere {time.monotonic() - began:.1f} s after SIGTERM")
     wait_until("n2 has left", lambda: cluster.node("n2")["state"] == "left")
-    expect(
-        not any(process_alive(child["pid"]) for child in mine),
-        "processes are left of the agent that was stopped",
-    )
+    assert not any(
+        process_alive(child["pid"]) for child in mine
+    ), "processes are left of the agent that was stopped"
     now = {child["spec"]["name"]: child for child in cluster.children()}
-    expect_equal(len(now), 100, "children in the end")
+    assert len(now) == 100, "children in the end"
     for child in before:
         if child["node"] != "n2":
-            expect_equal(
-                now[child["spec"]["name"]]["pid"],
-                child["pid"],
-                f"the pid of {child['spec']['name']}",
-            )
+            assert (
+                now[child["spec"]["name"]]["pid"] == child["pid"]
+            ), f"the pid of {child['spec']['name']}"
     wait_until(
         "they have recorded their next start",
         lambda: all(len(cluster.starts(child["name"])) > 1 for child in mine),
@@ -67,7 +64,7 @@ def test_an_agent_that_is_stopped_hands_all_its_children_over(cluster):
     witness_logs = cluster.witness_logs()
     for child in mine:
         words = [line[0] for line in witness_logs[child["spec"]["name"]] if line[0] != "beat"]
-        expect_equal(words, ["start", "end", "start"], f"what {child['spec']['name']} saw")
+        assert words == ["start", "end", "start"], f"what {child['spec']['name']} saw"
 
 
 def wait_rebalanced(cluster):
@@ -89,43 +86,35 @@ def test_a_rebalance_makes_exactly_the_moves_of_its_dry_run(cluster):
         ]
     )
     before = {child["spec"]["name"]: child for child in cluster.wait_all_running(14)}
-    expect_equal(
-        cluster.api("POST", "/v1/rebalance?dry_run")["moves"], [], "moves to a node that takes none"
-    )
+    assert (
+        cluster.api("POST", "/v1/rebalance?dry_run")["moves"] == []
+    ), "moves to a node that takes none"
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": True})
     plan = cluster.api("POST", "/v1/rebalance?dry_run", server=2)
-    expect_equal(
-        {(move["to"], move["name"][:2]) for move in plan["moves"]},
-        {("n3", "w-")},
-        "where to, and whom",
-    )
-    expect_equal(len(plan["moves"]), 4, "moves")
+    assert {(move["to"], move["name"][:2]) for move in plan["moves"]} == {
+        ("n3", "w-")
+    }, "where to, and whom"
+    assert len(plan["moves"]) == 4
     assert_stays("children on n3 after a dry run", lambda: by_node(cluster)["n3"], 0.5, equal_to=0)
     began = time.monotonic()
-    expect_equal(
-        cluster.api("POST", "/v1/rebalance", status=202, server=3)["moves"],
-        plan["moves"],
-        "the moves",
-    )
+    assert cluster.api("POST", "/v1/rebalance", status=202, server=3)["moves"] == plan["moves"]
     wait_until(
         "n3 has its share", lambda: by_node(cluster) == {"n1": 5, "n2": 5, "n3": 4}, every=0.1
     )
-    expect_equal(
-        list(cluster.api("GET", "/v1/supervisors/default")["counts"]["by_node"].items()),
-        [("n1", 5), ("n2", 5), ("n3", 4)],
-        "its counts",
-    )
+    assert list(cluster.api("GET", "/v1/supervisors/default")["counts"]["by_node"].items()) == [
+        ("n1", 5),
+        ("n2", 5),
+        ("n3", 4),
+    ]
     wait_rebalanced(cluster)
     remark(f"4 children moved in {time.monotonic() - began:.1f} s")
     moved = {move["name"] for move in plan["moves"]}
     for child in cluster.children():
         name = child["spec"]["name"]
-        expect_equal(
-            child["pid"] != before[name]["pid"], name in moved, f"{name} has another process"
-        )
-    expect_equal(
-        cluster.run("rebalance", "--dry-run", "-o", "name").stdout, "", "what is left to move"
-    )
+        assert (child["pid"] != before[name]["pid"]) == (
+            name in moved
+        ), f"{name} has another process"
+    assert cluster.run("rebalance", "--dry-run", "-o", "name").stdout == "", "what is left to move"
     wait_until(
         "its events are there",
         lambda: event_types(cluster, "cluster")[-2:] == ["rebalance_started", "rebalance_done"],
@@ -141,7 +130,7 @@ def test_a_rebalance_names_its_moves_although_they_begin_before_it_answers(clust
     cluster.wait_all_running(2)
     cluster.api("PATCH", "/v1/nodes/n2", {"eligible": True})
     plan = cluster.api("POST", "/v1/rebalance?dry_run")["moves"]
-    expect_equal([move["to"] for move in plan], ["n2"], "where to")
+    assert [move["to"] for move in plan] == ["n2"], "where to"
     mover = cluster.child(plan[0]["name"])
     leader = cluster.server(cluster.wait_leader())
     followers = [server for server in cluster.running() if server is not leader]
@@ -163,13 +152,13 @@ def test_a_rebalance_names_its_moves_although_they_begin_before_it_answers(clust
             > mover["modify_index"],
         )
     answer = connection.getresponse()
-    expect_equal((answer.status, json.load(answer)["moves"]), (202, plan), "the answer")
+    assert (answer.status, json.load(answer)["moves"]) == (202, plan)
 
 
 @pytest.mark.timeout(120)
 def test_an_automatic_rebalance_survives_a_leader_change(cluster):
     cluster.run("rebalance", "--policy", "on_join")
-    expect_equal(cluster.get("/v1/cluster").json["rebalance"], "on_join", "the setting")
+    assert cluster.get("/v1/cluster").json["rebalance"] == "on_join", "the setting"
     cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=700", count=12)])
     cluster.wait_all_running(12)
     cluster.kill("warden-n3", signal.SIGTERM)  # and is started again a second later
@@ -215,23 +204,23 @@ def test_a_node_is_avoided_if_several_children_fail_only_there(cluster):
         60 * cluster.slow,
         0.1,
     )
-    expect_equal((node["eligible"], node["state"]), (True, "ready"), "the node")
-    expect("run on other nodes" in node["reason"], f"the node's reason: {node['reason']!r}")
-    expect(node["penalty"] >= 24, f"the node's penalty: {node['penalty']}")
+    assert (node["eligible"], node["state"]) == (True, "ready")
+    assert "run on other nodes" in node["reason"], f"the node's reason: {node['reason']!r}"
+    assert node["penalty"] >= 24, f"the node's penalty: {node['penalty']}"
     wait_until(
         "all run on other nodes",
         lambda: all(c["state"] == "running" and c["node"] != "n2" for c in cluster.children()),
     )
     fits = {fit["node"]: fit for fit in cluster.api("GET", "/v1/children/c-0?explain")["nodes"]}
-    expect(fits["n2"]["penalty"] > 0 and fits["n1"]["penalty"] == 0, f"penalties of c-0: {fits}")
+    assert fits["n2"]["penalty"] > 0 and fits["n1"]["penalty"] == 0, f"penalties of c-0: {fits}"
     wait_until("an event says so", lambda: "condition" in event_types(cluster, "node"))
     cluster.api("PATCH", "/v1/nodes/n2", {"eligible": True})
     node = cluster.node("n2")
-    expect_equal(
-        (node["condition"], node["eligible"], node["penalty"]),
-        ("none", True, 0),
-        "the node, once somebody has looked at it",
-    )
+    assert (node["condition"], node["eligible"], node["penalty"]) == (
+        "none",
+        True,
+        0,
+    ), "the node, once somebody has looked at it"
 
 
 @pytest.mark.timeout(90)
@@ -256,13 +245,12 @@ def test_a_changed_constraint_moves_a_child_but_a_changed_label_does_not(cluster
 
     cluster.api("POST", "/v1/apply", manifest("a"))
     wait_until("it runs in zone a", lambda: cluster.child("web")["state"] == "running")
-    expect_equal(cluster.child("web")["node"], "n1", "its node")
+    assert cluster.child("web")["node"] == "n1"
     step = cluster.api("POST", "/v1/apply?dry_run", manifest("b"))["plan"][0]
-    expect_equal((step["restarts"], step["moves"]), (True, True), "what the plan says")
-    expect(
-        "'n1'" in step["reason"] and "zone == b" in step["reason"],
-        f"the plan's reason: {step['reason']!r}",
-    )
+    assert (step["restarts"], step["moves"]) == (True, True), "what the plan says"
+    assert (
+        "'n1'" in step["reason"] and "zone == b" in step["reason"]
+    ), f"the plan's reason: {step['reason']!r}"
     cluster.api("POST", "/v1/apply", manifest("b"))
     wait_until(
         "it runs in zone b",
@@ -271,16 +259,16 @@ def test_a_changed_constraint_moves_a_child_but_a_changed_label_does_not(cluster
     cluster.api("PATCH", "/v1/nodes/n2", {"labels": {"zone": "c"}})
     cluster.api("PATCH", "/v1/nodes/n1", {"labels": {"zone": "b"}})
     child = cluster.child("web")
-    expect_equal(
-        (child["node"], child["state"]), ("n2", "running"), "the child on a node with other labels"
-    )
-    expect("'brood child move web'" in child["reason"], f"its reason: {child['reason']!r}")
-    expect_equal(cluster.run("move", "web").returncode, 0, "brood child move")
-    expect_equal(
-        (cluster.child("web")["node"], cluster.child("web")["reason"]),
-        ("n1", ""),
-        "where it is then",
-    )
+    assert (child["node"], child["state"]) == (
+        "n2",
+        "running",
+    ), "the child on a node with other labels"
+    assert "'brood child move web'" in child["reason"], f"its reason: {child['reason']!r}"
+    assert cluster.run("move", "web").returncode == 0, "brood child move"
+    assert (cluster.child("web")["node"], cluster.child("web")["reason"]) == (
+        "n1",
+        "",
+    ), "where it is then"
 
 
 @pytest.mark.timeout(90)
@@ -293,11 +281,11 @@ def test_a_child_can_be_recreated_while_its_predecessor_is_stopping(cluster):
     wait_until("it takes the signal", lambda: cluster.starts("web"))
     cluster.api("DELETE", "/v1/children/web", status=202)
     successor = cluster.api("PUT", "/v1/children/web", slow, status=201)
-    expect_equal((successor["state"], successor["desired"]), ("stopping", "running"), "the new one")
+    assert (successor["state"], successor["desired"]) == ("stopping", "running"), "the new one"
     cluster.api("DELETE", "/v1/children/web", status=202)
     done = cluster.run("run", "web", "--", "/bin/sleep", "100000")
-    expect_equal(done.returncode, 0, f"brood run: {done.stderr}")
-    expect_equal(cluster.child("web")["spec"]["command"], ["/bin/sleep", "100000"], "what runs")
+    assert done.returncode == 0, f"brood run: {done.stderr}"
+    assert cluster.child("web")["spec"]["command"] == ["/bin/sleep", "100000"], "what runs"
 
 
 # ------------------------------------------------------------ names
@@ -314,33 +302,41 @@ def test_an_external_name_expires_unless_it_is_refreshed(cluster):
     cluster.api("PUT", "/v1/names/db", body, status=201, server=2)
     for server in (1, 2, 3):
         place = wait_until("it is known", lambda s=server: whereis(cluster, "db", s).json)
-        expect_equal(
-            (place["external"], place["address"], place["ports"], place["meta"], place["state"]),
-            (True, "10.0.0.9", {"sql": 5432}, {"team": "a"}, "running"),
-            f"what server {server} says",
-        )
-    expect("10.0.0.9" in cluster.run("whereis", "db").stdout, "brood name show does not say where")
+        assert (
+            place["external"],
+            place["address"],
+            place["ports"],
+            place["meta"],
+            place["state"],
+        ) == (
+            True,
+            "10.0.0.9",
+            {"sql": 5432},
+            {"team": "a"},
+            "running",
+        ), f"what server {server} says"
+    assert (
+        "10.0.0.9" in cluster.run("name", "show", "db").stdout
+    ), "brood name show does not say where"
     # One name, one owner.
     problem = cluster.api("PUT", "/v1/children/db", {"command": ["/bin/true"]}, status=409)
-    expect_equal(
-        (problem["code"], problem["field"]), ("exists", "/name"), "a child under a registered name"
-    )
+    assert (problem["code"], problem["field"]) == (
+        "exists",
+        "/name",
+    ), "a child under a registered name"
     problem = cluster.api(
         "POST", "/v1/apply", {"children": [{"name": "db", "command": ["/bin/true"]}]}, status=409
     )
-    expect_equal(problem["code"], "exists", "a manifest with a registered name")
+    assert problem["code"] == "exists", "a manifest with a registered name"
     cluster.put({"name": "web", "command": ["/bin/sleep", "100000"]})
     problem = cluster.api("PUT", "/v1/names/web", body, status=409)
-    expect_equal(
-        (problem["code"], problem["child"]["spec"]["name"]),
-        ("exists", "web"),
-        "a name that a child has",
-    )
-    expect_equal(
-        cluster.request("PUT", "/v1/names/db", body, headers={"If-None-Match": "*"}).status,
-        412,
-        "create only",
-    )
+    assert (problem["code"], problem["child"]["spec"]["name"]) == (
+        "exists",
+        "web",
+    ), "a name that a child has"
+    assert (
+        cluster.request("PUT", "/v1/names/db", body, headers={"If-None-Match": "*"}).status == 412
+    ), "create only"
     # While it is refreshed it stays, also when the leader goes.
     leader = cluster.wait_leader()
     body["ttl_ms"] = 3000
@@ -360,13 +356,14 @@ def test_an_external_name_expires_unless_it_is_refreshed(cluster):
         )
         time.sleep(0.5)
     answer = whereis(cluster, "cache", survivor)
-    expect_equal(
-        (answer.status, answer.headers["ETag"]), (200, index), "after refreshes nothing has changed"
-    )
+    assert (answer.status, answer.headers["ETag"]) == (
+        200,
+        index,
+    ), "after refreshes nothing has changed"
     # And is gone when it is not.
     wait_until("it is gone", lambda: whereis(cluster, "cache", survivor).status == 404, every=0.05)
     took = time.monotonic() - refreshed
-    expect(took >= 2.99, f"it went after {took:.2f} s")
+    assert took >= 2.99, f"it went after {took:.2f} s"
     remark(f"gone {took:.2f} s after the last refresh, of a ttl of 3 s")
     wait_until(
         "its events are there",
@@ -380,27 +377,26 @@ def test_the_cli_registers_and_unregisters_an_external_name(cluster):
     done = cluster.run(
         "register", "mail", "10.0.0.8", "--port", "smtp=25", "--meta", "team=b", "--ttl", "1m"
     )
-    expect_equal(done.returncode, 0, f"register: {done.stderr}")
+    assert done.returncode == 0, f"register: {done.stderr}"
     place = whereis(cluster, "mail").json
-    expect_equal(
-        (place["ports"], place["meta"], place["ttl_ms"]),
-        ({"smtp": 25}, {"team": "b"}, 60000),
-        "what was registered",
-    )
-    expect_equal(
-        cluster.run("register", "mail", "10.0.0.8", "--create").returncode, 4, "register --create"
-    )
-    done = cluster.run("unregister", "mail", "-o", "json")
-    expect_equal(
-        (done.returncode, done.stdout), (0, '{"name":"mail","action":"delete"}\n'), "unregister"
-    )
-    expect_equal(cluster.run("whereis", "mail").returncode, 3, "whereis of what has gone")
-    expect_equal(cluster.run("unregister", "mail").returncode, 3, "unregister of what has gone")
+    assert (place["ports"], place["meta"], place["ttl_ms"]) == (
+        {"smtp": 25},
+        {"team": "b"},
+        60000,
+    ), "what was registered"
+    assert cluster.run("register", "mail", "10.0.0.8", "--create").returncode == 4
+    done = cluster.run("name", "rm", "mail", "-o", "json")
+    assert (done.returncode, done.stdout) == (
+        0,
+        '{"name":"mail","action":"delete"}\n',
+    ), "name rm"
+    assert cluster.run("name", "show", "mail").returncode == 3, "name show of what has gone"
+    assert cluster.run("name", "rm", "mail").returncode == 3, "name rm of what has gone"
     cluster.put({"name": "web", "command": ["/bin/sleep", "100000"]})
-    expect_equal(cluster.run("unregister", "web").returncode, 4, "unregister of a child")
+    assert cluster.run("name", "rm", "web").returncode == 4, "name rm of a child"
     check = cluster.api("PUT", "/v1/names/mail?dry_run", {"address": "10.0.0.8"})
-    expect_equal(check["action"], "create", "a dry run")
-    expect_equal(whereis(cluster, "mail").status, 404, "after a dry run")
+    assert check["action"] == "create", "a dry run"
+    assert whereis(cluster, "mail").status == 404, "after a dry run"
 
 
 @pytest.mark.cluster(servers=1, agents=2, restart=False)
@@ -413,13 +409,13 @@ def test_placement_obeys_same_node_as_and_memory_limits(cluster):
         return child["state"] == "running" and child["node"] == node
 
     said = run("typo", "--dry-run", "--prefer", "dsik == ssd", "--require", "node == n9").stderr
-    expect("no node has the label 'dsik'" in said and "node 'n9' not found" in said, said)
-    expect("'db', which does not exist" in run("vip", "--same-node-as", "db").stderr, "a warning")
+    assert "no node has the label 'dsik'" in said and "node 'n9' not found" in said, said
+    assert "'db', which does not exist" in run("vip", "--same-node-as", "db").stderr, "a warning"
     most = cluster.node("n2")["memory_bytes"] * 2 // 3
     run("db", "--prefer", "node == n2", "--memory", str(most))
     wait_until("vip runs beside db", lambda: runs_on("vip", "n2"))
-    expect_equal(cluster.node("n2")["memory_committed_bytes"], most, "what is committed")
-    expect("MEMORY" in cluster.run("nodes").stdout, "the table of nodes has the memory")
+    assert cluster.node("n2")["memory_committed_bytes"] == most, "what is committed"
+    assert "MEMORY" in cluster.run("nodes").stdout, "the table of nodes has the memory"
 
     run("batch", "--require", "node == n2", "--memory", str(most))
     wait_until(

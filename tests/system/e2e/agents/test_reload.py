@@ -11,15 +11,7 @@ import pytest
 
 from tests.lib.closed import Authority, ClosedCluster
 from tests.lib.cluster import SHORT_LEASE_MS, Cluster
-from tests.lib.harness import (
-    call,
-    expect,
-    expect_equal,
-    isolate_mounts,
-    process_alive,
-    remark,
-    wait_until,
-)
+from tests.lib.harness import call, isolate_mounts, process_alive, wait_until
 
 
 class Installed(ClosedCluster):
@@ -48,7 +40,7 @@ def reload(cluster, *options):
 
 def expect_failure(cluster, words, *options):
     done = reload(cluster, *options)
-    expect(done.returncode != 0 and words in done.stderr, f"expected '{words}', got {done}")
+    assert done.returncode != 0 and words in done.stderr, f"expected '{words}', got {done}"
 
 
 def expect_new_session(cluster, action):
@@ -60,8 +52,8 @@ def expect_new_session(cluster, action):
 def expect_success(cluster):
     session = cluster.node("n1")["session"]
     done = reload(cluster)
-    expect_equal(done.returncode, 0, f"the reload: {done}")
-    expect(cluster.node("n1")["session"] != session, "it returned before the new agent served")
+    assert done.returncode == 0, f"the reload: {done}"
+    assert cluster.node("n1")["session"] != session, "it returned before the new agent served"
 
 
 @contextlib.contextmanager
@@ -108,7 +100,7 @@ def test_a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
     settings = pathlib.Path(cluster.directory, "agent.conf")
     settings.write_text(f"data-dir = {cluster.data}/agent-n1\nwieght = 2\n")
     expect_failure(cluster, "wieght", "--config", str(settings))
-    expect(process_alive(agent), "a failed reload has ended the agent")
+    assert process_alive(agent), "a failed reload has ended the agent"
 
     with replaced(cluster.brood, passes_check_then("exit 1", ["brood", "must-not-be-kept"])):
         expect_new_session(
@@ -117,8 +109,8 @@ def test_a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
         expect_new_session(cluster, lambda: cluster.kill("agent-n1"))
     cluster.install(cluster.build)
     expect_success(cluster)
-    expect_equal(os.readlink(f"/proc/{cluster.pid('agent-n1')}/exe"), cluster.brood, "its program")
-    expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+    assert os.readlink(f"/proc/{cluster.pid('agent-n1')}/exe") == cluster.brood, "its program"
+    assert cluster.wait_state("web", "running")["pid"] == child
 
 
 @pytest.mark.timeout(120)
@@ -132,7 +124,7 @@ def test_a_reload_is_refused_if_the_servers_would_not_accept_the_new_agent(clust
         for path, source in zip(own, [other.ca, *other.issue("agent", "n1")]):
             stack.enter_context(replaced(path, pathlib.Path(source).read_text(encoding="ascii")))
         expect_failure(cluster, "could not register")
-    expect(process_alive(agent), "a failed reload has ended the agent")
+    assert process_alive(agent), "a failed reload has ended the agent"
 
 
 @pytest.mark.timeout(120)
@@ -141,7 +133,7 @@ def test_a_new_agent_that_hangs_is_replaced_by_the_previous_program(cluster):
     child = cluster.put(cluster.witness_spec("web", partition="fence"))["pid"]
     with replaced(cluster.brood, passes_check_then("exec sleep 1000")):
         expect_new_session(cluster, lambda: expect_failure(cluster, "did not renew the lease"))
-    expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+    assert cluster.wait_state("web", "running")["pid"] == child
 
 
 @pytest.mark.timeout(120)
@@ -168,7 +160,7 @@ def test_a_reload_is_refused_if_a_start_takes_longer_than_the_lease_allows(clust
         cluster.brood, f"#!/bin/sh\nsleep {min(0.6 * cluster.lease_ms / 1000, 14)}; exit 80\n"
     ):
         expect_failure(cluster, "too slow")
-    expect(process_alive(agent), "a failed reload has ended the agent")
+    assert process_alive(agent), "a failed reload has ended the agent"
 
 
 @pytest.mark.timeout(90)
@@ -177,8 +169,7 @@ def test_on_a_full_disk_an_agent_is_reloaded_and_restarted_and_keeps_its_childre
     data = os.path.join(cluster.data, "agent-n1")
     os.mkdir(data)
     if not isolate_mounts():
-        remark("not tried: it needs the right to mount")
-        return
+        pytest.skip("needs the right to mount")
     call("mount", "-t", "tmpfs", "-o", "size=1m", "small", data)
     try:
         cluster.programs["agent-n1"] = cluster.new_agent("n1").start()
@@ -190,14 +181,14 @@ def test_on_a_full_disk_an_agent_is_reloaded_and_restarted_and_keeps_its_childre
                     while True:
                         file.write(bytes(4096))
                 except OSError as error:
-                    expect_equal(error.errno, errno.ENOSPC, "filling the disk")
+                    assert error.errno == errno.ENOSPC, "filling the disk"
 
         fill()
         expect_new_session(cluster, lambda: cluster.kill("agent-n1/agent"))
         for _ in range(2):
             fill()
             expect_success(cluster)
-        expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+        assert cluster.wait_state("web", "running")["pid"] == child
         cluster.programs["agent-n1"].stop()
     finally:
         call("umount", "-l", data)

@@ -8,7 +8,7 @@ import signal
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import assert_stays, process_alive, wait_until
 
 ON_N1 = {"prefer": ["zone == a"]}
 ONLY_N1 = {"require": ["zone == a"]}
@@ -27,7 +27,7 @@ def test_each_child_of_a_leaving_node_moves_as_soon_as_it_has_ended(cluster):
         {"name": "slow", "command": command, "shutdown_ms": 600000, "placement": ONLY_N1}
     )
     cluster.put(cluster.witness_spec("front", partition="hold", placement=ON_N1))
-    expect_equal({child["node"] for child in cluster.children()}, {"n1"}, "their nodes")
+    assert {child["node"] for child in cluster.children()} == {"n1"}
     wait_until("slow handles its signal", armed.exists)
 
     cluster.kill("warden-n1", signal.SIGTERM)
@@ -35,11 +35,11 @@ def test_each_child_of_a_leaving_node_moves_as_soon_as_it_has_ended(cluster):
         "front runs on n2",
         lambda: (child := cluster.child("front"))["state"] == "running" and child["node"] == "n2",
     )
-    expect(process_alive(slow["pid"]), "slow has ended")
-    expect_equal(cluster.node("n1")["state"], "leaving", "the node")
-    expect("node n1: shutting down" in cluster.run("status").stdout, "status does not say so")
+    assert process_alive(slow["pid"]), "slow has ended"
+    assert cluster.node("n1")["state"] == "leaving"
+    assert "node n1: shutting down" in cluster.run("status").stdout, "status does not say so"
     wait_until("slow was signalled", lambda: seen.exists() and seen.read_text())
-    expect('"stopping"' in seen.read_text(), f"at its signal it was {seen.read_text()}")
+    assert '"stopping"' in seen.read_text(), f"at its signal it was {seen.read_text()}"
 
     cluster.kill("agent-n1")  # its successor completes the leave
     os.kill(slow["pid"], signal.SIGKILL)
@@ -64,7 +64,7 @@ def test_a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(clus
         before = wait_until("it has started", starts)
         os.kill(before[-1][0], signal.SIGKILL)
         wait_until("it is restarted", lambda: len(starts()) > len(before))
-        expect(starts()[-1][1] > before[-1][1], "its fencing token has not grown")
+        assert starts()[-1][1] > before[-1][1], "its fencing token has not grown"
 
     log = pathlib.Path(cluster.data, "agent-n1.log")
     cluster.kill("server-1")
@@ -95,6 +95,6 @@ def test_a_child_whose_exit_cannot_be_recorded_is_shown_as_stopping(cluster):
     resource.prlimit(agent, resource.RLIMIT_FSIZE, (1, hard))
     os.kill(job["pid"], signal.SIGKILL)
     child = cluster.wait_state("job", "stopping")
-    expect("cannot record" in child["reason"], f"its reason is {child['reason']}")
+    assert "cannot record" in child["reason"], f"its reason is {child['reason']}"
     resource.prlimit(agent, resource.RLIMIT_FSIZE, (hard, hard))
     cluster.wait_state("job", "failed")

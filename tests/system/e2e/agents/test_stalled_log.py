@@ -10,7 +10,7 @@ import socket
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import call, expect, expect_equal, wait_until
+from tests.lib.harness import call, wait_until
 from tests.lib.programs import Program
 
 
@@ -71,7 +71,7 @@ def test_server_agent_and_discovery_go_on_while_nobody_reads_their_log(cluster):
         cluster.put({"name": name, "command": ["/bin/sleep", "600"], "groups": ["web"]})
         wait_until(f"{name} is in the file", lambda m=members: file.read_text() == m)
         wait_until(f"{name} is in DNS", lambda n=name: resolves(n))
-    expect_equal(cluster.programs["dns"].stop(), 0, "the exit code of brood name dns")
+    assert cluster.programs["dns"].stop() == 0, "the exit code of brood name dns"
 
     time = r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z"
     for pattern in (
@@ -82,7 +82,6 @@ def test_server_agent_and_discovery_go_on_while_nobody_reads_their_log(cluster):
     ):
         wait_until(f"the log has /{pattern}/", lambda p=pattern: cluster.log.shows(p))
     cluster.put({"name": "c", "command": ["/bin/sleep", "600"]})
-    expect(
-        cluster.log.shows(r"^<4>warden warning: \d+ log lines were dropped$"),
-        "the warden does not report the lines that it dropped",
-    )
+    assert cluster.log.shows(
+        r"^<4>warden warning: \d+ log lines were dropped$"
+    ), "the warden does not report the lines that it dropped"

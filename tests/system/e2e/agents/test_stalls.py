@@ -14,7 +14,7 @@ import time
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.harness import assert_stays, process_alive, remark, wait_until
 
 STILL_SECONDS = int(os.environ.get("BROOD_STILL_SECONDS", 10))  # how long a stall lasts, at least
 
@@ -43,33 +43,30 @@ def test_an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
     name = child["node"]
     with halted_thread(cluster.pid(f"agent-{name}")) as halted:
         if not halted:
-            remark("a thread may not be halted here")
-            return
+            pytest.skip("needs the right to halt a thread")
         began = time.monotonic()
         node = wait_until(
             "the node is silent",
             lambda: (lambda node: node if node["state"] == "silent" else None)(cluster.node(name)),
             every=0.1,
         )
-        expect("agent is not responding" in node["reason"], node)
+        assert "agent is not responding" in node["reason"], node
         problems = cluster.problems()
-        expect(f"{name}: the agent is not responding" in problems["agent_waits"], problems)
+        assert f"{name}: the agent is not responding" in problems["agent_waits"], problems
         cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
-        expect(
-            cluster.child("other")["node"] != name, "a new child is placed where the agent hangs"
-        )
+        assert cluster.child("other")["node"] != name, "a new child is placed where the agent hangs"
         end = began + max(STILL_SECONDS, 4 * cluster.lease_ms / 1000)  # long after the lease
         assert_stays(
             "the child of the hanging agent runs",
             lambda: process_alive(child["pid"]),
             end - time.monotonic(),
         )
-        expect_equal(cluster.node(name)["state"], "silent", "the node's state")
-        expect_equal(cluster.child("web")["state"], "unknown", "a child that nobody watches")
+        assert cluster.node(name)["state"] == "silent"
+        assert cluster.child("web")["state"] == "unknown", "a child that nobody watches"
         cluster.api("POST", f"/v1/nodes/{name}/confirm-dead", {}, status=(409,))
     wait_until("the node is ready again", lambda: cluster.node(name)["state"] == "ready", every=0.1)
-    expect_equal(cluster.child("web")["pid"], child["pid"], "the child's process")
-    expect_equal(cluster.child("web")["state"], "running", "the child's state")
+    assert cluster.child("web")["pid"] == child["pid"], "the child's process"
+    assert cluster.child("web")["state"] == "running"
 
 
 def with_disk_of_its_own(cluster, name):
@@ -111,8 +108,7 @@ def frozen(disk):
 def test_an_agent_with_a_frozen_disk_still_stops_and_signals_children(cluster):
     disk = with_disk_of_its_own(cluster, "n1")
     if disk is None:
-        remark("a disk of its own cannot be had here")
-        return
+        pytest.skip("needs a separate file system that it can freeze")
     note = os.path.join(cluster.directory, "note")
     cluster.put(
         {
@@ -139,19 +135,17 @@ def test_an_agent_with_a_frozen_disk_still_stops_and_signals_children(cluster):
             lambda: "writing to '" in cluster.problems().get("agent_waits", ""),
             every=0.1,
         )
-        expect("agent is not responding" not in cluster.node("n1")["reason"], cluster.node("n1"))
-        expect(process_alive(pids["quiet"]), "a child was ended that has nothing to do with it")
+        assert "agent is not responding" not in cluster.node("n1")["reason"], cluster.node("n1")
+        assert process_alive(pids["quiet"]), "a child was ended that has nothing to do with it"
     cluster.wait_state("stopped", "stopped")
     wait_until(
         "what had crashed runs again",
         lambda: cluster.child("crashed")["pid"] not in (None, pids["crashed"]),
         60 * cluster.slow,
     )
-    expect_equal(
-        cluster.child("quiet")["pid"],
-        pids["quiet"],
-        "the process of a child that has nothing to do with it",
-    )
+    assert (
+        cluster.child("quiet")["pid"] == pids["quiet"]
+    ), "the process of a child that has nothing to do with it"
 
 
 @pytest.mark.timeout(120)
@@ -187,19 +181,16 @@ def test_a_slow_disk_slows_a_burst_of_starts_and_fails_none(cluster):
         60 * cluster.slow,
         0.1,
     )
-    expect_equal(
-        [child["reason"] for child in cluster.children("state=failed")][:1],
-        [],
-        "reasons of failures",
-    )
+    assert [child["reason"] for child in cluster.children("state=failed")][
+        :1
+    ] == [], "reasons of failures"
     with open(os.path.join(cluster.data, "agent-n1.log"), encoding="utf-8") as file:
         said = file.read()
-    expect(
-        said.index("state=running") < said.rindex("start name="),
-        "the agent heard nothing before it had started them all",
-    )
+    assert said.index("state=running") < said.rindex(
+        "start name="
+    ), "the agent heard nothing before it had started them all"
     with open(steering, "rb") as file:
-        expect(struct.unpack_from("=I", file.read(), 16)[0] >= count, "the disk was not slow")
+        assert struct.unpack_from("=I", file.read(), 16)[0] >= count, "the disk was not slow"
 
 
 def peak_memory_mib(pid):
@@ -221,8 +212,7 @@ def test_output_to_a_frozen_disk_uses_bounded_memory_and_costs_no_lease(cluster)
     """Their short lines would take over 400 MB with the prefix that each gets."""
     disk = with_disk_of_its_own(cluster, "n1")
     if disk is None:
-        remark("a disk of its own cannot be had here")
-        return
+        pytest.skip("needs a separate file system that it can freeze")
     count = 1000
     gate = os.path.join(cluster.directory, "gate")
     done = os.path.join(cluster.directory, "done")
@@ -258,19 +248,22 @@ def test_output_to_a_frozen_disk_uses_bounded_memory_and_costs_no_lease(cluster)
                 90 * cluster.slow,
                 0.2,
             )
+            # The burst can keep the agent's loop busy for seconds, which is reported as a stall.
+            # A loop that waits for the disk would not recover while that is frozen.
+            wait_until("the agent has caught up", lambda: cluster.node("n1")["state"] == "ready")
             assert_stays(
                 "the node's state",
                 lambda: cluster.node("n1")["state"],
                 end - time.monotonic(),
                 equal_to="ready",
             )
-    expect(all(process_alive(pid) for pid in pids), "a child was ended")
-    expect_equal(cluster.pid("agent-n1"), agent, "the agent's process")
+    assert all(process_alive(pid) for pid in pids), "a child was ended"
+    assert cluster.pid("agent-n1") == agent, "the agent's process"
     grown_mib = peak_memory_mib(agent) - before_mib
     remark(f"the agent grew by {grown_mib:.0f} MiB")
     # LIMIT_OUTPUT_BYTES and a share for each are 80 MiB, in buffers that grow by doubling. A
     # sanitizer keeps what is freed.
-    expect(grown_mib < 160 or has_sanitizer(agent), f"the agent grew by {grown_mib:.0f} MiB")
+    assert grown_mib < 160 or has_sanitizer(agent), f"the agent grew by {grown_mib:.0f} MiB"
 
 
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
@@ -297,7 +290,7 @@ def test_an_agent_replaces_its_dead_warden_although_a_reader_of_logs_hangs(clust
         agent = cluster.pid("agent-n1")
         cluster.kill("warden-n1", signal.SIGKILL)
         wait_until("the child runs again", lambda: cluster.child("web")["pid"] not in (None, pid))
-        expect_equal(cluster.pid("warden-n1"), agent, "the new warden")
+        assert cluster.pid("warden-n1") == agent, "the new warden"
 
 
 @pytest.mark.timeout(120)
@@ -339,14 +332,12 @@ def test_a_blocked_exec_delays_only_its_own_start_or_check(cluster):
             end - time.monotonic(),
             equal_to=[],
         )
-        expect_equal(
-            [cluster.child(name)["state"] for name in ("late", "checked")],
-            ["starting"] * 2,
-            "those that wait",
-        )
-        expect(cluster.node("n1")["condition"] == "none", cluster.node("n1"))
+        assert [cluster.child(name)["state"] for name in ("late", "checked")] == [
+            "starting"
+        ] * 2, "those that wait"
+        assert cluster.node("n1")["condition"] == "none", cluster.node("n1")
     cluster.wait_all_running(4)
-    expect(process_alive(steady), "a child was ended that has nothing to do with it")
+    assert process_alive(steady), "a child was ended that has nothing to do with it"
 
 
 AWAY = """
@@ -397,19 +388,16 @@ def with_silent_directory_server(cluster, seconds):
 def test_a_slow_user_lookup_delays_only_the_starts_that_need_it(cluster):
     seconds = max(STILL_SECONDS, int(8 * cluster.slow))
     if not with_silent_directory_server(cluster, seconds):
-        remark("a silent directory server cannot be had here")
-        return
+        pytest.skip("cannot simulate a silent directory server")
     cluster.put(cluster.witness_spec("steady", "beat=0", partition="fence"))
     steady = cluster.child("steady")
     for name in ("late", "given-up"):
         cluster.put({"name": name, "command": ["/bin/sleep", "1000"], "user": "daemon"}, wait=None)
     cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
-    expect_equal(
-        cluster.child("late")["state"],
-        "starting",
-        "the one that waits, when another one runs already",
-    )
-    expect_equal(cluster.child("late")["incarnation"] or 0, 0, "the starts of the one that waits")
+    assert (
+        cluster.child("late")["state"] == "starting"
+    ), "the one that waits, when another one runs already"
+    assert (cluster.child("late")["incarnation"] or 0) == 0, "the starts of the one that waits"
     wait_until(
         "an alarm says what is waited for",
         lambda: "looking up user 'daemon'" in cluster.problems().get("agent_waits", ""),
@@ -417,14 +405,10 @@ def test_a_slow_user_lookup_delays_only_the_starts_that_need_it(cluster):
         0.1,
     )
     cluster.api("POST", "/v1/children/given-up/stop?wait=stopped", {}, status=(200, 202))
-    expect_equal(
-        cluster.child("late")["state"],
-        "starting",
-        "the one that waits, when the other one has been stopped",
-    )
+    assert (
+        cluster.child("late")["state"] == "starting"
+    ), "the one that waits, when the other one has been stopped"
     cluster.wait_state("late", "running", seconds=seconds + 20)
-    expect_equal(
-        cluster.child("steady")["pid"],
-        steady["pid"],
-        "the process of a child that has nothing to do with it",
-    )
+    assert (
+        cluster.child("steady")["pid"] == steady["pid"]
+    ), "the process of a child that has nothing to do with it"

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from tests.lib.harness import assert_stays, expect_equal, wait_until
+from tests.lib.harness import assert_stays, wait_until
 
 # Notes its stop signal, and exits when the test allows it.
 SCRIPT = """trap 'echo $0 >>signalled; until [ -e $0.exit ]; do sleep 0.05; done; exit' TERM
@@ -51,4 +51,4 @@ def test_a_child_outlives_those_that_depend_on_it(cluster, how):
             cluster.kill("agent-n1")  # its successor keeps the order
         assert_stays("the others wait", signalled, 0.3, equal_to=ORDER[:count])
         (place / f"{name}.exit").touch()
-    expect_equal(signalled(), ORDER, "the signals")
+    assert signalled() == ORDER

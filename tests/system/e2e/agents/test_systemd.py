@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, free_port, process_alive, wait_until
+from tests.lib.harness import free_port, process_alive, wait_until
 
 
 class Service:
@@ -37,7 +37,7 @@ class Service:
         while True:
             text, control, _, _ = self.notices.recvmsg(4096, 256)
             sender = int.from_bytes(control[0][2][:4], "little")
-            expect_equal(sender, self.process.pid, f"who says {text}")
+            assert sender == self.process.pid, f"who says {text}"
             if words in text.decode().split("\n"):
                 return
 
@@ -73,15 +73,13 @@ def test_an_agent_notifies_systemd_and_reloads_without_restarting_children(clust
             worker = int(file.read())
         agent.process.send_signal(signal.SIGUSR1)
         agent.hears("READY=1")
-        expect(not process_alive(worker), "the former agent lives")
+        assert not process_alive(worker), "the former agent lives"
         wait_until("the next one has registered", lambda: cluster.node("s1")["session"] != session)
-        expect_equal(
-            {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(3)},
-            before,
-            "children after the agent was renewed",
-        )
+        assert {
+            child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(3)
+        } == before, "children after the agent was renewed"
     finally:
-        expect_equal(agent.stop("EXTEND_TIMEOUT_USEC=30000000"), 0, "the agent's exit code")
+        assert agent.stop("EXTEND_TIMEOUT_USEC=30000000") == 0, "the agent's exit code"
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -100,4 +98,4 @@ def test_a_server_notifies_systemd_before_it_has_a_quorum(cluster):
         ],
     )
     server.hears("READY=1")
-    expect_equal(server.stop(), 0, "the server's exit code")
+    assert server.stop() == 0, "the server's exit code"

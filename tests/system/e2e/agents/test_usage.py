@@ -15,7 +15,7 @@ import pytest
 
 from tests.lib import known_load
 from tests.lib.closed import ClosedCluster
-from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.harness import skip_part, wait_until
 from tests.lib.programs import send_request
 
 HIDE_CGROUPS = ["unshare", "--mount", "sh", "-c", 'umount -R /sys/fs/cgroup && exec "$@"', "-"]
@@ -34,7 +34,7 @@ class MixedCluster(ClosedCluster):
 
 def output_of(cluster, *arguments):
     done = cluster.run(*arguments)
-    expect(done.returncode == 0, f"brood {' '.join(arguments)}: {done.stderr}")
+    assert done.returncode == 0, f"brood {' '.join(arguments)}: {done.stderr}"
     return done.stdout
 
 
@@ -43,7 +43,7 @@ def expect_printed(cluster, pattern, *arguments):
 
     def printed():
         output = output_of(cluster, *arguments)
-        expect(re.search(pattern, output, re.M), output)
+        assert re.search(pattern, output, re.M), output
         return True
 
     wait_until(f"brood {' '.join(arguments)} prints {pattern}", printed, every=0.2)
@@ -53,15 +53,13 @@ def check_commands(cluster):
     top = ["top", "--timeout", "10s"]
     expect_printed(cluster, r"^load-n1 +n1 +\d+\.\d% +- +1\d\dMiB +- +[45] ", *top)
     names = output_of(cluster, *top, "--sort", "memory", "--node", "n1", "-o", "name").split()
-    expect_equal(names[0], "load-n1", "the largest child of n1")
-    expect("load-n2" not in names, f"top --node n1 lists {names}")
+    assert names[0] == "load-n1", "the largest child of n1"
+    assert "load-n2" not in names, f"top --node n1 lists {names}"
     names = output_of(cluster, *top, "--service", "idle", "-o", "name").split()
-    expect_equal(names, ["idle-0"], "top --service")
+    assert names == ["idle-0"], "top --service"
     for option in ("--node", "--service"):
-        expect_equal(cluster.run("top", option, "nosuch").returncode, 3, f"top {option} nosuch")
-    expect_equal(
-        cluster.run("top", "--sort", "size").returncode, 2, "the exit code of a bad --sort"
-    )
+        assert cluster.run("top", option, "nosuch").returncode == 3, f"top {option} nosuch"
+    assert cluster.run("top", "--sort", "size").returncode == 2, "the exit code of a bad --sort"
     expect_printed(cluster, r"^load-n2 .* \d+\.\d% +1\d\dMiB ", "ps", "-o", "wide")
     expect_printed(cluster, r"^memory +1\d\dMiB$", "show", "load-n1")
     expect_printed(cluster, r"^idle-0 .* \d+\.\d% +[\d.]+[KM]iB ", "show", "idle")
@@ -76,7 +74,7 @@ def check_scope(cluster):
             f"/v1/usage?timeout_ms=10000{query}",
             headers={"Authorization": f"Bearer {token}"},
         )
-        expect_equal([child["name"] for child in report["children"]], names, "a narrow token sees")
+        assert [child["name"] for child in report["children"]] == names, "a narrow token sees"
 
 
 def check_metrics(cluster):
@@ -95,16 +93,16 @@ def check_metrics(cluster):
         ("/v1/usage", scraper, 403),
         ("/v1/children/load-n1/logs", scraper, 403),
     ):
-        expect_equal(get(path, files).status, status, f"the status of {path} for {files}")
+        assert get(path, files).status == status, f"the status of {path} for {files}"
     text = get("/metrics", scraper).text
     line = 'brood_child_processes{name="idle-0",service="idle",supervisor="quiet"} 1\n'
-    expect(line in text, f"the metrics: {text}")
+    assert line in text, f"the metrics: {text}"
     if shutil.which("promtool") is None:
-        remark("without promtool")
+        skip_part("promtool is not installed")
         return
     command = ["promtool", "check", "metrics"]
     done = subprocess.run(command, input=text, capture_output=True, text=True, check=False)
-    expect(done.returncode == 0, f"promtool: {done.stdout}{done.stderr}")
+    assert done.returncode == 0, f"promtool: {done.stdout}{done.stderr}"
 
 
 def check_stalled_agent(cluster):
@@ -119,14 +117,15 @@ def check_stalled_agent(cluster):
     finally:
         os.kill(pid, signal.SIGCONT)
     first, second = report["nodes"]
-    expect(first["error"] is None and first["memory_bytes"] > 0, f"n1: {first}")
-    expect("did not respond" in second["error"] and second["memory_bytes"] is None, f"n2: {second}")
-    expect_equal({child["node"] for child in report["children"]}, {"n1"}, "nodes with children")
-    expect(wide.returncode == 0 and "usage of node n2" in wide.stderr, f"ps -o wide: {wide}")
+    assert first["error"] is None and first["memory_bytes"] > 0, f"n1: {first}"
+    assert "did not respond" in second["error"] and second["memory_bytes"] is None, f"n2: {second}"
+    assert {child["node"] for child in report["children"]} == {"n1"}, "nodes with children"
+    assert wide.returncode == 0 and "usage of node n2" in wide.stderr, f"ps -o wide: {wide}"
 
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=MixedCluster, servers=1, agents=2, lease_ms=30000)
+@pytest.mark.slow
 def test_usage_is_measured_with_and_without_cgroups(cluster):
     def on(node):
         return {"placement": {"require": [f"node == {node}"]}, "user": str(os.getuid())}
@@ -136,6 +135,7 @@ def test_usage_is_measured_with_and_without_cgroups(cluster):
     cluster.put(known_load.limited_spec("limited", **on("n1")))
     cluster.api("PUT", "/v1/supervisors/quiet", {}, (201,))
     idle = {"name": "idle", "count": 1, "command": ["/bin/sleep", "1000"], "supervisor": "quiet"}
+    idle["partition"] = "hold"  # its cgroup is named differently from those of fenced children
     cluster.apply([idle | on("n1")])
 
     for node in cluster.nodes():

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from tests.lib.harness import DEADLINE_S, expect, expect_equal, wait_until
+from tests.lib.harness import DEADLINE_S, wait_until
 
 GOOD = {"name": "x", "command": ["/bin/true"]}
 
@@ -626,15 +626,14 @@ ROUTES = [
 
 
 def check_problem(answer, what):
-    expect(
-        answer.headers.get("Content-Type", "").startswith("application/problem+json"),
-        f"{what}: not a problem document: {answer.headers.get('Content-Type')} {answer}",
-    )
+    assert answer.headers.get("Content-Type", "").startswith(
+        "application/problem+json"
+    ), f"{what}: not a problem document: {answer.headers.get('Content-Type')} {answer}"
     problem = answer.json
     for field in ("type", "title", "status", "detail", "code", "retryable", "request_id"):
-        expect(field in problem, f"{what}: the problem document has no {field}: {problem}")
-    expect_equal(problem["status"], answer.status, f"{what}: status in the document")
-    expect(problem["detail"], f"{what}: no detail")
+        assert field in problem, f"{what}: the problem document has no {field}: {problem}"
+    assert problem["status"] == answer.status, f"{what}: status in the document"
+    assert problem["detail"], f"{what}: no detail"
     return problem
 
 
@@ -670,45 +669,36 @@ def test_invalid_input_returns_an_error_with_the_field_and_changes_nothing(clust
                     server=server,
                 )
                 try:
-                    expect_equal(answer.status, 400, f"{what} to {path}: status of {answer}")
+                    assert answer.status == 400, f"{what} to {path}: status of {answer}"
                     problem = check_problem(answer, what)
-                    expect_equal(problem["code"], code, f"{what}: code")
+                    assert problem["code"] == code, f"{what}: code"
                     if field is not None:
-                        expect_equal(
-                            problem["field"] or "",
-                            prefix + field if field else "",
-                            f"{what} to {path}: field",
-                        )
-                    expect(
-                        word is None or word in problem["detail"],
-                        f"{what}: the detail does not say {word!r}: {problem['detail']}",
-                    )
+                        assert (problem["field"] or "") == (
+                            prefix + field if field else ""
+                        ), f"{what} to {path}: field"
+                    assert (
+                        word is None or word in problem["detail"]
+                    ), f"{what}: the detail does not say {word!r}: {problem['detail']}"
                 except Exception as error:
                     faults.append(str(error))
         for what, method, path, body, headers, status, code in ROUTES:
             answer = cluster.request(method, path, body, server=server, headers=headers)
             try:
-                expect(
-                    answer.status in (status if isinstance(status, tuple) else (status,)),
-                    f"{what}: expected {status}: {answer}",
-                )
+                assert answer.status in (
+                    status if isinstance(status, tuple) else (status,)
+                ), f"{what}: expected {status}: {answer}"
                 problem = check_problem(answer, what)
-                expect(
-                    code is None or problem["code"] == code,
-                    f"{what}: code {problem['code']}, not {code}",
-                )
-                expect_equal(
-                    "Allow" in answer.headers,
-                    answer.status == 405,
-                    f"{what}: Allow, which belongs to 405 alone, with {answer.status}",
-                )
+                assert (
+                    code is None or problem["code"] == code
+                ), f"{what}: code {problem['code']}, not {code}"
+                assert ("Allow" in answer.headers) == (
+                    answer.status == 405
+                ), f"{what}: Allow, which belongs to 405 alone, with {answer.status}"
             except Exception as error:
                 faults.append(str(error))
-    expect(not faults, f"{len(faults)} answers are wrong:\n    " + "\n    ".join(faults[:40]))
-    expect_equal(snapshot(cluster), before, "what there is after bad input")
-    expect_equal(
-        [cluster.pid(f"server-{server}") for server in (1, 2, 3)], pids, "the servers' pids"
-    )
+    assert not faults, f"{len(faults)} answers are wrong:\n    " + "\n    ".join(faults[:40])
+    assert snapshot(cluster) == before, "what there is after bad input"
+    assert [cluster.pid(f"server-{server}") for server in (1, 2, 3)] == pids
 
 
 def send_raw(port, data, wait):
@@ -766,9 +756,7 @@ def test_malformed_http_does_not_crash_a_server(cluster):
             cluster.get("/livez", server=server, timeout=2).status == 200 for server in (1, 2, 3)
         ),
     )
-    expect_equal(
-        [cluster.pid(f"server-{server}") for server in (1, 2, 3)], pids, "the servers' pids"
-    )
+    assert [cluster.pid(f"server-{server}") for server in (1, 2, 3)] == pids
     cluster.put({"name": "fine", "command": ["/bin/sleep", "100000"]})
 
 
@@ -792,7 +780,7 @@ def test_stalled_clients_do_not_block_other_requests(cluster):
         stalled.append(connection)
     try:
         child = cluster.put({"name": "quick", "command": ["/bin/sleep", "100000"]})
-        expect_equal(child["state"], "running", "a PUT beside 300 that wait")
+        assert child["state"] == "running", "a PUT beside 300 that wait"
     finally:
         for connection in stalled:
             connection.close()

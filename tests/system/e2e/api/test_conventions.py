@@ -7,7 +7,7 @@ import os
 
 import pytest
 
-from tests.lib.harness import DEADLINE_S, expect, expect_equal, wait_until
+from tests.lib.harness import DEADLINE_S, wait_until
 
 SLEEP = ["/bin/sleep", "100000"]
 HEADERS = ("X-Brood-Index", "X-Brood-Leader", "X-Brood-Last-Contact-Ms", "X-Request-Id")
@@ -36,7 +36,7 @@ def test_responses_have_the_standard_headers_and_obey_preconditions(cluster):
         ):
             answer = cluster.get(path, server=server)
             for header in HEADERS:
-                expect(header in answer.headers, f"{path} has no {header}: {answer}")
+                assert header in answer.headers, f"{path} has no {header}: {answer}"
         for path, body in (
             ("/v1/children/c", {"command": SLEEP}),
             ("/v1/supervisors/default", {}),
@@ -44,55 +44,46 @@ def test_responses_have_the_standard_headers_and_obey_preconditions(cluster):
         ):
             write = "PATCH" if "nodes" in path else "PUT"
             tag = cluster.get(path, server=server).headers["ETag"]
-            expect(tag, f"{path} has no ETag")
+            assert tag, f"{path} has no ETag"
             for known in (tag, "W/" + tag, f'"0", {tag}', "*"):
-                expect_equal(
-                    cluster.get(path, server=server, headers={"If-None-Match": known}).status,
-                    304,
-                    f"GET {path} with If-None-Match: {known}",
-                )
-            expect_equal(
-                cluster.get(path, server=server, headers={"If-None-Match": '"0"'}).status,
-                200,
-                f"GET {path} with another tag",
-            )
+                assert (
+                    cluster.get(path, server=server, headers={"If-None-Match": known}).status == 304
+                ), f"GET {path} with If-None-Match: {known}"
+            assert (
+                cluster.get(path, server=server, headers={"If-None-Match": '"0"'}).status == 200
+            ), f"GET {path} with another tag"
             for condition in ({"If-Match": '"999999"'}, {"If-None-Match": "*"}):
                 answer = cluster.request(write, path, body, server=server, headers=condition)
-                expect_equal(
-                    (answer.status, answer.json["code"]),
-                    (412, "precondition"),
-                    f"{write} {path} with {condition}",
-                )
+                assert (answer.status, answer.json["code"]) == (
+                    412,
+                    "precondition",
+                ), f"{write} {path} with {condition}"
                 kept = [
                     answer.json[kind]
                     for kind in ("child", "supervisor", "node")
                     if kind in answer.json
                 ]
-                expect_equal(len(kept), 1, f"{write} {path}: the present object in the 412")
-                expect_equal(answer.headers["ETag"], f'"{kept[0]["modify_index"]}"', "its tag")
+                assert len(kept) == 1, f"{write} {path}: the present object in the 412"
+                assert answer.headers["ETag"] == f'"{kept[0]["modify_index"]}"'
             for condition in ({"If-Match": tag}, {"If-Match": "*"}):
                 answer = cluster.request(
                     write, path + "?dry_run", body, server=server, headers=condition
                 )
-                expect_equal(answer.status, 200, f"{write} {path} with {condition}: {answer}")
+                assert answer.status == 200, f"{write} {path} with {condition}: {answer}"
 
 
 @pytest.mark.cluster(agents=1)
 def test_action_routes_name_unknown_and_invalid_fields(cluster):
     fence = cluster.put({"name": "c", "command": SLEEP})["fence"]
     for server in both(cluster):
-        expect_equal(
-            cluster.api("POST", "/v1/names/c/check", {"fence": fence}, server=server),
-            {"current": True, "fence": fence},
-            "check",
-        )
-        expect_equal(
-            cluster.api("POST", "/v1/names/c/check", {"fence": fence - 1}, server=server)[
-                "current"
-            ],
-            False,
-            "check of an old fence",
-        )
+        assert cluster.api("POST", "/v1/names/c/check", {"fence": fence}, server=server) == {
+            "current": True,
+            "fence": fence,
+        }
+        assert (
+            cluster.api("POST", "/v1/names/c/check", {"fence": fence - 1}, server=server)["current"]
+            is False
+        ), "check of an old fence"
         for body, field in (
             ({}, "/fence"),
             ({"fenc": 1}, "/fenc"),
@@ -103,17 +94,14 @@ def test_action_routes_name_unknown_and_invalid_fields(cluster):
             ([], ""),
         ):
             problem = cluster.api("POST", "/v1/names/c/check", body, status=400, server=server)
-            expect_equal(
-                (problem["code"], problem["field"]), ("invalid", field), f"check with {body}"
-            )
+            assert (problem["code"], problem["field"]) == ("invalid", field), f"check with {body}"
         cluster.api("POST", "/v1/names/nobody/check", {"fence": 1}, status=404, server=server)
-        expect_equal(
+        assert (
             cluster.api("POST", "/v1/cluster/transfer", {"to": 3}, status=400, server=server)[
                 "code"
-            ],
-            "invalid",
-            "transfer with a body",
-        )
+            ]
+            == "invalid"
+        ), "transfer with a body"
         for labels, field in (
             ({"BAD KEY": "x"}, "/labels/BAD KEY"),
             ({"": "x"}, "/labels/"),
@@ -123,22 +111,20 @@ def test_action_routes_name_unknown_and_invalid_fields(cluster):
             problem = cluster.api(
                 "PATCH", "/v1/nodes/n1", {"labels": labels}, status=400, server=server
             )
-            expect_equal(
-                (problem["code"], problem["field"]),
-                ("invalid", field),
-                f"labels {str(labels)[:40]}",
-            )
+            assert (problem["code"], problem["field"]) == (
+                "invalid",
+                field,
+            ), f"labels {str(labels)[:40]}"
         for topic, status in (
-            ("deployment", 200),
-            ("child,node,cluster,deployment", 200),
+            ("rollout", 200),
+            ("child,node,cluster,rollout", 200),
             ("", 200),
             ("weather", 400),
         ):
-            expect_equal(
-                cluster.get(f"/v1/events?follow=false&topic={topic}", server=server).status,
-                status,
-                f"topic={topic}",
-            )
+            assert (
+                cluster.get(f"/v1/events?follow=false&topic={topic}", server=server).status
+                == status
+            ), f"topic={topic}"
 
 
 @pytest.mark.cluster(agents=1)
@@ -164,16 +150,14 @@ def test_a_head_response_has_no_body(cluster):
                     connection.request(method, path if method == "HEAD" else "/livez")
                     response = connection.getresponse()
                     body = response.read()
-                    expect_equal(
-                        (response.status, body),
+                    assert (response.status, body) == (
                         ((404 if "nobody" in path else 200), b"")
                         if method == "HEAD"
-                        else (200, b"ok\n"),
-                        f"{method} after HEAD {path}",
-                    )
-                    expect(
-                        "X-Request-Id" in response.headers, f"{method} {path} has no X-Request-Id"
-                    )
+                        else (200, b"ok\n")
+                    ), f"{method} after HEAD {path}"
+                    assert (
+                        "X-Request-Id" in response.headers
+                    ), f"{method} {path} has no X-Request-Id"
             finally:
                 connection.close()
 
@@ -184,20 +168,14 @@ def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
     for server in both(cluster):
         cluster.api("GET", "/v1/supervisors/shop", status=404, server=server)
         plan = cluster.api("POST", "/v1/apply?dry_run", manifest, server=server)["plan"]
-        expect_equal(
-            [(step["name"], step["action"]) for step in plan],
-            [("web", "create")],
-            "the plan",
-        )
+        assert [(step["name"], step["action"]) for step in plan] == [("web", "create")]
         cluster.api("GET", "/v1/supervisors/shop", status=404, server=server)
         cluster.api("POST", "/v1/apply", manifest, server=server)
         cluster.api("PUT", "/v1/supervisors/shop", {"max_children": 3}, server=server)
         cluster.api("POST", "/v1/apply", manifest, server=server)
-        expect_equal(
-            cluster.api("GET", "/v1/supervisors/shop", server=server)["max_children"],
-            3,
-            "a manifest without settings leaves those that are there",
-        )
+        assert (
+            cluster.api("GET", "/v1/supervisors/shop", server=server)["max_children"] == 3
+        ), "a manifest without settings leaves those that are there"
         problem = cluster.api(
             "POST",
             "/v1/apply",
@@ -205,7 +183,7 @@ def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
             status=409,
             server=server,
         )
-        expect_equal(problem["code"], "limit", "past max_children")
+        assert problem["code"] == "limit", "past max_children"
         cluster.wait_all_running(2, query="supervisor=shop")
         cluster.api("DELETE", "/v1/supervisors/shop?force", status=202, server=server)
         wait_until(
@@ -215,20 +193,14 @@ def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
         )
     once = {"Idempotency-Key": "release-7"}
     first, again = (cluster.api("POST", "/v1/apply", manifest, headers=once) for _ in range(2))
-    expect_equal(
-        [(step["name"], step["action"]) for step in first["plan"]],
-        [("web", "create")],
-        "the plan",
-    )
-    expect_equal(
-        [(step["name"], step["action"]) for step in again["plan"]],
-        [("web", "none")],
-        "the plan of the same request again",
-    )
+    assert [(step["name"], step["action"]) for step in first["plan"]] == [("web", "create")]
+    assert [(step["name"], step["action"]) for step in again["plan"]] == [
+        ("web", "none")
+    ], "the plan of the same request again"
     problem = cluster.api(
         "PUT", "/v1/children/x", {"command": SLEEP, "supervisor": "nobody"}, status=404
     )
-    expect_equal(problem["field"], "/supervisor", "a child alone makes no supervisor")
+    assert problem["field"] == "/supervisor", "a child alone makes no supervisor"
 
 
 @pytest.mark.cluster(agents=1)
@@ -236,10 +208,10 @@ def test_wait_stopped_awaits_a_job_and_rejects_a_permanent_child(cluster):
     job = {"name": "job", "restart": "transient", "command": ["/bin/sh", "-c", "sleep 0.5"]}
     for server in both(cluster):
         ended = cluster.api("PUT", "/v1/children/job?wait=stopped", job, status=201, server=server)
-        expect_equal(ended["state"], "completed", "state after ?wait=stopped")
+        assert ended["state"] == "completed", "state after ?wait=stopped"
         cluster.api("DELETE", "/v1/children/job?wait=stopped", status=200, server=server)
     for_ever = cluster.api("PUT", "/v1/children/job?wait=stopped", {"command": SLEEP}, status=409)
-    expect_equal(for_ever["code"], "conflict", "what runs for ever does not stop by itself")
+    assert for_ever["code"] == "conflict", "what runs for ever does not stop by itself"
 
 
 @pytest.mark.cluster(servers=1)
@@ -247,21 +219,20 @@ def test_the_move_command_moves_a_child_to_the_given_node(cluster):
     before = cluster.put({"name": "c", "command": SLEEP})
     target = next(node for node in ("n1", "n2", "n3") if node != before["node"])
     done = cluster.run("move", "c", target)
-    expect_equal(done.returncode, 0, f"move c {target}: {done.stderr}")
-    expect_equal(cluster.child("c")["node"], target, "where it is")
+    assert done.returncode == 0, f"move c {target}: {done.stderr}"
+    assert cluster.child("c")["node"] == target, "where it is"
     epoch = cluster.child("c")["epoch"]
     done = cluster.run("move", "c", "nowhere")
-    expect(done.returncode == 3 and "nowhere" in done.stderr, f"move to an unknown node: {done}")
-    expect_equal(cluster.child("c")["epoch"], epoch, "it stays where it is")
-    expect_equal(cluster.run("move", "c", "n1", "--to", "n2").returncode, 2, "two nodes")
+    assert done.returncode == 3 and "nowhere" in done.stderr, f"move to an unknown node: {done}"
+    assert cluster.child("c")["epoch"] == epoch, "it stays where it is"
+    assert cluster.run("move", "c", "n1", "--to", "n2").returncode == 2, "two nodes"
     done = cluster.run("-o", "json", "rm", "c")
-    expect_equal(
-        (done.returncode, json.loads(done.stdout)),
-        (0, {"name": "c", "action": "delete"}),
-        f"rm -o json: {done}",
-    )
+    assert (done.returncode, json.loads(done.stdout)) == (
+        0,
+        {"name": "c", "action": "delete"},
+    ), f"rm -o json: {done}"
     done = cluster.run("help", "move")
-    expect(done.returncode == 0 and "NODE" in done.stdout, f"help move: {done}")
+    assert done.returncode == 0 and "NODE" in done.stdout, f"help move: {done}"
 
 
 @pytest.mark.timeout(120)
@@ -285,15 +256,14 @@ def test_a_child_that_is_moved_during_its_back_off_is_waited_for(cluster):
             pass
         if way == "command":
             done = cluster.run("move", "c")
-            expect_equal(done.returncode, 0, f"move: {done.stdout}{done.stderr}")
+            assert done.returncode == 0, f"move: {done.stdout}{done.stderr}"
         else:
             answer = cluster.request("POST", "/v1/children/c/move?wait=running")
-            expect_equal(answer.status, 200, f"move?wait=running: {answer}")
+            assert answer.status == 200, f"move?wait=running: {answer}"
         after = cluster.child("c")
-        expect(
-            after["state"] == "running" and after["node"] != before["node"],
-            f"after the move: {after}",
-        )
+        assert (
+            after["state"] == "running" and after["node"] != before["node"]
+        ), f"after the move: {after}"
         os.remove(good)
         cluster.api("DELETE", "/v1/children/c?wait", status=200)
 
@@ -306,7 +276,7 @@ def test_the_start_command_waits_for_children_in_parallel(cluster):
         cluster.put({"name": name, "command": SLEEP}, wait=None)
     cluster.wait_all_running(len(names))
     done = cluster.run("start", *names, "--timeout", "12s")
-    expect_equal(done.returncode, 0, f"start of {len(names)} that run: {done.stderr}")
+    assert done.returncode == 0, f"start of {len(names)} that run: {done.stderr}"
 
 
 @pytest.mark.timeout(90)
@@ -341,14 +311,14 @@ def test_a_server_without_a_leader_returns_503_but_serves_stale_reads(cluster):
     with concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
         answers = pool.map(lambda each: cluster.request(*each, server=left, again=False), requests)
     for (method, path, _), answer in zip(requests, answers):
-        expect_equal(
-            (answer.status, answer.json["code"], answer.json["retryable"]),
-            (503, "no_leader", True),
-            f"{method} {path}: {answer}",
-        )
-        expect(int(answer.headers["Retry-After"]) >= 1, f"{method} {path} has no Retry-After")
-        expect_equal(answer.headers["X-Brood-Leader"].strip(), "", "X-Brood-Leader")
-        expect(int(answer.headers["X-Brood-Last-Contact-Ms"]) > 0, "X-Brood-Last-Contact-Ms")
+        assert (answer.status, answer.json["code"], answer.json["retryable"]) == (
+            503,
+            "no_leader",
+            True,
+        ), f"{method} {path}: {answer}"
+        assert int(answer.headers["Retry-After"]) >= 1, f"{method} {path} has no Retry-After"
+        assert answer.headers["X-Brood-Leader"].strip() == ""
+        assert int(answer.headers["X-Brood-Last-Contact-Ms"]) > 0, "X-Brood-Last-Contact-Ms"
     for path in (
         "/v1/children/c?stale",
         "/v1/names/c?stale",
@@ -358,18 +328,17 @@ def test_a_server_without_a_leader_returns_503_but_serves_stale_reads(cluster):
         "/livez",
         "/readyz?noleader",
     ):
-        expect_equal(cluster.get(path, server=left).status, 200, path)
+        assert cluster.get(path, server=left).status == 200, path
     ready = cluster.get("/readyz", server=left)
-    expect(
-        ready.status == 503 and "[-] leader" in ready.text and "Retry-After" in ready.headers,
-        f"readyz: {ready}",
-    )
+    assert (
+        ready.status == 503 and "[-] leader" in ready.text and "Retry-After" in ready.headers
+    ), f"readyz: {ready}"
     commands = (("ps",), ("stop", "c"), ("cluster",), ("-o", "json", "cluster"))
     # Each hopes for a leader for some seconds.
     with concurrent.futures.ThreadPoolExecutor(len(commands)) as pool:
         done = list(pool.map(lambda arguments: cluster.run(*arguments, server=left), commands))
     for arguments, one in zip(commands, done):
-        expect(one.returncode == 8 and "leader" in one.stderr, f"{arguments}: {one}")
-    expect(": no leader is known" in done[2].stdout, "cluster shows what it knows")
+        assert one.returncode == 8 and "leader" in one.stderr, f"{arguments}: {one}"
+    assert ": no leader is known" in done[2].stdout, "cluster shows what it knows"
     shown = json.loads(done[3].stdout)
-    expect_equal((shown["leader"], shown["answered_by"]), (None, left), "cluster -o json")
+    assert (shown["leader"], shown["answered_by"]) == (None, left), "cluster -o json"

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import call, expect, wait_until
+from tests.lib.harness import call, wait_until
 
 SITE = "name: site\ncount: 2\ncommand: [sleep, '%d']\nupdate: {stable_ms: 0}\n"
 YAML, JSON, PATCH = "application/yaml", "application/json", "application/merge-patch+json"
@@ -18,10 +18,10 @@ def test_guessed_requests_work_or_name_the_right_one(cluster):
             *(["--data-binary", body] if body else []),
             *(["-H", f"Content-Type: {kind}"] if kind else []),
         )
-        expect(output[-3:].startswith(status) and says in output, f"{method} {path}: {output}")
+        assert output[-3:].startswith(status) and says in output, f"{method} {path}: {output}"
         wait_until(
             "no rollout is running",
-            lambda: not cluster.api("GET", "/v1/deployments?state=running")["items"],
+            lambda: not cluster.api("GET", "/v1/rollouts?state=running")["items"],
         )
 
     for seconds in 1000, 1001:
@@ -36,7 +36,7 @@ def test_guessed_requests_work_or_name_the_right_one(cluster):
     curl("GET", "/v1/children/site-0/logs?tail=10")
     curl("POST", f"{site}/restart")
     curl("POST", f"{site}/scale", '{"count":3}')
-    curl("POST", f"{site}/rollback")
+    curl("POST", "/v1/applications/site/rollback")
     curl("PUT", "/v1/services/api", '{"count":2,"command":["sleep","1000"]}', JSON)
     curl("GET", "/v1/children?state=running&service=site", says='"site-0"')
 

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from tests.lib.cluster import STEADY_LEADER, Cluster
-from tests.lib.harness import ROOT, expect, expect_equal, remark, wait_until
+from tests.lib.harness import ROOT, remark, wait_until
 from tests.lib.programs import send_request
 from tests.system.e2e import malformed
 from tests.system.e2e.agents.test_stalls import has_sanitizer
@@ -27,6 +27,7 @@ ABSENT = {
     "sha256": "0" * 64,
     "file": "none.js",
     "key": "k",
+    "number": "99",
     "child": "nobody",
 }
 # Described answers that the first scenario does not provoke, and what each would take. Any other
@@ -37,6 +38,7 @@ NOT_PROVOKED = {
     (200, "a CA: see security/test_authority.py"): "getAuthority",
     (202, "a CA: see security/test_authority.py"): "rotateAuthority",
     (204, "a CA: see security/test_authority.py"): "rotateAuthority",
+    (202, "a key file: see security/test_key_rotation.py"): "rotateSecretsKey deliverSecretsKey",
     (409, "a full disk"): "pushBlob copyBlob",
     (409, "a leader without another voter"): "transferLeadership",
     (409, "servers with different secrets keys"): "resealSecrets",
@@ -101,7 +103,7 @@ def furnish(api, cluster):
     ids = {
         "d-17": api(
             "applyManifest", 200, {"children": [NOWHERE | {"name": "unplaced"}], "update": {}}
-        ).json["deployment"],
+        ).json["rollout"],
         "t-17": api("createToken", 201).json["id"],
     }
     for operation in api.operations.values():
@@ -117,7 +119,7 @@ def exercise(api, operation_id, status, body=None, **given):
     """Sends the example with each value of each query parameter, a write as a dry run. Then as it
     is given, in earnest."""
     operation = api.operations[operation_id]
-    trial = given | ({"dry_run": True} if "dry_run" in operation.query else {})
+    dry_run = given | ({"dry_run": True} if "dry_run" in operation.query else {})
     for name, parameter in operation.query.items():
         schema = parameter["schema"]
         values = (
@@ -127,13 +129,13 @@ def exercise(api, operation_id, status, body=None, **given):
         )
         if name == "cursor":
             values = [api(operation.id, 200, limit=1).json["next_cursor"]]
-        for value in [] if name in trial or name in operation.usual else values:
+        for value in [] if name in dry_run or name in operation.usual else values:
             extra = {"index": {"wait_ms": 0}, "wait": {"timeout_ms": 0}}.get(name, {})
             api(
                 operation.id,
                 307 if name == "redirect" else SUCCESS,
                 body,
-                **trial,
+                **dry_run,
                 **{name: value},
                 **extra,
             )
@@ -179,7 +181,7 @@ def field_examples_and_defaults(api):
     def compare(schema, sent, shown):
         for name, inner in schema.get("properties", {}).items():
             if name not in sent and "x-default" in inner:
-                expect_equal(shown[name], inner["x-default"], f"the default of {name}")
+                assert shown[name] == inner["x-default"], f"the default of {name}"
             if isinstance(shown[name], dict):
                 compare(inner, sent.get(name, {}), shown[name])
             elif "items" in inner and name in sent:
@@ -222,12 +224,12 @@ def reads(api):
         api(name, 404, about="nobody")
     exercise(api, "getSnapshot", 200, plain_secrets=True)
     api("getSnapshot", 409)
-    exercise(api, "exportManifests", 200, name="api", revision=1, supervisor=None)
+    exercise(api, "exportManifests", 200, name="api", release=1, supervisor=None)
     api("exportManifests", 200, supervisor="shop")
     api("exportManifests", 404, name="nobody")
     api("exportManifests", 409, name="api-0")
     api("getSnapshot", 504, min_index=99999, wait_ms=1)
-    for name in ("listChildren", "listServices"):
+    for name in ("listChildren", "listServices", "listApplications"):
         api(name, 404, supervisor="nobody")
     api("lookUpName", 504, **TOO_SOON)
     for name in ("getLogs", "getServiceLogs", "getMergedLogs", "streamEvents"):
@@ -273,16 +275,17 @@ def names_and_groups(api):
     api("leaveGroup", 409, group="web")
 
 
-def deployments(api):
-    for name in ("pauseDeployment", "resumeDeployment", "abortDeployment"):
+def rollouts(api):
+    for name in ("pauseRollout", "resumeRollout", "abortRollout"):
         exercise(api, name, 200)
     api("putChild", 200, NOWHERE | {"description": "changed since"}, name="unplaced", adopt=True)
-    api("rollbackDeployment", 409)
-    plan = api("applyManifest", 200, dry_run=True).json
+    api("rollbackRollout", 409)
+    plan = api("applyManifest", 200, dry_run=True, stable_ms=0).json
+    api("applyManifest", 200, dry_run=True, stable_ms=0, if_plan=plan["plan_id"])
     done = exercise(
-        api, "applyManifest", 200, if_plan=plan["plan_id"], if_index=plan["index"], **RUNNING
-    ).json["deployment"]
-    for name in ("pauseDeployment", "resumeDeployment", "abortDeployment"):
+        api, "applyManifest", 200, if_plan=None, if_index=plan["index"], **RUNNING
+    ).json["rollout"]
+    for name in ("pauseRollout", "resumeRollout", "abortRollout"):
         api(name, 409, id=done)
     api("applyManifest", 412, if_plan=plan["plan_id"])
     api("applyManifest", 404, {"children": [SLEEP | {"name": "x", "supervisor": "nobody"}]})
@@ -295,34 +298,40 @@ def deployments(api):
 
 
 def follow(api, response, state="succeeded"):
-    """Waits until the deployment that a response names is in that state, and returns its id."""
-    number = response.json.get("deployment") or response.json["id"]
+    """Waits until the rollout that a response names is in that state, and returns its id."""
+    number = response.json.get("rollout") or response.json["id"]
     wait_until(
-        f"{number} is {state}", lambda: api("getDeployment", 200, id=number).json["state"] == state
+        f"{number} is {state}", lambda: api("getRollout", 200, id=number).json["state"] == state
     )
     return number
 
 
 def releases(api):
-    api("rollbackService", 409)
+    api("rollbackApplication", 409)
     second = follow(api, api("applyManifest", 200, service_manifest("2", canary=1)), "paused")
     api("restartService", 409)
-    api("resumeDeployment", 409, id=second)
-    api("rollbackRelease", 409, {"owner": "git:api", "to": second})
+    api("resumeRollout", 409, id=second)
+    stale = "0" * 16
+    api("rollbackApplication", 412, if_plan=stale)
+    api("rollbackRollout", 412, id=second, if_plan=stale)
+    api("rollbackRelease", 412, {"owner": "git:api"}, if_plan=stale)
     api("rollbackRelease", 404, {"owner": "nobody"})
-    follow(api, exercise(api, "promoteDeployment", 200, id=second))
-    follow(api, exercise(api, "rollbackDeployment", 200, id=second))
-    follow(api, exercise(api, "rollbackRelease", 200, {"owner": "git:api", "to": second}))
-    follow(api, exercise(api, "rollbackService", 200))
+    follow(api, exercise(api, "promoteRollout", 200, id=second))
+    follow(api, exercise(api, "rollbackRollout", 200, id=second, if_plan=None))
+    api("rollbackRelease", 409, {"owner": "git:api"})
+    api("applyManifest", 200, service_manifest("2"), **RUNNING)
+    follow(api, exercise(api, "rollbackRelease", 200, {"owner": "git:api"}, if_plan=None))
+    api("applyManifest", 200, service_manifest("2"), **RUNNING)
+    follow(api, exercise(api, "rollbackApplication", 200, if_plan=None))
     mixed = follow(api, api("applyManifest", 200, service_manifest("3", canary=1)), "paused")
-    api("abortDeployment", 200, id=mixed)
-    api("promoteDeployment", 409, id=mixed)
+    api("abortRollout", 200, id=mixed)
+    api("promoteRollout", 409, id=mixed)
     api("updateService", 409)
     api("applyManifest", 200, service_manifest("3"), **RUNNING)
     for description in ("one", "two"):
         entry = SLEEP | {"name": "plain", "description": description}
         api("applyManifest", 200, {"children": [entry]}, **RUNNING)
-    follow(api, api("rollbackService", 200, name="plain"))
+    follow(api, api("rollbackApplication", 200, name="plain"))
 
 
 def services(api):
@@ -346,6 +355,8 @@ def services(api):
     follow(api, exercise(api, "scaleService", 200, {"count": 1}))
     for name in ("updateService", "restartService", "reloadService"):
         follow(api, exercise(api, name, 200))
+    follow(api, exercise(api, "updateSecrets", 200, {"secrets": {"DB_PASSWORD": "another"}}))
+    api("updateSecrets", 409, {"secrets": {"DB_PASSWORD": None}})
     exercise(api, "signalService", 200)
     exercise(api, "stopService", 200, wait="true")
     for name in ("reloadService", "signalService"):
@@ -382,6 +393,21 @@ def children(api):
     for name in ("startChild", "moveChild", "putChild", "restartChild"):
         api(name, 504, **TOO_SOON)
     api("createChild", 504, SLEEP | {"name": "late"}, **TOO_SOON)
+
+
+def whole_removals(api):
+    """The release cannot finish, so a request that would abort it needs a confirmation."""
+    entries = [
+        NOWHERE | {"name": "first", "count": 1},
+        SLEEP | {"name": "second", "count": 1, "after": {"first": "ready"}},
+    ]
+    api("applyManifest", 200, {"children": entries})
+    for operation_id in "stopService", "deleteService", "deleteApplication":
+        api(operation_id, 409, name="first")
+    api("removeWorkloads", 409, {"names": ["first"]})
+    exercise(api, "deleteApplication", 202, name="first", abort_release=True)
+    exercise(api, "removeWorkloads", 202, {"names": ["second"]})
+    api("removeWorkloads", 404, {"names": ["second"]})
 
 
 def removals(api):
@@ -453,6 +479,13 @@ def nodes(api):
     api("listNodeData", 409, name="n2")
     for name, status in (("confirmNodeDead", 200), ("revokeNode", 204), ("deleteNode", 200)):
         exercise(api, name, status, name="n2")
+    api("removeMachine", 409, dead=True)
+    for name in ("n3", "n4"):
+        session = {"session": api("registerAgent", 200, name=name).json["session"]}
+        report = api.operations["reportChildren"].example | session | {"leaving": True}
+        api("reportChildren", 200, report, name=name)
+    exercise(api, "removeMachine", 202, name="n3")
+    api("removeMachine", 200, name="n4", wait="true")
 
 
 def tokens(api):
@@ -480,9 +513,14 @@ def servers(api):
     exercise(api, "updateCluster", 200)
     exercise(api, "resealSecrets", 200)
     exercise(api, "reportRelease", 204)
+    exercise(api, "announceEra", 204, api("getEra", 200).json)
+    api("announceEra", 409)
     exercise(api, "forwardWrites", 200, b"DELETE\0/v1/names/absent\0\0\0")
     api("updateCluster", 409, {"format": 99})
     api("updateCluster", 409, {"certificate_lifetime_ms": 60000})
+    api("rotateSecretsKey", 409)
+    api("rotateSecretsKey", 307, redirect=True)
+    api("deliverSecretsKey", 409, {"key": "unexpected"})
     api("rotateAuthority", 409)
     api("rotateAuthority", 307, redirect=True)
     api("getAuthority", 404)
@@ -549,11 +587,12 @@ def exercise_everything(cluster):
             reads,
             messages,
             names_and_groups,
-            deployments,
+            rollouts,
             releases,
             services,
             children,
             schedules,
+            whole_removals,
             removals,
             nodes,
             tokens,
@@ -587,10 +626,9 @@ def test_the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
     with Api(cluster, 1) as api:
         for number, operation in enumerate(api.operations.values(), 1):
             api.come_from(f"127.0.1.{number}")
-            expect(
-                operation.public != ("401" in operation.responses),
-                f"{operation.id}: `security` and `responses` disagree",
-            )
+            assert operation.public != (
+                "401" in operation.responses
+            ), f"{operation.id}: `security` and `responses` disagree"
             status = 200 if operation.public else 401
             status = {"bootstrapToken": 403, "getAuthority": 404}.get(operation.id, status)
             api(operation.id, status, headers={"Authorization": None})
@@ -598,6 +636,8 @@ def test_the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
 
 @pytest.mark.timeout(400)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+@pytest.mark.slow
+@pytest.mark.sanitized
 def test_malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluster):
     """The first round fills the allocator's pools. A leak shows in each later round, whereas a
     periodic task enlarges the server only when it first runs."""
@@ -609,7 +649,7 @@ def test_malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(c
             for operation in api.operations.values()
             for case in malformed.requests(operation)
         ]
-        expect(len(cases) >= 3000, f"only {len(cases)} requests")
+        assert len(cases) >= 3000, f"only {len(cases)} requests"
         before = cluster.get("/v1/cluster").index
         for operation, request, statuses, field in cases:
             answer = api.send(operation, request, statuses)
@@ -631,10 +671,9 @@ def test_malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(c
     def grows_in_a_round():
         index = cluster.get("/v1/cluster").index
         for _, request, statuses, _ in cases:
-            expect(
-                send_request(api.connection, *request).status in statuses,
-                f"another answer to {request.target}",
-            )
+            assert (
+                send_request(api.connection, *request).status in statuses
+            ), f"another answer to {request.target}"
         resident_kib.append(server.rss_kib())
         # A write to a name that does not exist is refused by a log entry, which stays in memory
         # until a snapshot.
@@ -642,6 +681,6 @@ def test_malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(c
         return resident_kib[-1] - resident_kib[-2] > 128 + entries
 
     if not has_sanitizer(server.process.pid):  # it keeps what is freed, and reports leaks itself
-        expect(not all(grows_in_a_round() for _ in range(3)), f"a leak: {resident_kib} KiB")
-    expect_equal(cluster.events(before), [], "what has happened")
+        assert not all(grows_in_a_round() for _ in range(3)), f"a leak: {resident_kib} KiB"
+    assert cluster.events(before) == [], "what has happened"
     remark(f"{len(cases)} requests; KiB after each round: {resident_kib}")

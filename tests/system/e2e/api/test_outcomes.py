@@ -6,7 +6,6 @@ import pathlib
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal
 
 SLEEP = {"command": ["/bin/sleep", "100000"]}
 
@@ -14,7 +13,7 @@ SLEEP = {"command": ["/bin/sleep", "100000"]}
 def waited(cluster, method, path, body=None, status=200, outcome="succeeded"):
     path += "&wait" if "?" in path else "?wait"
     response = cluster.api(method, f"/v1/{path}", body, status=status, timeout=60)
-    expect_equal(response["outcome"], outcome, f"the outcome of {method} {path}")
+    assert response["outcome"] == outcome, f"the outcome of {method} {path}"
     return response
 
 
@@ -30,49 +29,51 @@ def test_every_request_to_a_service_has_taken_effect_when_its_wait_ends(cluster)
 
     waited(cluster, "POST", "apply", manifest("1", reload={"signal": "SIGCONT", "settle_ms": 0}))
     waited(cluster, "POST", "services/web/reload")
-    expect_equal(cluster.child("web-1")["reload"]["state"], "done", "the reload")
+    assert cluster.child("web-1")["reload"]["state"] == "done"
     canary = waited(cluster, "POST", "apply", manifest("2", 1), 409, "awaits_promotion")
-    waited(cluster, "POST", f"deployments/{canary['deployment']}/promote")
-    expect_equal(versions(), ["2"] * 2, "after the promotion")
-    waited(cluster, "POST", "services/web/rollback")
+    waited(cluster, "POST", f"rollouts/{canary['rollout']}/promote")
+    assert versions() == ["2"] * 2, "after the promotion"
+    waited(cluster, "POST", "applications/shop/rollback")
     waited(cluster, "POST", "services/web/scale", {"count": 3})
-    expect_equal(versions(), ["1"] * 3, "after the rollback and scaling")
+    assert versions() == ["1"] * 3, "after the rollback and scaling"
     changed = waited(cluster, "PATCH", "services/web", {"secrets": {"KEY": "sesame"}})
-    expect_equal(changed["result"]["state"], "succeeded", "the deployment of a secret")
-    expect_equal(waited(cluster, "POST", "nodes/n1/drain")["children"], 0, "children on n1")
-    expect_equal(waited(cluster, "POST", "services/web/stop")["state"], "stopped", "after stop")
+    assert changed["result"]["state"] == "succeeded", "the rollout of a secret"
+    assert waited(cluster, "POST", "nodes/n1/drain")["children"] == 0, "children on n1"
+    assert waited(cluster, "POST", "services/web/stop")["state"] == "stopped", "after stop"
     for _ in range(2):
-        waited(cluster, "POST", "apply", manifest("3"), 409, "not_tried")
-    expect_equal(waited(cluster, "POST", "services/web/start")["state"], "ready", "after start")
+        waited(cluster, "POST", "apply", manifest("3"), outcome="not_tried")
+    assert waited(cluster, "POST", "services/web/start")["state"] == "ready", "after start"
     waited(cluster, "POST", "nodes/n2/drain", None, 409, "blocked")
     waited(cluster, "DELETE", "supervisors/shop?force")
-    expect_equal(cluster.children(), [], "after the removal")
+    assert cluster.children() == [], "after the removal"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_killed_replica_is_reported_to_both_clients(cluster):
-    for version, outcome in (("1", "succeeded"), ("2", "killed"), ("2", "succeeded")):
+    for version, kills in (("1", False), ("2", True), ("2", False)):
         stubborn = manifest(version, stop_signal="SIGCONT", shutdown_ms=100)
-        waited(cluster, "POST", "apply", stubborn, outcome=outcome)
+        assert ("killed" in waited(cluster, "POST", "apply", stubborn)["detail"]) == kills
     waited(cluster, "POST", "services/web/restart", outcome="killed")
-    expect_equal(cluster.run("restart", "web").returncode, 11, "the exit code of restart")
+    assert cluster.run("restart", "web").returncode == 11
     waited(cluster, "DELETE", "services/web", outcome="killed")
+    waited(cluster, "POST", "apply", stubborn)
+    waited(cluster, "DELETE", "applications/shop", outcome="killed")
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_run_is_waited_for_and_an_invalid_wait_writes_nothing(cluster):
     job = {"restart": "temporary", "command": ["/bin/false"]}
     cluster.api("POST", "/v1/children/job/runs?wait=drained", job, status=400)
-    expect_equal(cluster.children(), [], "after the refusal")
+    assert cluster.children() == [], "after the refusal"
     waited(cluster, "POST", "children/job/runs", job, 409, "failed")
     nightly = {"command": ["/bin/true"], "schedule": {"cron": "17 4 29 2 *"}}
     created = waited(cluster, "PUT", "children/nightly", nightly, 201)
-    expect_equal(created["waiting_for"], "schedule", "what it waits for")
+    assert created["waiting_for"] == "schedule", "what it waits for"
     triggered = waited(cluster, "POST", "children/nightly/trigger")
-    expect_equal(triggered["run"]["state"], "succeeded", "the triggered run")
+    assert triggered["run"]["state"] == "succeeded"
     cluster.api("POST", "/v1/children/nightly/pause")
     rows = [line.split()[:2] for line in cluster.run("ps").stdout.splitlines()]
-    expect(["nightly", "completed,paused"] in rows, rows)
+    assert ["nightly", "completed,paused"] in rows, rows
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -85,9 +86,10 @@ def test_a_resent_request_reports_the_kill_that_the_original_caused(cluster):
             response = cluster.request(
                 "POST", f"/v1/{path}?wait", body, headers={"Idempotency-Key": path}, timeout=60
             )
-            expect_equal(response.json["outcome"], "killed", f"attempt {attempt} of {path}")
+            assert response.json["outcome"] == ("succeeded" if path == "apply" else "killed")
+            assert "killed" in response.json["detail"], f"attempt {attempt} of {path}"
         original = int(response.headers["X-Brood-Original-Index"])
-        expect(original < response.index, f"the original of {path} has the index {original}")
+        assert original < response.index, f"the original of {path} has the index {original}"
 
     send_twice("apply", manifest("2", **stubborn))
     send_twice(f"nodes/{cluster.child('web-0')['node']}/drain")
@@ -100,20 +102,20 @@ def test_a_restart_or_one_off_job_without_a_node_has_no_later_effect(cluster):
     pid = waited(cluster, "PUT", "children/db", SLEEP, 201)["pid"]
     job = ("run", "task", "--like", "db", "--", "/bin/true")
     cluster.api("POST", "/v1/nodes/n1/cordon")
-    expect_equal(cluster.run("restart", "db").returncode, 4, "the exit code of restart")
-    expect_equal(cluster.run(*job).returncode, 5, "the exit code of run")
+    assert cluster.run("restart", "db").returncode == 4
+    assert cluster.run(*job).returncode == 5
     cluster.api("POST", "/v1/nodes/n1/uncordon")
-    expect_equal(cluster.child("task")["state"], "stopped", "the job")
-    expect_equal(cluster.child("db")["pid"], pid, "the process")
-    expect_equal(cluster.run(*job).returncode, 0, "the exit code of another run")
+    assert cluster.child("task")["state"] == "stopped", "the job"
+    assert cluster.child("db")["pid"] == pid, "the process"
+    assert cluster.run(*job).returncode == 0, "the exit code of another run"
 
 
 @pytest.mark.cluster(servers=1, agents=0)
 def test_the_output_of_too_many_replicas_is_not_merged(cluster):
     cluster.api("POST", "/v1/apply", manifest("1", count=256))
-    expect_equal(cluster.get("/v1/services/web/logs").status, 200, "at the limit")
+    assert cluster.get("/v1/services/web/logs").status == 200, "at the limit"
     cluster.api("POST", "/v1/apply", manifest("1", name="big", count=257))
-    expect_equal(cluster.get("/v1/services/big/logs").json["code"], "limit", "above it")
+    assert cluster.get("/v1/services/big/logs").json["code"] == "limit", "above it"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -121,11 +123,11 @@ def test_apply_says_that_a_job_was_not_run_only_if_that_is_true(cluster):
     gate = pathlib.Path(cluster.directory, "gate")
     job = {"name": "migrate", "restart": "temporary", "command": ["/usr/bin/test", "-e", str(gate)]}
     text = json.dumps({"children": [job], "update": {"stable_ms": 0}})
-    expect(cluster.run("apply", "-f", "-", stdin=text).returncode != 0, "a failed job succeeded")
+    assert cluster.run("apply", "-f", "-", stdin=text).returncode != 0, "a failed job succeeded"
     gate.touch()
     for is_skipped in (False, True):
         done = cluster.run("apply", "-f", "-", stdin=text)
-        expect_equal((done.returncode, "not run again" in done.stdout), (0, is_skipped), str(done))
+        assert (done.returncode, "not run again" in done.stdout) == (0, is_skipped), str(done)
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -137,13 +139,13 @@ def test_a_rebalance_is_waited_for_until_the_moved_child_is_ready(cluster):
     waited(cluster, "POST", "apply", manifest("1", ready=ready))
     cluster.api("POST", "/v1/nodes/n2/uncordon")
     gate.unlink()
-    expect_equal(cluster.run("rebalance", "--timeout", "500ms").returncode, 7, "the exit code")
+    assert cluster.run("rebalance", "--timeout", "500ms").returncode == 7
     cluster.api("POST", "/v1/rebalance?wait&timeout_ms=100", status=504)
     gate.touch()
     waited(cluster, "POST", "rebalance")
     nodes = {child["node"] for child in cluster.children("state=running")}
-    expect_equal(nodes, {"n1", "n2"}, "the nodes of the running replicas")
-    expect_equal(cluster.run("rebalance", "--wait").returncode, 0, "the exit code")
+    assert nodes == {"n1", "n2"}, "the nodes of the running replicas"
+    assert cluster.run("rebalance", "--wait").returncode == 0
 
 
 @pytest.mark.cluster(agents=1, restart=False)
@@ -158,6 +160,6 @@ def test_a_command_keeps_waiting_when_the_leader_is_killed(cluster):
         cluster.wait_state("db", "starting")
         cluster.kill(f"server-{leader}")
         cluster.wait_leader(leader)
-        expect(not start.done(), "the command ended before the child was ready")
+        assert not start.done(), "the command ended before the child was ready"
         gate.touch()
-    expect_equal(start.result().returncode, 0, f"the exit code of {start.result()}")
+    assert start.result().returncode == 0, f"the exit code of {start.result()}"

@@ -6,8 +6,18 @@ EMPTY = {"object": {}, "array": [], "string": "", "boolean": False, "integer": 0
 # For each route: an object, and a patch that fills its fields.
 TARGETS = {
     "/v1/nodes/{name}": ("/v1/nodes/n1", {"labels": {"a": "b"}, "eligible": True, "weight": 2}),
-    "/v1/cluster": ("/v1/cluster", {"name": "a", "max_outage_ms": 60000, "maintenance_ms": 600000}),
+    "/v1/cluster": (
+        "/v1/cluster",
+        {
+            "name": "a",
+            "max_outage_ms": 60000,
+            "maintenance_ms": 600000,
+            "snapshot_dir": "/nonexistent",
+            "api_names": ["api.example"],
+        },
+    ),
     "/v1/services/{name}": ("/v1/services/web", {"secrets": {"KEY": "value"}}),
+    "/v1/applications/{name}/secrets": ("/v1/applications/web/secrets", {"secrets": {"B": "b"}}),
 }
 # `secrets` is a map of changes, and `by` describes the request.
 NOT_REPLACED = {"secrets", "by"}
@@ -18,11 +28,13 @@ def own_labels(node):
 
 
 def settings(cluster, path, names):
-    found = cluster.api("GET", path)
+    found = cluster.api("GET", path.removesuffix("/secrets"))
     if "labels" in found:
         found["labels"] = own_labels(found)
     if "maintenance" in found:
         found["maintenance_ms"] = (found["maintenance"] or {}).get("duration_ms", 0)
+    if "snapshot_dir" in found:  # null means that backups are off
+        found["snapshot_dir"] = found["snapshot_dir"] or ""
     if "spec" in found:
         found["secrets"] = list(found["spec"]["secrets"])
     return {name: found.get(name) for name in names}

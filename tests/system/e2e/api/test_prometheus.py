@@ -3,7 +3,6 @@ tests/system/partitions/test_alerts.py tries the same with a real Prometheus."""
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal
 
 SLEEP = {"command": ["/bin/sleep", "1000"]}
 
@@ -22,17 +21,15 @@ def test_targets_are_ready_children_and_only_the_leader_has_their_metrics(cluste
         return cluster.api("GET", f"/v1/targets/{path}", server=follower)
 
     (found,) = targets("children?port=metrics")
-    expect_equal(found["targets"], [f"{web['address']}:{web['ports']['metrics']}"], "its address")
+    assert found["targets"] == [f"{web['address']}:{web['ports']['metrics']}"]
     labels = {"child": "web", "node": "n1", "port": "metrics", "groups": ",g,", "meta_a_b": "c"}
     for name, value in labels.items():
-        expect_equal(found["labels"][f"__meta_brood_{name}"], value, f"the label {name}")
+        assert found["labels"][f"__meta_brood_{name}"] == value, f"the label {name}"
     for query, count in (("group=g", 2), ("group=h", 0), ("service=web", 0), ("supervisor=x", 0)):
-        expect_equal(len(targets(f"children?{query}")), count, f"targets for {query}")
-    expect_equal(
-        [one["targets"] for one in targets("agents")], [[cluster.node("n1")["http"]]], "agents"
-    )
+        assert len(targets(f"children?{query}")) == count, f"targets for {query}"
+    assert [one["targets"] for one in targets("agents")] == [[cluster.node("n1")["http"]]]
 
     for server in (leader, follower):
         text = cluster.get("/metrics?children", server=server).text
-        for name in ("brood_problem", "brood_child_up", "brood_children", "brood_deployments"):
-            expect((f"# TYPE {name} " in text) == (server == leader), f"{name} on server {server}")
+        for name in ("brood_problem", "brood_child_up", "brood_children", "brood_rollouts"):
+            assert (f"# TYPE {name} " in text) == (server == leader), f"{name} on server {server}"

@@ -9,15 +9,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import (
-    DEADLINE_S,
-    assert_stays,
-    expect,
-    expect_equal,
-    process_alive,
-    remark,
-    wait_until,
-)
+from tests.lib.harness import DEADLINE_S, assert_stays, process_alive, remark, wait_until
 
 SLEEP = ["/bin/sleep", "100000"]
 
@@ -37,7 +29,7 @@ def in_thread(function):
 
     def join(seconds=30):
         thread.join(seconds)
-        expect(not thread.is_alive(), "a request did not end")
+        assert not thread.is_alive(), "a request did not end"
         if "error" in result:
             raise result["error"]
         return result["value"]
@@ -53,7 +45,7 @@ def test_any_server_takes_writes_and_answers_reads(cluster):
             {"name": f"via-{server}", "command": SLEEP},
             server=server,
         )
-        expect_equal(answer.status, 201, f"PUT through server {server}: {answer}")
+        assert answer.status == 201, f"PUT through server {server}: {answer}"
         for header in (
             "X-Brood-Index",
             "X-Brood-Leader",
@@ -61,51 +53,41 @@ def test_any_server_takes_writes_and_answers_reads(cluster):
             "X-Request-Id",
             "ETag",
         ):
-            expect(header in answer.headers, f"{header} is missing: {list(answer.headers)}")
+            assert header in answer.headers, f"{header} is missing: {list(answer.headers)}"
         # Read your own write on every server.
         for other in (1, 2, 3):
             for mode in ("", f"?stale&min_index={answer.index}"):
                 read = cluster.get(f"/v1/children/via-{server}{mode}", server=other)
-                expect_equal(read.status, 200, f"read {mode!r} on server {other}")
-                expect(
-                    read.index >= answer.index or mode == "",
-                    f"an old index on server {other}: {read.index}",
-                )
+                assert read.status == 200, f"read {mode!r} on server {other}"
+                assert (
+                    read.index >= answer.index or mode == ""
+                ), f"an old index on server {other}: {read.index}"
     leader = cluster.leader()
-    expect_equal(
-        cluster.get("/v1/cluster").json["leader"]["http"],
-        cluster.address(leader),
-        "the leader's address",
-    )
-    expect_equal(
-        cluster.get("/v1/nodes", server=1 + leader % 3).headers["X-Brood-Leader"],
-        cluster.address(leader),
-        "X-Brood-Leader on a follower",
-    )
+    assert cluster.get("/v1/cluster").json["leader"]["http"] == cluster.address(leader)
+    assert cluster.get("/v1/nodes", server=1 + leader % 3).headers[
+        "X-Brood-Leader"
+    ] == cluster.address(leader), "X-Brood-Leader on a follower"
     redirect = cluster.request(
         "PUT",
         "/v1/children/redirected?redirect",
         {"name": "redirected", "command": SLEEP},
         server=1 + leader % 3,
     )
-    expect_equal(redirect.status, 307, "?redirect on a follower")
-    expect(
-        redirect.headers["Location"].startswith(cluster.url(leader)),
-        f"Location: {redirect.headers['Location']}",
-    )
+    assert redirect.status == 307, "?redirect on a follower"
+    assert redirect.headers["Location"].startswith(
+        cluster.url(leader)
+    ), f"Location: {redirect.headers['Location']}"
     for server in (1, 2, 3):
-        expect_equal(cluster.get("/livez", server=server).status, 200, "livez")
+        assert cluster.get("/livez", server=server).status == 200
         metrics = cluster.get("/metrics", server=server).text
-        expect(
-            re.search(r"^# TYPE brood_\w+ (gauge|counter)", metrics, re.M),
-            f"no Prometheus metrics: {metrics[:200]}",
-        )
+        assert re.search(
+            r"^# TYPE brood_\w+ (gauge|counter)", metrics, re.M
+        ), f"no Prometheus metrics: {metrics[:200]}"
         page = cluster.get("/", server=server)
-        expect(page.status == 200 and "<html" in page.text.lower(), "no dashboard")
-        expect(
-            "default-src" in page.headers.get("Content-Security-Policy", ""),
-            "the dashboard has no policy",
-        )
+        assert page.status == 200 and "<html" in page.text.lower(), "no dashboard"
+        assert "default-src" in page.headers.get(
+            "Content-Security-Policy", ""
+        ), "the dashboard has no policy"
         json.loads(cluster.get("/openapi.json", server=server).text)
 
 
@@ -133,31 +115,28 @@ def test_a_blocking_query_answers_when_its_own_result_changes(cluster):
         wait_until("the query waits", lambda: waiting() > 0)
         cluster.put({"name": f"other-{server}-{len(mode)}", "command": SLEEP}, wait=None)
         assert_stays("the query still waits", lambda: waiting() > 0, 0.3)
-        expect_equal(
+        assert (
             cluster.put(
                 {"name": "watched", "command": SLEEP, "description": f"{server}{mode}"}, wait=None
             )["revision"]
-            > 1,
-            True,
-            "changed",
-        )
+            > 1
+        ) is True, "changed"
         got = answer()
-        expect(
-            got.json["spec"]["description"] == f"{server}{mode}",
-            f"it answered with {got.json['spec']}",
-        )
+        assert (
+            got.json["spec"]["description"] == f"{server}{mode}"
+        ), f"it answered with {got.json['spec']}"
         index = got.index
     began = time.monotonic()
     # If the parameter were ignored, the query would wait for the default of 30 s.
     idle = cluster.get(f"/v1/children/watched?index={index}&wait_ms=1000")
     took = time.monotonic() - began
-    expect_equal(idle.status, 200, "at the time limit")
-    expect(0.9 < took < 30, f"the time limit of 1 s took {took:.2f} s")
+    assert idle.status == 200, "at the time limit"
+    assert 0.9 < took < 30, f"the time limit of 1 s took {took:.2f} s"
     cluster.api("GET", "/v1/names/later?wait=running", status=404)  # at once
     cluster.programs["agent-n1"] = cluster.new_agent("n1").start()
     cluster.put({"name": "later", "command": SLEEP}, wait=None)
     place = cluster.api("GET", "/v1/names/later?wait=running")
-    expect_equal(place["state"], "running", "whereis with ?wait")
+    assert place["state"] == "running", "name show with ?wait"
 
 
 def test_events_are_the_same_on_every_server_and_resume(cluster):
@@ -174,44 +153,39 @@ def test_events_are_the_same_on_every_server_and_resume(cluster):
         [event for event in cluster.events(server=server) if event["index"] <= index]
         for server in (1, 2, 3)
     ]
-    expect(len(all_of[0]) > 10, f"few events: {len(all_of[0])}")
-    expect(all_of[0] == all_of[1] == all_of[2], "the servers tell different events")
+    assert len(all_of[0]) > 10, f"few events: {len(all_of[0])}"
+    assert all_of[0] == all_of[1] == all_of[2], "the servers tell different events"
     indexes = [event["index"] for event in all_of[0]]
-    expect_equal(indexes, sorted(indexes), "order of the events")
+    assert indexes == sorted(indexes), "order of the events"
     middle = indexes[len(indexes) // 2]
     resumed = [event for event in cluster.events(after=middle, server=2) if event["index"] <= index]
-    expect_equal(
-        resumed,
-        [event for event in all_of[0] if event["index"] > middle],
-        "events after the middle",
-    )
+    assert resumed == [
+        event for event in all_of[0] if event["index"] > middle
+    ], "events after the middle"
     nodes = cluster.events(query="topic=node")
-    expect(nodes and all(event["topic"] == "node" for event in nodes), "topic=node")
+    assert nodes and all(event["topic"] == "node" for event in nodes), "topic=node"
 
     connection = http.client.HTTPConnection(*cluster.address(2).split(":"), timeout=DEADLINE_S)
     connection.request("GET", f"/v1/events?after={index}", headers={"Accept": "text/event-stream"})
     response = connection.getresponse()
-    expect(
-        response.headers["Content-Type"].startswith("text/event-stream"),
-        f"SSE: {response.headers['Content-Type']}",
-    )
+    assert response.headers["Content-Type"].startswith(
+        "text/event-stream"
+    ), f"SSE: {response.headers['Content-Type']}"
     began = time.monotonic()
     cluster.put({"name": "live", "command": SLEEP}, wait=None)
     event_id, data = None, None
     while data is None:
         line = response.readline().decode()
-        expect(line, "the stream ended")
+        assert line, "the stream ended"
         if line.startswith("id:"):
             event_id = int(line[3:])
         elif line.startswith("data:"):
             data = json.loads(line[5:])
     remark(f"live after {(time.monotonic() - began) * 1000:.0f} ms")
-    expect_equal((data["name"], data["index"]), ("live", event_id), "the first live event")
+    assert (data["name"], data["index"]) == ("live", event_id), "the first live event"
     connection.close()
     timeline = cluster.api("GET", f"/v1/children/live/events?min_index={event_id}")["items"]
-    expect(
-        timeline and all(event["name"] == "live" for event in timeline), "a child's own timeline"
-    )
+    assert timeline and all(event["name"] == "live" for event in timeline), "a child's own timeline"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -220,27 +194,23 @@ def test_the_api_supports_preconditions_pagination_and_dry_runs(cluster):
     first = cluster.request(
         "PUT", "/v1/children/c?wait=running", spec, headers={"If-None-Match": "*"}
     )
-    expect_equal(first.status, 201, "create only")
+    assert first.status == 201, "create only"
     refused = cluster.request("PUT", "/v1/children/c", spec, headers={"If-None-Match": "*"})
-    expect_equal(
-        (refused.status, refused.json["code"]), (412, "precondition"), "create only, again"
-    )
+    assert (refused.status, refused.json["code"]) == (412, "precondition"), "create only, again"
     tag = cluster.get("/v1/children/c").headers["ETag"]
     changed = cluster.request(
         "PUT", "/v1/children/c", dict(spec, description="x"), headers={"If-Match": tag}
     )
-    expect_equal(changed.status, 200, f"If-Match with the present tag: {changed}")
+    assert changed.status == 200, f"If-Match with the present tag: {changed}"
     stale = cluster.request(
         "PUT", "/v1/children/c", dict(spec, description="y"), headers={"If-Match": tag}
     )
-    expect_equal(stale.status, 412, "If-Match with an old tag")
-    expect_equal(cluster.child("c")["spec"]["description"], "x", "after a refused write")
+    assert stale.status == 412, "If-Match with an old tag"
+    assert cluster.child("c")["spec"]["description"] == "x", "after a refused write"
     tag = cluster.get("/v1/children/c").headers["ETag"]
-    expect_equal(
-        cluster.get("/v1/children/c", headers={"If-None-Match": tag}).status,
-        304,
-        "If-None-Match on a read",
-    )
+    assert (
+        cluster.get("/v1/children/c", headers={"If-None-Match": tag}).status == 304
+    ), "If-None-Match on a read"
 
     for i in range(25):
         cluster.put(
@@ -252,9 +222,9 @@ def test_the_api_supports_preconditions_pagination_and_dry_runs(cluster):
         page = cluster.get(f"/v1/children?prefix=l-&limit=10{cursor and '&cursor=' + cursor}").json
         names += [child["spec"]["name"] for child in page["items"]]
         cursor, pages = page["next_cursor"], pages + 1
-    expect_equal((names, pages), ([f"l-{i:02}" for i in range(25)], 3), "pages of a list")
-    expect_equal(len(cluster.children("group=even")), 13, "filter by group")
-    expect_equal(len(cluster.children("supervisor=default")), 26, "filter by supervisor")
+    assert (names, pages) == ([f"l-{i:02}" for i in range(25)], 3), "pages of a list"
+    assert len(cluster.children("group=even")) == 13, "filter by group"
+    assert len(cluster.children("supervisor=default")) == 26, "filter by supervisor"
     wait_until("all run", lambda: len(cluster.children("state=running&node=n1")) == 26)
 
     before = cluster.children()
@@ -267,9 +237,9 @@ def test_the_api_supports_preconditions_pagination_and_dry_runs(cluster):
         ("PUT", "/v1/supervisors/dry?dry_run", {"name": "dry"}),
     ):
         answer = cluster.request(method, path, body)
-        expect(200 <= answer.status < 300, f"{method} {path}: {answer}")
+        assert 200 <= answer.status < 300, f"{method} {path}: {answer}"
     assert_stays("children after dry runs", cluster.children, 0.5, equal_to=before)
-    expect("\n" in cluster.get("/v1/children/c?pretty").text.strip(), "?pretty")
+    assert "\n" in cluster.get("/v1/children/c?pretty").text.strip(), "?pretty"
 
     key = {"Idempotency-Key": "order-1"}
     one = cluster.request(
@@ -278,9 +248,7 @@ def test_the_api_supports_preconditions_pagination_and_dry_runs(cluster):
     two = cluster.request(
         "POST", "/v1/supervisors/default/children", {"name": "once", "command": SLEEP}, headers=key
     )
-    expect_equal(
-        (one.status, two.status), (201, 201), "the same POST twice under one Idempotency-Key"
-    )
+    assert (one.status, two.status) == (201, 201), "the same POST twice under one Idempotency-Key"
 
 
 def test_logs_can_be_read_and_followed_through_any_server(cluster):
@@ -302,25 +270,19 @@ def test_logs_can_be_read_and_followed_through_any_server(cluster):
                 cluster.get("/v1/children/talker/logs?stream=stdout&tail=1000", server=s).text
             ),
         )
-        expect(text.startswith("first\n") and "oops" not in text, f"stdout: {text[:80]!r}")
-        expect_equal(
-            cluster.get("/v1/children/talker/logs?stream=stderr", server=server).text,
-            "oops\n",
-            "stderr",
-        )
-        expect(
+        assert text.startswith("first\n") and "oops" not in text, f"stdout: {text[:80]!r}"
+        assert cluster.get("/v1/children/talker/logs?stream=stderr", server=server).text == "oops\n"
+        assert (
             "oops"
-            in cluster.get("/v1/children/talker/logs?stream=both&tail=1000", server=server).text,
-            "both",
-        )
-        expect_equal(
+            in cluster.get("/v1/children/talker/logs?stream=both&tail=1000", server=server).text
+        ), "both"
+        assert (
             len(
                 cluster.get(
                     "/v1/children/talker/logs?stream=stdout&tail=2", server=server
                 ).text.splitlines()
-            ),
-            2,
-            "tail=2",
+            )
+            == 2
         )
         connection = http.client.HTTPConnection(
             *cluster.address(server).split(":"), timeout=DEADLINE_S
@@ -330,7 +292,7 @@ def test_logs_can_be_read_and_followed_through_any_server(cluster):
         lines = [response.readline().decode() for _ in range(5)]
         connection.close()
         numbers = [int(line.split()[1]) for line in lines]
-        expect_equal(numbers, list(range(numbers[0], numbers[0] + 5)), "followed lines")
+        assert numbers == list(range(numbers[0], numbers[0] + 5)), "followed lines"
     cluster.api("GET", "/v1/children/nobody/logs", status=404)
     # What was written by an earlier process of the name is still there after a restart.
     cluster.api("POST", "/v1/children/talker/restart?wait=running")
@@ -345,11 +307,11 @@ def test_a_name_lookup_returns_the_location_and_fencing_token(cluster):
     for server in (1, 2, 3):
         place = cluster.api("GET", "/v1/names/name", server=server)
         for field in ("node", "epoch", "fence", "pid", "state", "ports"):
-            expect_equal(place[field], child[field], f"{field} on server {server}")
-        expect(place["address"] and place["ready"], f"no address, or not ready: {place}")
-    expect(process_alive(child["pid"]), "the pid that was told does not live")
+            assert place[field] == child[field], f"{field} on server {server}"
+        assert place["address"] and place["ready"], f"no address, or not ready: {place}"
+    assert process_alive(child["pid"]), "the pid that was told does not live"
     problem = cluster.api("GET", "/v1/names/nobody", status=404)
-    expect_equal(problem["code"], "not_found", "code")
+    assert problem["code"] == "not_found"
 
 
 def test_a_read_that_waits_for_a_revision_never_shows_an_older_one(cluster):
@@ -372,8 +334,7 @@ def test_a_read_that_waits_for_a_revision_never_shows_an_older_one(cluster):
             f"/v1/children/a?stale&min_index={ahead}&wait_ms=2000", server=follower
         ),
     )
-    expect_equal(
-        (answer.status, answer.json["code"]),
-        (504, "timeout"),
-        f"a read of revision {ahead}: {answer}",
-    )
+    assert (answer.status, answer.json["code"]) == (
+        504,
+        "timeout",
+    ), f"a read of revision {ahead}: {answer}"

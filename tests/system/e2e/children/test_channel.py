@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from tests.lib.harness import ROOT, expect_equal, wait_until
+from tests.lib.harness import ROOT, wait_until
 from tests.system.e2e.children.test_messages import call, call_group, speaker, wait_heard
 
 COUNTER = (ROOT / "examples/counter.py").read_text()
@@ -45,13 +45,11 @@ def test_the_socket_path_admits_only_the_child_and_outlives_the_agent(cluster):
     with socket.socket(socket.AF_UNIX) as stranger:
         stranger.settimeout(30)
         stranger.connect(f"{cluster.data}/agent-n1/channel/node.sock")
-        expect_equal(stranger.recv(1), b"", "what another process reads")
+        assert stranger.recv(1) == b"", "what another process reads"
 
     def expect_totals(total):
-        expect_equal(
-            [call(cluster, name, 1) for name in ("late", "launched")], [total] * 2, "totals"
-        )
-        expect_equal(call(cluster, "in-c", 1)["name"], "in-c", "the reply through libbrood")
+        assert [call(cluster, name, 1) for name in ("late", "launched")] == [total] * 2
+        assert call(cluster, "in-c", 1)["name"] == "in-c", "the reply through libbrood"
 
     expect_totals(1)
     for total, (unit, number) in enumerate(
@@ -71,7 +69,7 @@ def test_the_socket_path_works_for_another_user_and_in_a_sandbox(cluster):
     sandbox = {"private_tmp": True, "read_only": ["/"]}
     for name, fields in (("plain", {}), ("confined", {"sandbox": sandbox})):
         cluster.put(python(name, COUNTER, LAUNCHER, user="nobody", **fields))
-        expect_equal(call(cluster, name, 7), 7, f"the reply of {name}")
+        assert call(cluster, name, 7) == 7, f"the reply of {name}"
 
 
 @pytest.mark.cluster(servers=1, agents=1, closed=True)
@@ -97,7 +95,7 @@ def test_a_child_calls_only_the_names_that_its_spec_lists(cluster):
 
     for name in ("bank/ledger", "bank/unused"):
         problem = cluster.put(relay(name), status=(403,), headers=as_shop)
-        expect_equal(problem["field"], "/may_call", "the refused field")
+        assert problem["field"] == "/may_call", "the refused field"
     cluster.put(relay("a/b/c"), status=(400,))
     cluster.put(dict(relay("room"), channel=False), status=(400,))
     cluster.put(relay("room", "ledger"), headers=as_shop)
@@ -107,9 +105,9 @@ def test_a_child_calls_only_the_names_that_its_spec_lists(cluster):
         return found.get("body") or (found["error"]["code"], found["error"]["delivered"])
 
     large = 2**53 + 1
-    expect_equal(result(to="room", key="a&b é", body=large), large, "the first reply")
-    expect_equal(result(to="room", key="a&b é"), large + 1, "the second reply")
-    expect_equal(result(to="room", key="a"), 1, "the reply for another key")
+    assert result(to="room", key="a&b é", body=large) == large, "the first reply"
+    assert result(to="room", key="a&b é") == large + 1, "the second reply"
+    assert result(to="room", key="a") == 1, "the reply for another key"
     for line, code in (
         ({"to": "ledger"}, "forbidden"),  # the entry means shop/ledger
         ({"to": "relay"}, "forbidden"),
@@ -120,10 +118,10 @@ def test_a_child_calls_only_the_names_that_its_spec_lists(cluster):
         ({"to": "room", "key": "a", "size": 65536}, "too_large"),
         ({"to": "room", "key": "a", "size": 100000}, "too_large"),
     ):
-        expect_equal(result(**line), (code, "no"), json.dumps(line))
+        assert result(**line) == (code, "no"), json.dumps(line)
     cluster.put(relay("bank/ledger"))
-    expect_equal(result(to="ledger"), 1, "the reply from another supervisor")
-    expect_equal(result(to="room", key="a"), ("forbidden", "no"), "a name that was removed")
+    assert result(to="ledger") == 1, "the reply from another supervisor"
+    assert result(to="room", key="a") == ("forbidden", "no"), "a name that was removed"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -143,7 +141,7 @@ def test_the_socket_path_works_with_a_long_data_directory(cluster):
     source = "import os; print(os.environ['BROOD_CHANNEL_SOCKET'], flush=True)\n" + COUNTER
     cluster.api("POST", "/v1/nodes/n1/drain", status=(200, 202))
     cluster.put(python("far", source, LAUNCHER))
-    expect_equal(call(cluster, "far", 7), 7, "the reply")
+    assert call(cluster, "far", 7) == 7, "the reply"
     path = wait_until("it logs the path", lambda: cluster.get("/v1/children/far/logs").text)
     os.unlink(path.split()[-1].removesuffix("/channel/node.sock"))
 
@@ -155,7 +153,7 @@ def test_a_stop_without_a_handoff_lets_calls_finish(cluster):
         pending = pool.submit(call, cluster, "web", {"do": "late", "ms": 1500})
         wait_heard(cluster, "web", "late")
         cluster.api("POST", "/v1/children/web/stop?wait=stopped")
-        expect_equal(pending.result(), "late", "the reply")
+        assert pending.result() == "late", "the reply"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -166,7 +164,7 @@ def test_a_surge_replica_of_a_child_that_hands_off_gets_no_calls(cluster):
     never_ready = {"type": "notify", "timeout_ms": 600000}
     cluster.apply([dict(spec, env={"V": "2"}, ready=never_ready)])
     wait_until("the surge replica exists", lambda: len(cluster.children()) == 2)
-    expect_equal(list(call_group(cluster, "web", 1, 5000)), ["web-0"], "the recipients")
+    assert list(call_group(cluster, "web", 1, 5000)) == ["web-0"], "the recipients"
     call(cluster, "web-0.next", 1, status=(409,))
 
 
@@ -201,8 +199,8 @@ def test_a_childs_own_calls_get_their_results_in_a_restart_of_the_agent(cluster,
     wait_until("a new agent runs", lambda: cluster.pid("agent-n1") not in (None, former))
     before = wait_until("there are results", results)
     if callee == "silent":
-        expect_equal(before[0]["error"]["delivered"], "unknown", "the abandoned call")
+        assert before[0]["error"]["delivered"] == "unknown", "the abandoned call"
         return
     ids = set(range(1, len(before) + 5))
     wait_until("no result is missing", lambda: ids <= {result["id"] for result in results()})
-    expect_equal([result for result in results() if "error" in result], [], "the failures")
+    assert [result for result in results() if "error" in result] == [], "the failures"

@@ -3,7 +3,6 @@ TCP and commands."""
 
 import os
 import pathlib
-import shutil
 import signal
 import socket
 import time
@@ -11,15 +10,7 @@ import time
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import (
-    assert_stays,
-    expect,
-    expect_equal,
-    free_port,
-    process_alive,
-    remark,
-    wait_until,
-)
+from tests.lib.harness import assert_stays, free_port, process_alive, wait_until
 
 # A daemon in systemd's manner, told what to do by files in its directory: ready, fail, mute.
 DAEMON = r"""
@@ -114,21 +105,21 @@ def test_a_daemon_runs_once_it_says_ready_and_its_status_is_shown(cluster):
             cluster.child("web")
         ),
     )
-    expect_equal(
-        (loading["state"], loading["ready"], loading["reason"]),
-        ("starting", False, "started, but not ready yet"),
-        "before it is ready",
-    )
+    assert (loading["state"], loading["ready"], loading["reason"]) == (
+        "starting",
+        False,
+        "started, but not ready yet",
+    ), "before it is ready"
     answer = cluster.get("/v1/names/web?wait=running&timeout_ms=300")
-    expect_equal(answer.status, 504, "waiting for it while it is not ready")
+    assert answer.status == 504, "waiting for it while it is not ready"
     tell(cluster, "web", "ready")
     ready = cluster.wait_state("web", "running")
-    expect_equal((ready["ready"], ready["pid"]), (True, loading["pid"]), "once it is ready")
+    assert (ready["ready"], ready["pid"]) == (True, loading["pid"]), "once it is ready"
     wait_until("its new status", lambda: cluster.child("web")["status_text"] == "serving")
-    expect("serving" in cluster.run("show", "web").stdout, "brood show does not say what it says")
+    assert "serving" in cluster.run("show", "web").stdout, "brood show does not say what it says"
     cluster.api("POST", "/v1/children/web/stop?wait=stopped")
     stopped = cluster.child("web")
-    expect_equal((stopped["ready"], stopped["status_text"]), (False, ""), "once it is stopped")
+    assert (stopped["ready"], stopped["status_text"]) == (False, ""), "once it is stopped"
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=10000)
@@ -156,9 +147,10 @@ def test_a_readiness_notification_survives_an_agent_restart(cluster):
     wait_until("it has sent READY=1", lambda: os.path.exists(f"{cluster.directory}/late.sent"))
     os.kill(agent, signal.SIGKILL)
     after = cluster.wait_state("late", "running")
-    expect_equal(
-        (after["pid"], after["ready"]), (late["pid"], True), "the one that became ready in between"
-    )
+    assert (after["pid"], after["ready"]) == (
+        late["pid"],
+        True,
+    ), "the one that became ready in between"
     assert_stays(
         "the one that was ready",
         lambda: [cluster.child("early")[field] for field in ("pid", "ready", "state")],
@@ -169,10 +161,9 @@ def test_a_readiness_notification_survives_an_agent_restart(cluster):
     wait_until("the watchdog has ended it", lambda: not process_alive(early["pid"]))
     untell(cluster, "early", "mute")
     another_pid(cluster, early, 40)
-    expect(
-        any("watchdog" in reason for reason in reasons(cluster, "early")),
-        "its watchdog is not named",
-    )
+    assert any(
+        "watchdog" in reason for reason in reasons(cluster, "early")
+    ), "its watchdog is not named"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -182,13 +173,10 @@ def test_a_readiness_timeout_restarts_the_child_with_a_reason(cluster):
         wait=None,
     )
     wait_until("it is started anew", lambda: (cluster.child("web")["incarnation"] or 0) > 2)
-    expect(
-        any(
-            "not ready within 700 ms: READY=1 was not received" in reason
-            for reason in reasons(cluster, "web")
-        ),
-        "the reason",
-    )
+    assert any(
+        "not ready within 700 ms: READY=1 was not received" in reason
+        for reason in reasons(cluster, "web")
+    ), "the reason"
     tell(cluster, "web", "ready")
     cluster.wait_state("web", "running")
     once = daemon(
@@ -201,10 +189,9 @@ def test_a_readiness_timeout_restarts_the_child_with_a_reason(cluster):
     )
     cluster.put(once, wait=None)
     failed = cluster.wait_state("once", "failed")
-    expect(
-        "not ready within 600 ms: GET :" in failed["reason"] and "refused" in failed["reason"],
-        failed["reason"],
-    )
+    assert (
+        "not ready within 600 ms: GET :" in failed["reason"] and "refused" in failed["reason"]
+    ), failed["reason"]
 
 
 @pytest.mark.timeout(90)
@@ -231,7 +218,7 @@ def test_http_and_tcp_readiness_that_come_late_are_awaited_without_a_restart(clu
     tell(cluster, "port", "ready")
     for name, pid in before.items():
         child = cluster.wait_state(name, "running")
-        expect_equal((child["pid"], child["ready"], child["incarnation"]), (pid, True, 1), name)
+        assert (child["pid"], child["ready"], child["incarnation"]) == (pid, True, 1), name
     # A number instead of a label.
     number = free_port()
     cluster.put(
@@ -243,9 +230,9 @@ def test_http_and_tcp_readiness_that_come_late_are_awaited_without_a_restart(clu
             ready={"type": "tcp", "port": number},
         )
     )
-    expect_equal(
-        cluster.child("beside")["spec"]["ready"]["port"], str(number), "the number as it is shown"
-    )
+    assert cluster.child("beside")["spec"]["ready"]["port"] == str(
+        number
+    ), "the number as it is shown"
 
 
 @pytest.mark.timeout(120)
@@ -309,9 +296,9 @@ def test_a_failed_health_check_restarts_the_child_with_a_reason(cluster):
         ("command", "exited with code 1"),
     ):
         found = reasons(cluster, name)
-        expect(
-            any(words in reason for reason in found), f"'{name}': no reason has {words!r}: {found}"
-        )
+        assert any(
+            words in reason for reason in found
+        ), f"'{name}': no reason has {words!r}: {found}"
     for name, word in (("status", "fail"), ("hanging", "hang"), ("muted", "mute")):
         untell(cluster, name, word)
     os.unlink(os.path.join(cluster.directory, "ill"))
@@ -319,10 +306,9 @@ def test_a_failed_health_check_restarts_the_child_with_a_reason(cluster):
         wait_until(
             f"'{name}' is well again", lambda name=name: cluster.child(name)["state"] == "running"
         )
-    expect(
-        not process_alive(before["status"]["pid"]),
-        "the process that was not healthy is still there",
-    )
+    assert not process_alive(
+        before["status"]["pid"]
+    ), "the process that was not healthy is still there"
     # Without the check nothing more is asked of it, and its process stays.
     now = wait_until(
         "a process of it has passed a check",
@@ -388,22 +374,21 @@ def test_tcp_readiness_requires_that_the_child_owns_the_port(cluster):
     )
     cluster.put(again, wait=None)
     failed = cluster.wait_state("again", "failed")
-    expect(
+    assert (
         f"port {port}: the port is in use by pid {os.getpid()} (" in failed["reason"]
-        and ", not by this child" in failed["reason"],
-        failed["reason"],
-    )
+        and ", not by this child" in failed["reason"]
+    ), failed["reason"]
     started = cluster.child("web")
-    expect_equal(
-        (started["state"], started["ready"]),
-        ("starting", False),
-        "while another program has its port",
-    )
+    assert (started["state"], started["ready"]) == (
+        "starting",
+        False,
+    ), "while another program has its port"
     forgotten.close()
     ready = cluster.wait_state("web", "running")
-    expect_equal(
-        (ready["pid"], ready["incarnation"]), (started["pid"], 1), "once it has the port itself"
-    )
+    assert (ready["pid"], ready["incarnation"]) == (
+        started["pid"],
+        1,
+    ), "once it has the port itself"
     with socket.create_server(("127.0.0.53", 0)) as resolver:
         port = resolver.getsockname()[1]
         beside = dict(
@@ -413,7 +398,7 @@ def test_tcp_readiness_requires_that_the_child_owns_the_port(cluster):
             ports={"dns": port},
             ready={"type": "tcp", "port": "dns"},
         )
-        expect_equal(cluster.put(beside)["incarnation"], 1, "beside a program at another address")
+        assert cluster.put(beside)["incarnation"] == 1, "beside a program at another address"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -437,11 +422,10 @@ def test_a_bind_failure_names_the_process_that_has_the_port(cluster):
                 wait=None,
             )
             failed = cluster.wait_state(name, "failed")
-            expect_equal(failed["failure"], "port_taken", failed["reason"])
-            expect(
-                f"port {port} ('http') is in use by pid {os.getpid()} (" in failed["reason"],
-                failed["reason"],
-            )
+            assert failed["failure"] == "port_taken", failed["reason"]
+            assert (
+                f"port {port} ('http') is in use by pid {os.getpid()} (" in failed["reason"]
+            ), failed["reason"]
 
 
 @pytest.mark.timeout(90)
@@ -486,16 +470,13 @@ def test_command_checks_report_their_output_and_leave_no_processes(cluster):
             return [int(line) for line in file]
 
     wait_until("some checks were made", lambda: len(started()) > 12, 60 * cluster.slow)
-    expect_equal(
-        [cluster.child(name)["state"] for name in ("db", "patient")],
-        ["starting", "starting"],
-        "before they are well",
-    )
+    assert [cluster.child(name)["state"] for name in ("db", "patient")] == [
+        "starting",
+        "starting",
+    ], "before they are well"
     open(os.path.join(cluster.directory, "well"), "w", encoding="ascii").close()
     ready = cluster.wait_state("db", "running")
-    expect_equal(
-        (ready["incarnation"], cluster.child("patient")["incarnation"]), (1, 1), "incarnations"
-    )
+    assert (ready["incarnation"], cluster.child("patient")["incarnation"]) == (1, 1)
     cluster.wait_state("patient", "running")
     os.unlink(os.path.join(cluster.directory, "well"))
     for name in ("db", "patient"):
@@ -503,13 +484,10 @@ def test_command_checks_report_their_output_and_leave_no_processes(cluster):
             f"'{name}' is started again",
             lambda name=name: (cluster.child(name)["incarnation"] or 0) > 1,
         )
-        expect(
-            any(
-                "exited with code 1: the replica is 300 s behind" in reason
-                for reason in reasons(cluster, name)
-            ),
-            f"the reason of '{name}'",
-        )
+        assert any(
+            "exited with code 1: the replica is 300 s behind" in reason
+            for reason in reasons(cluster, name)
+        ), f"the reason of '{name}'"
         cluster.api("DELETE", f"/v1/children/{name}?wait=stopped", status=200)
     wait_until(
         "nothing of a check is left", lambda: not any(process_alive(pid) for pid in started())
@@ -546,50 +524,31 @@ def test_notifications_from_a_foreign_process_are_ignored(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_programs_that_use_sd_notify_work_unchanged(cluster):
-    """Those that are there: dbus-daemon, and systemd-notify in a script, which waits until it was
-    heard."""
-    tried = []
-    if shutil.which("dbus-daemon"):
-        tried.append("bus")
-        cluster.put(
-            {
-                "name": "bus",
-                "ready": {"type": "notify", "timeout_ms": 10000},
-                "shutdown_ms": 1000,
-                "command": [
-                    "dbus-daemon",
-                    "--session",
-                    "--nofork",
-                    "--nopidfile",
-                    f"--address=unix:path={cluster.directory}/bus",
-                ],
-            }
-        )
-    if shutil.which("systemd-notify"):
-        tried.append("script")
-        cluster.put(
-            {
-                "name": "script",
-                "ready": {"type": "notify", "timeout_ms": 20000},
-                "shutdown_ms": 1000,
-                "command": [
-                    "/bin/sh",
-                    "-c",
-                    "systemd-notify --ready --status='up and well'; exec sleep 600",
-                ],
-            }
-        )
-        wait_until("its status", lambda: cluster.child("script")["status_text"] == "up and well")
-    remark(", ".join(tried) if tried else "none is there")
-    for name in tried:
-        expect_equal(cluster.child(name)["incarnation"], 1, f"incarnation of '{name}'")
+@pytest.mark.needs("dbus-daemon")
+def test_a_daemon_that_uses_sd_notify_works_unchanged(cluster):
+    address = f"--address=unix:path={cluster.directory}/bus"
+    command = ["dbus-daemon", "--session", "--nofork", "--nopidfile", address]
+    ready = {"type": "notify", "timeout_ms": 10000}
+    cluster.put({"name": "bus", "command": command, "ready": ready, "shutdown_ms": 1000})
+    assert cluster.child("bus")["incarnation"] == 1
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.needs("systemd-notify")
+def test_a_script_that_uses_systemd_notify_works_unchanged(cluster):
+    """systemd-notify waits until its message has been read."""
+    command = ["/bin/sh", "-c", "systemd-notify --ready --status='up and well'; exec sleep 600"]
+    ready = {"type": "notify", "timeout_ms": 20000}
+    cluster.put({"name": "script", "command": command, "ready": ready, "shutdown_ms": 1000})
+    wait_until("its status", lambda: cluster.child("script")["status_text"] == "up and well")
+    assert cluster.child("script")["incarnation"] == 1
 
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=2)
+@pytest.mark.slow
 def test_passing_health_checks_cause_no_raft_writes(cluster):
-    """The revision stands still; and one whose checks hang delays no other."""
+    """The index stands still; and one whose checks hang delays no other."""
     children = []
     for number in range(100):
         children.append(
@@ -618,7 +577,7 @@ def test_passing_health_checks_cause_no_raft_writes(cluster):
             },
         }
     )
-    # Its deployment writes until it has ended.
+    # Its rollout writes until it has ended.
     cluster.api("POST", "/v1/apply?wait=running", {"children": children}, timeout=60)
     cluster.wait_all_running(101)
     before = {child["spec"]["name"]: child["pid"] for child in cluster.children()}
@@ -627,10 +586,8 @@ def test_passing_health_checks_cause_no_raft_writes(cluster):
         return cluster.get("/v1/children/c1").index
 
     wait_until("all is told", lambda: (lambda first: (time.sleep(1), index() == first)[1])(index()))
-    assert_stays("the revision while checks pass", index, 5, equal_to=index())
-    expect_equal(
-        {child["spec"]["name"]: child["pid"] for child in cluster.children()}, before, "pids"
-    )
+    assert_stays("the index while checks pass", index, 5, equal_to=index())
+    assert {child["spec"]["name"]: child["pid"] for child in cluster.children()} == before
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
@@ -657,7 +614,7 @@ def test_status_text_updates_are_rate_limited(cluster):
     time.sleep(5)
     grown = cluster.get("/v1/children/chatty").index - first
     took = time.monotonic() - began
-    expect(0 <= grown <= 1 + took / 2, f"the revision grew by {grown} in {took:.1f} s")
+    assert 0 <= grown <= 1 + took / 2, f"the index grew by {grown} in {took:.1f} s"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -672,7 +629,7 @@ def test_a_health_check_can_mark_a_child_unready_without_stopping_it(cluster):
     def becomes(state, failure):
         child = cluster.wait_state("db", state)
         shown = child["pid"], child["ready"], child["failure"]
-        expect_equal(shown, (pid, failure is None, failure), "the child")
+        assert shown == (pid, failure is None, failure), "the child"
 
     sick.touch()
     becomes("starting", "health")

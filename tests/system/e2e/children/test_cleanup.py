@@ -8,7 +8,7 @@ import signal
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import process_alive, skip_part, wait_until
 from tests.system.e2e.children.test_runner_features import Child, gate, hook, replace_agent, sh
 
 # Notes its start, and the runtime directory that it has.
@@ -62,26 +62,25 @@ def test_a_killed_runner_is_cleaned_up_once_and_before_the_next_start(cluster):
     ):
         child.ask("stop")
         child.becomes("stopped", words)
-        expect(not has_directory(child), f"the directory of {child.name} is left")
-    expect_equal([e["type"] for e in cluster.events()].count("hook_failed"), 2, "events")
+        assert not has_directory(child), f"the directory of {child.name} is left"
+    assert [e["type"] for e in cluster.events()].count("hook_failed") == 2
 
     web.allow("last")
     web.notes("start 2")
     web.becomes("running")
-    expect(has_directory(web), "the new process has lost its directory")
+    assert has_directory(web), "the new process has lost its directory"
     web.ask("stop")
     web.becomes("stopped")
-    expect_equal(
-        web.diary(),
-        ["start 1", "last", "clean 1 open-sesame KILL 1"]
-        + ["start 2", "last", "clean 2 open-sesame TERM"],
-        "what ran",
-    )
+    assert web.diary() == ["start 1", "last", "clean 1 open-sesame KILL 1"] + [
+        "start 2",
+        "last",
+        "clean 2 open-sesame TERM",
+    ], "what ran"
 
     warden = cluster.kill("warden-n1", signal.SIGTERM)
     wait_until("the node has left", lambda: not process_alive(warden))
-    expect_equal(leaving.diary(), ["start 1", "clean 1 KILL 1"], "what ran as the node left")
-    expect_equal(owed(cluster), [], "what is still owed")
+    assert leaving.diary() == ["start 1", "clean 1 KILL 1"], "what ran as the node left"
+    assert owed(cluster) == [], "what is still owed"
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
@@ -93,11 +92,11 @@ def test_a_node_cleans_up_without_servers_after_the_fence_and_after_a_crash(clus
     server = cluster.kill("server-1", signal.SIGSTOP)
     try:
         fenced.notes("clean 1 KILL 1")
-        expect_equal(held.diary(), ["start 1"], "what ran of a child that outlives the lease")
+        assert held.diary() == ["start 1"], "what ran of a child that outlives the lease"
         cluster.kill_node("n1")  # `brood dev` starts it again
         wait_until("nothing is owed", lambda: not owed(cluster))
-        expect_equal(held.diary(), ["start 1", "clean 1 open-sesame KILL 1"], "what ran")
-        expect(not has_directory(fenced) and not has_directory(held), "a directory is left")
+        assert held.diary() == ["start 1", "clean 1 open-sesame KILL 1"], "what ran"
+        assert not has_directory(fenced) and not has_directory(held), "a directory is left"
     finally:
         os.kill(server, signal.SIGCONT)
     wait_until("it runs again", lambda: held.diary()[2:] == ["start 1"])
@@ -124,15 +123,17 @@ def test_a_late_clean_up_has_the_user_and_sandbox_and_its_faults_are_reported(cl
         heir = Child(cluster, "heir").put("running", user="nobody", cwd="/", directories=shared)
         kill_runner(boxed)
         boxed.becomes("failed", "killed by signal SIGKILL")
-        expect_equal(boxed.diary(), ["start 1", "nobody", "read-only"], "what ran")
-        expect(has_directory(boxed), "a running child has lost its directory")
+        assert boxed.diary() == ["start 1", "nobody", "read-only"], "what ran"
+        assert has_directory(boxed), "a running child has lost its directory"
         heir.ask("stop")
         heir.becomes("stopped")
-        expect(not has_directory(boxed), "their directory is left")
+        assert not has_directory(boxed), "their directory is left"
+    else:
+        skip_part("cleaning up as another user needs root")
     doomed.becomes("failed", "clean-up failed: killed by signal SIGKILL")
-    expect_equal(doomed.diary()[1:], ["clean 1 KILL 1"] * 3, "the attempts")
+    assert doomed.diary()[1:] == ["clean 1 KILL 1"] * 3, "the attempts"
     os.rmdir((doomed.home / "directory").read_text().strip())
-    expect_equal(owed(cluster), [], "what is still owed")
+    assert owed(cluster) == [], "what is still owed"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -155,7 +156,7 @@ def test_a_child_that_never_claimed_a_shared_directory_does_not_remove_it(cluste
         wait_until("db waits", lambda: "data is missing" in db["reason"])
         db.ask("stop")
         db.becomes("stopped")
-        expect(has_directory(web), "a running child has lost its directory")
+        assert has_directory(web), "a running child has lost its directory"
     finally:
         shutil.rmtree(f"/var/lib/{path}", ignore_errors=True)
 
@@ -176,7 +177,7 @@ def test_secrets_are_masked_in_a_clean_up_that_ended_without_an_agent(cluster):
         return "key " in text and text
 
     text = wait_until("its output is stored", output)
-    expect("key ***" in text, text)
+    assert "key ***" in text, text
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -203,6 +204,6 @@ def test_a_clean_up_runs_without_its_working_directory_and_environment_file(clus
     kill_runner(late)
     normal.becomes("stopped")
     late.becomes("failed")
-    expect_equal(normal.diary() + late.diary(), ["unwritable", "unwritable 1"], "what ran")
+    assert normal.diary() + late.diary() == ["unwritable", "unwritable 1"], "what ran"
     for words in (f"working directory '{release}'", f"skipping environment file '{settings}'"):
         wait_until(words, lambda w=words: w in cluster.run("logs", "normal").stdout)

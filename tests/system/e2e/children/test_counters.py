@@ -7,12 +7,12 @@ import threading
 import pytest
 
 from tests.lib.counters import SERVICE, Counters
-from tests.lib.harness import DEADLINE_S, expect_equal, remark, wait_until
+from tests.lib.harness import DEADLINE_S, remark, wait_until
 
 
 def run(cluster, *arguments):
     done = cluster.run(*arguments)
-    expect_equal(done.returncode, 0, f"exit code of {arguments}: {done.stdout}{done.stderr}")
+    assert done.returncode == 0, f"exit code of {arguments}: {done.stdout}{done.stderr}"
 
 
 def busiest_node(counters):
@@ -31,14 +31,14 @@ def stop_in_every_planned_way(cluster, counters, version):
     counters.release(version)
     counters.call_each()
     outdated = [start for start in counters.running() if start.detail != version]
-    expect_equal(outdated, [], "processes of the previous release")
+    assert outdated == [], "processes of the previous release"
 
     before = set(counters.running())
     run(cluster, "restart", SERVICE)
-    expect_equal(before & set(counters.running()), set(), "processes that were not restarted")
+    assert before & set(counters.running()) == set(), "processes that were not restarted"
 
     agent = cluster.programs[f"agent-{busiest_node(counters)}"]
-    expect_equal(agent.stop(), 0, "exit code of the node")
+    assert agent.stop() == 0, "exit code of the node"
     counters.call_each()
     cluster.start()
 
@@ -60,7 +60,7 @@ def test_planned_stops_lose_no_call_and_no_count(cluster, options):
     counters.check_no_call_failed()
     counters.check_no_state_lost()
     last_replies = {call.key: call.result for call in counters.calls}
-    expect_equal(last_replies, collections.Counter(call.key for call in counters.calls), "counts")
+    assert last_replies == collections.Counter(call.key for call in counters.calls)
 
 
 def test_concurrent_first_calls_start_one_process(cluster):
@@ -77,5 +77,5 @@ def test_concurrent_first_calls_start_one_process(cluster):
         list(pool.map(call, range(barrier.parties)))
     counters.check_safety()
     counters.check_no_call_failed()
-    expect_equal(len(counters.records("start")), 1, "starts")
-    expect_equal(sorted(each.result for each in counters.calls), list(range(1, 101)), "replies")
+    assert len(counters.records("start")) == 1
+    assert sorted(each.result for each in counters.calls) == list(range(1, 101)), "replies"

@@ -8,7 +8,7 @@ import signal
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 
 # Notes each start in its state directory, and says where that is.
 SCRIPT = (
@@ -18,7 +18,7 @@ SCRIPT = (
 
 def brood(cluster, *arguments, exits=0):
     done = cluster.run(*arguments)
-    expect_equal(done.returncode, exits, f"brood {' '.join(arguments)}: {done.stderr}")
+    assert done.returncode == exits, f"brood {' '.join(arguments)}: {done.stderr}"
     return done.stdout + done.stderr
 
 
@@ -29,8 +29,8 @@ def waits_for_data(cluster, words):
 
     child = wait_until(f"db waits: {words}", waiting)
     problems = json.loads(cluster.run("status", "-o", "json").stdout)["problems"]
-    expect(any(words in problem["detail"] for problem in problems), problems)
-    expect("data_unavailable" in [problem["code"] for problem in problems], problems)
+    assert any(words in problem["detail"] for problem in problems), problems
+    assert "data_unavailable" in [problem["code"] for problem in problems], problems
     return child
 
 
@@ -50,8 +50,8 @@ def lose_and_restore(cluster, state, away):
     accept = f"'brood child move db {db['node']} --rebind'"
     state.rename(away)
     os.kill(db["pid"], signal.SIGKILL)
-    expect(accept in waits_for_data(cluster, "does not exist")["reason"], "the command is named")
-    expect(not state.exists(), "an empty directory was made")
+    assert accept in waits_for_data(cluster, "does not exist")["reason"], "the command is named"
+    assert not state.exists(), "an empty directory was made"
     state.mkdir()  # a mount point, without its disk
     waits_for_data(cluster, "is not the directory")
     cluster.kill(f"agent-{db['node']}")
@@ -64,7 +64,7 @@ def lose_and_restore(cluster, state, away):
     brood(cluster, "start", "db", "--no-wait")
     waits_for_data(cluster, "has been emptied")
     brood(cluster, "move", "db", db["node"], "--rebind")
-    expect_equal(wait_until("its start is noted", starts), 1, "its starts in the emptied directory")
+    assert wait_until("its start is noted", starts) == 1, "its starts in the emptied directory"
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -79,15 +79,15 @@ def test_a_bound_child_starts_only_with_its_own_state_directory(cluster):
     try:
         cluster.put(spec)
         state, home = pathlib.Path(note.read_text().strip()), cluster.child("db")["node"]
-        expect(f"its data on {home}" in brood(cluster, "show", "db"), "show names the binding")
-        expect("--rebind" in brood(cluster, "move", "db", exits=4), "move says how")
+        assert f"its data on {home}" in brood(cluster, "show", "db"), "show names the binding"
+        assert "--rebind" in brood(cluster, "move", "db", exits=4), "move says how"
         lose_and_restore(cluster, state, state.with_name("away"))
         said = brood(cluster, "drain", home, "--no-wait")
-        expect("db is bound to its data" in said, said)
+        assert "db is bound to its data" in said, said
         waits_for_data(cluster, f"'brood node uncordon {home}'")
         brood(cluster, "move", "db", "--rebind")
         db = cluster.child("db")
-        expect(db["binding"]["node"] == db["node"] != home, db)
+        assert db["binding"]["node"] == db["node"] != home, db
     finally:
         shutil.rmtree(f"/var/lib/{path}", ignore_errors=True)
 
@@ -168,22 +168,21 @@ def test_a_job_finds_the_data_of_a_replica_and_a_drain_names_it(cluster):
     try:
         brood(cluster, "apply", "-f", str(manifest))
         cluster.api("PUT", "/v1/children/backup", job, status=201)
-        expect_equal(cluster.wait_state("backup", "completed")["binding"]["node"], "n2", "its node")
+        assert cluster.wait_state("backup", "completed")["binding"]["node"] == "n2"
         brood(cluster, "stop", "db")
         named = f"db-0, state directory '{top}/0'"
-        expect(named in brood(cluster, "drain", "n2", "--dry-run"), "the plan names the data")
-        expect(named in brood(cluster, "drain", "n2"), "the drain names the data")
+        assert named in brood(cluster, "drain", "n2", "--dry-run"), "the plan names the data"
+        assert named in brood(cluster, "drain", "n2"), "the drain names the data"
         cluster.kill("warden-n2", signal.SIGTERM)
         wait_until("n2 has left", lambda: cluster.api("GET", "/v1/nodes/n2")["state"] == "left")
-        expect(named in brood(cluster, "nodes", "rm", "n2"), "the removal names the data")
+        assert named in brood(cluster, "nodes", "rm", "n2"), "the removal names the data"
     finally:
         shutil.rmtree(f"/var/lib/{top}", ignore_errors=True)
 
 
 @pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.root
 def test_a_directory_is_not_taken_from_a_running_child(cluster):
-    if os.geteuid() != 0:
-        return
     os.chmod(cluster.directory, 0o711)
     state = pathlib.Path(f"/var/lib/brood-test-{os.getpid()}-shared")
     spec = {"command": ["sleep", "1000"], "directories": [{"type": "state", "path": state.name}]}
@@ -192,12 +191,12 @@ def test_a_directory_is_not_taken_from_a_running_child(cluster):
             cluster.put({**spec, "name": name, "user": user})
         cluster.api("PUT", "/v1/children/other", {**spec, "user": "daemon"}, status=201)
         other = cluster.wait_state("other", "failed")
-        expect_equal(other["failure"], "bad_directory", other["reason"])
-        expect("in use by a child that runs as another user" in other["reason"], other["reason"])
-        expect_equal(state.owner(), "nobody", "the owner while it is in use")
+        assert other["failure"] == "bad_directory", other["reason"]
+        assert "in use by a child that runs as another user" in other["reason"], other["reason"]
+        assert state.owner() == "nobody", "the owner while it is in use"
         brood(cluster, "stop", "backup", "first", "same")
         brood(cluster, "restart", "other")
-        expect_equal(state.owner(), "daemon", "the owner afterwards")
+        assert state.owner() == "daemon", "the owner afterwards"
     finally:
         shutil.rmtree(state, ignore_errors=True)
 
@@ -214,4 +213,4 @@ def test_an_event_says_that_a_child_has_left_files_behind(cluster):
         node = cluster.child(name)["node"]
         brood(cluster, "move", name)
         events = brood(cluster, "events", "--name", name)
-        expect_equal(f"BROOD_DATA_DIR stay on '{node}'" in events, name == "writer", events)
+        assert (f"BROOD_DATA_DIR stay on '{node}'" in events) == (name == "writer"), events

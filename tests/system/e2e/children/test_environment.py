@@ -6,7 +6,7 @@ import pwd
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import skip_part, wait_until
 
 TELL = """
 import json, os, signal, sys
@@ -57,6 +57,8 @@ def test_children_and_checks_get_their_users_environment_and_default_priorities(
         if os.geteuid() == 0:
             os.setpriority(os.PRIO_PROCESS, pid, 5)
             os.sched_setscheduler(pid, os.SCHED_BATCH, os.sched_param(0))
+        else:
+            skip_part("other users and priorities need root")
         os.sched_setaffinity(pid, {min(os.sched_getaffinity(pid))})
     user = pwd.getpwnam("daemon") if os.geteuid() == 0 else pwd.getpwuid(os.geteuid())
     mine = [os.path.join(folder, name) for name in ("child", "check")]
@@ -74,28 +76,23 @@ def test_children_and_checks_get_their_users_environment_and_default_priorities(
         }
     )
     child, check = told(mine[0]), told(mine[1])
-    expect_equal(check, child, "what the health check finds, beside the child")
-    expect_equal(
-        child["env"],
-        {
-            "HOME": user.pw_dir,
-            "USER": user.pw_name,
-            "LOGNAME": user.pw_name,
-            "SHELL": user.pw_shell,
-            "LANG": "C.UTF-8",
-            "BROOD_NAME": "web",
-        },
-        "its environment",
-    )
-    expect_equal(child["ids"], [user.pw_uid, user.pw_gid], "user and group")
-    expect_equal((child["score"], child["nice"]), (0, 0), "oom_score_adj and nice value")
-    expect_equal({name: child[name] for name in usual}, usual, "scheduling")
+    assert check == child, "what the health check finds, beside the child"
+    assert child["env"] == {
+        "HOME": user.pw_dir,
+        "USER": user.pw_name,
+        "LOGNAME": user.pw_name,
+        "SHELL": user.pw_shell,
+        "LANG": "C.UTF-8",
+        "BROOD_NAME": "web",
+    }, "its environment"
+    assert child["ids"] == [user.pw_uid, user.pw_gid], "user and group"
+    assert (child["score"], child["nice"]) == (0, 0), "oom_score_adj and nice value"
+    assert {name: child[name] for name in usual} == usual, "scheduling"
     # Python itself ignores SIGPIPE and SIGXFSZ.
-    expect_equal(
-        [line.split()[1] for line in child["signals"]],
-        ["0" * 16, f"{1 << 12 | 1 << 24:016x}"],
-        "blocked and ignored signals",
-    )
+    assert [line.split()[1] for line in child["signals"]] == [
+        "0" * 16,
+        f"{1 << 12 | 1 << 24:016x}",
+    ], "blocked and ignored signals"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -132,4 +129,4 @@ def test_env_in_a_spec_overrides_the_default_variables(cluster):
         {"name": "other", "command": ["/bin/true"], "user": "a:b:c"},
         status=(400,),
     )
-    expect("USER:GROUP" in refused["detail"], refused)
+    assert "USER:GROUP" in refused["detail"], refused

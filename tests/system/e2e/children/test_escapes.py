@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import expect, process_alive, wait_until
+from tests.lib.harness import process_alive, wait_until
 from tests.system.partitions.machines import cgroup_root, destroy
 
 pytestmark = [pytest.mark.timeout(120)]
@@ -63,20 +63,20 @@ def test_a_child_has_ended_only_when_its_escaped_processes_have(cluster, escape)
 
     pid = escape("stopped", ready={"type": "tcp", "port": "main"}, shutdown_ms=3000)
     done = cluster.run("stop", "stopped")
-    expect(done.returncode == 11 and f"(pid {pid})" in done.stderr, done)
-    expect(not process_alive(pid), "it has survived a stop")
+    assert done.returncode == 11 and f"(pid {pid})" in done.stderr, done
+    assert not process_alive(pid), "it has survived a stop"
 
     pid = escape("removed", stop_mode="all", shutdown_ms=0)  # this kills its runner too
     cluster.run("rm", "removed")
-    expect(not process_alive(pid), "it has survived a removal")
+    assert not process_alive(pid), "it has survived a removal"
 
     for name in ("tagged", "untagged"):
         pid = escape(name, name)
         os.kill(cluster.child(name)["pid"], signal.SIGKILL)
         cluster.wait_state(name, "failed")
-        expect(not process_alive(pid), f"the {name} process has survived a crash")
-    expect(process_alive(bystander), "another child's process was killed")
-    expect(process_alive(older), "an untagged process was killed with a younger child")
+        assert not process_alive(pid), f"the {name} process has survived a crash"
+    assert process_alive(bystander), "another child's process was killed"
+    assert process_alive(older), "an untagged process was killed with a younger child"
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
@@ -86,7 +86,7 @@ def test_escaped_processes_are_fenced_while_the_warden_is_paused(cluster, escape
     warden = cluster.kill("warden-n1", signal.SIGSTOP)
     wait_until("the guardian has fenced", lambda: not process_alive(fenced))
     os.kill(warden, signal.SIGCONT)
-    expect(process_alive(held), "the held child was fenced")
+    assert process_alive(held), "the held child was fenced"
 
 
 @pytest.mark.cluster(servers=1, agents=1)

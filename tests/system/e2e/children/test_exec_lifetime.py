@@ -77,6 +77,7 @@ def test_a_command_ends_with_its_client_its_child_and_its_agent(cluster):
 @pytest.mark.root
 @pytest.mark.cluster(servers=1, agents=0)
 def test_a_command_ends_in_the_same_ways_without_cgroups(cluster):
+    cluster.install(cluster.build)  # another user may be unable to reach the build
     with node_in(cluster, "setpriv --reuid=1 --regid=1 --clear-groups".split()):
         assert not cluster.has_cgroups()
         check_endings(cluster, cluster.pid("agent-own/agent"))

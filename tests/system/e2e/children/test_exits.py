@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import process_alive, wait_until
 
 
 def write_program(cluster, name, text):
@@ -52,10 +52,9 @@ def test_a_child_that_ran_before_is_retried_while_its_program_or_cwd_is_missing(
                 lambda now: now if now["state"] == "backoff" and now["node"] is None else None
             )(cluster.child(name)),
         )
-        expect(
-            "away" not in child["reason"] and cluster.directory in child["reason"],
-            f"its reason names what is missing: {child['reason']}",
-        )
+        assert (
+            "away" not in child["reason"] and cluster.directory in child["reason"]
+        ), f"its reason names what is missing: {child['reason']}"
     for path in (program, place):
         os.rename(path + ".away", path)
     for name in specs:
@@ -79,9 +78,9 @@ def test_successful_exits_do_not_count_against_the_restart_limit(cluster):
     )
     wait_until("it has run ten times", lambda: lines_of(runs) >= 10)
     child = cluster.child("worker")
-    expect(
-        child["failure"] is None and child["node"] is not None, f"good ends were counted: {child}"
-    )
+    assert (
+        child["failure"] is None and child["node"] is not None
+    ), f"good ends were counted: {child}"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -93,7 +92,7 @@ def test_changing_log_settings_or_stating_defaults_does_not_restart_a_child(clus
     cluster.put(spec)
     pid = cluster.child("talker")["pid"]
     logs = cluster.run("logs", "talker", "--tail", "1")
-    expect_equal(logs.returncode, 0, "logs")
+    assert logs.returncode == 0
     for fields in (
         {"logs": {"max_bytes": 65536, "keep": 2}},
         {"umask": "022"},
@@ -102,7 +101,7 @@ def test_changing_log_settings_or_stating_defaults_does_not_restart_a_child(clus
     ):
         spec.update(fields)
         cluster.put(spec)
-        expect_equal(cluster.child("talker")["pid"], pid, f"pid after {fields}")
+        assert cluster.child("talker")["pid"] == pid, f"pid after {fields}"
 
     def rotated():
         return [
@@ -113,7 +112,7 @@ def test_changing_log_settings_or_stating_defaults_does_not_restart_a_child(clus
         ]
 
     wait_until("its files are as small as they should be by now", rotated)
-    expect_equal(cluster.child("talker")["pid"], pid, "pid at the end")
+    assert cluster.child("talker")["pid"] == pid, "pid at the end"
 
 
 @pytest.mark.timeout(90)
@@ -133,25 +132,25 @@ def test_the_run_command_repeats_a_job_unless_it_is_still_running(cluster):
     )
     for times in (1, 2, 3):
         done = cluster.run(*job)
-        expect_equal(done.returncode, 0, f"exit code of run {times}: {done.stderr}")
+        assert done.returncode == 0, f"exit code of run {times}: {done.stderr}"
         cluster.wait_state("backup", "completed")
-        expect_equal(lines_of(runs), times, "runs")
+        assert lines_of(runs) == times
     cluster.put(dict(cluster.child("backup")["spec"], description="each night"), wait=None)
     shutil.copy(runs, runs + ".slow")
-    expect_equal(cluster.child("backup")["state"], "completed", "state after another description")
-    expect_equal(cluster.run(*job).returncode, 0, "exit code of a long run")
+    assert cluster.child("backup")["state"] == "completed", "state after another description"
+    assert cluster.run(*job).returncode == 0, "exit code of a long run"
     done = cluster.run(*job)
-    expect_equal(done.returncode, 4, f"exit code while it still runs: {done.stdout}{done.stderr}")
-    expect("is still in progress" in done.stderr, f"it does not say why: {done.stderr}")
+    assert done.returncode == 4, f"exit code while it still runs: {done.stdout}{done.stderr}"
+    assert "is still in progress" in done.stderr, f"it does not say why: {done.stderr}"
     wait_until("the long run is recorded", lambda: lines_of(runs) > 3)
-    expect_equal(lines_of(runs), 4, "runs at the end")
+    assert lines_of(runs) == 4, "runs at the end"
     done = cluster.run(*job[:-1], f"echo run >>{runs}")
-    expect_equal(done.returncode, 4, f"exit code of another command: {done.stdout}{done.stderr}")
+    assert done.returncode == 4, f"exit code of another command: {done.stdout}{done.stderr}"
     cluster.run("stop", "backup")
     done = cluster.run(*job[:-1], f"echo run >>{runs}")
-    expect_equal(done.returncode, 0, f"exit code after a stop: {done.stdout}{done.stderr}")
+    assert done.returncode == 0, f"exit code after a stop: {done.stdout}{done.stderr}"
     cluster.wait_state("backup", "completed")
-    expect_equal(lines_of(runs), 5, "runs with that of the other command")
+    assert lines_of(runs) == 5, "runs with that of the other command"
 
 
 @pytest.mark.timeout(120)
@@ -178,30 +177,26 @@ def test_a_job_that_is_waited_for_passes_its_exit_code_on(cluster):
         ("killed", "sleep 1.5; kill -9 $$", 137),
     ):
         done = run(name, script, "--wait")
-        expect_equal(done.returncode, code, f"exit code of '{name}': {done.stdout}{done.stderr}")
+        assert done.returncode == code, f"exit code of '{name}': {done.stdout}{done.stderr}"
     done = run("bad", slow + "7", "--wait")
-    expect_equal(done.returncode, 7, f"the second run: {done.stdout}{done.stderr}")
+    assert done.returncode == 7, f"the second run: {done.stdout}{done.stderr}"
     done = run("bad", "none", "--wait", command=("/no/such/program",))
-    expect_equal(
-        done.returncode,
-        1,
-        f"what cannot be started has no exit code, nor the one of the run before: {done.stderr}",
-    )
-    expect("/no/such/program" in done.stderr, done.stderr)
+    assert (
+        done.returncode == 1
+    ), f"what cannot be started has no exit code, nor the one of the run before: {done.stderr}"
+    assert "/no/such/program" in done.stderr, done.stderr
     done = run("bad", "echo out; echo err >&2; sleep 1.5; echo end; exit 3", "--follow")
-    expect_equal(
-        (done.returncode, done.stdout),
-        (3, "out\nerr\nend\n"),
-        f"exit code and output: {done.stderr}",
-    )
+    assert (done.returncode, done.stdout) == (
+        3,
+        "out\nerr\nend\n",
+    ), f"exit code and output: {done.stderr}"
     done = run("bad", "echo quick", "--follow")
-    expect_equal(
-        (done.returncode, done.stdout),
-        (0, "quick\n"),
-        f"exit code and output of a quick one: {done.stderr}",
-    )
+    assert (done.returncode, done.stdout) == (
+        0,
+        "quick\n",
+    ), f"exit code and output of a quick one: {done.stderr}"
     done = run("long", "sleep 100000", "--wait", "--timeout", "2s")
-    expect_equal(done.returncode, 7, f"after its time: {done.stderr}")
+    assert done.returncode == 7, f"after its time: {done.stderr}"
     cluster.wait_state("long", "running")  # although nobody waits for it any more
     begun = os.path.join(cluster.directory, "begun")
     waits = subprocess.Popen(
@@ -222,11 +217,9 @@ def test_a_job_that_is_waited_for_passes_its_exit_code_on(cluster):
     )
     wait_until("it runs", lambda: os.path.exists(begun))
     cluster.run("stop", "polite")
-    expect_equal(
-        waits.wait(30 * cluster.slow),
-        4,
-        "exit code of a job that somebody has stopped, and that ends with 0 then",
-    )
+    assert (
+        waits.wait(30 * cluster.slow) == 4
+    ), "exit code of a job that somebody has stopped, and that ends with 0 then"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -243,10 +236,10 @@ def test_an_exit_by_a_success_signal_completes_the_child(cluster):
         cluster.api("POST", f"/v1/children/{name}/signal", {"signal": "SIGTERM"})
         wait_until(f"the end of {name} is known", lambda: cluster.child(name)["last_exit"])
         child = cluster.wait_state(name, state)
-        expect_equal(child["last_exit"]["signal"], "SIGTERM", f"last exit of {name}")
-        expect(not process_alive(pid), f"the first process of {name} lives on")
+        assert child["last_exit"]["signal"] == "SIGTERM", f"last exit of {name}"
+        assert not process_alive(pid), f"the first process of {name} lives on"
     refused = cluster.run("run", "wrong", "--success-signal", "NONE", "--", "/bin/true")
-    expect("/success_signals/0" in refused.stderr, f"a signal that is none: {refused.stderr}")
+    assert "/success_signals/0" in refused.stderr, f"a signal that is none: {refused.stderr}"
 
 
 @pytest.mark.timeout(90)
@@ -254,25 +247,25 @@ def test_an_exit_by_a_success_signal_completes_the_child(cluster):
 def test_waiting_for_running_fails_if_the_child_crashes_immediately(cluster):
     crash = ["/bin/sh", "-c", "sleep 0.1; echo no such database >&2; exit 1"]
     done = cluster.run("run", "by-run", "--", *crash)
-    expect_equal(done.returncode, 1, "exit code of run")
-    expect("no such database" in done.stderr, f"run does not say why: {done.stderr}")
+    assert done.returncode == 1, "exit code of run"
+    assert "no such database" in done.stderr, f"run does not say why: {done.stderr}"
     answer = cluster.request(
         "PUT", "/v1/children/by-put?wait=running", {"name": "by-put", "command": crash}
     )
-    expect_equal(answer.status, 409, f"PUT ?wait=running: {answer}")
-    expect("no such database" in answer.text, f"the answer does not say why: {answer}")
+    assert answer.status == 409, f"PUT ?wait=running: {answer}"
+    assert "no such database" in answer.text, f"the answer does not say why: {answer}"
     good = cluster.request(
         "PUT",
         "/v1/children/good?wait=running",
         {"name": "good", "command": ["/bin/sleep", "100000"]},
     )
-    expect_equal(good.status, 201, f"PUT ?wait=running of a good one: {good}")
+    assert good.status == 201, f"PUT ?wait=running of a good one: {good}"
     job = cluster.request(
         "PUT",
         "/v1/children/job?wait=running",
         {"name": "job", "command": ["/bin/true"], "restart": "temporary"},
     )
-    expect_equal((job.status, job.json["state"]), (201, "completed"), "a job that is done already")
+    assert (job.status, job.json["state"]) == (201, "completed"), "a job that is done already"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -280,7 +273,7 @@ def test_a_script_with_crlf_line_endings_fails_with_that_reason(cluster):
     script = write_program(cluster, "script", "#!/bin/sh\r\necho working\r\n")
     cluster.put({"name": "script", "command": [script]}, wait=None)
     child = cluster.wait_state("script", "failed")
-    expect("Windows line endings" in child["reason"], f"reason: {child['reason']}")
+    assert "Windows line endings" in child["reason"], f"reason: {child['reason']}"
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import expect, expect_equal, process_alive, remark, table, wait_until
+from tests.lib.harness import process_alive, remark, skip_part, table, wait_until
 
 EATER = ["python3", "-c", "x = []\nwhile True: x.append(bytearray(1 << 20))"]
 LATER = {"initial_ms": 60000, "max_ms": 60000}  # what has crashed twice stays so, to be looked at
@@ -185,7 +185,7 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
         {"name": "limited", "command": sleeper, "limits": {"memory_bytes": 64 << 20}}
     )
     if not memory_is_limited_by_cgroups(limited):
-        remark("no memory controller: out of memory cannot be seen here")
+        skip_part("running out of memory needs the memory controller")
         del cases["out-of-memory"]
     for name, (fields, *_) in cases.items():
         cluster.put(dict(fields, name=name), wait=None)
@@ -200,7 +200,7 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
                 and child["failure"] == word
                 and all(saying in reason for saying in sayings)
             )
-            expect(told, f"{name} is {child['state']}, {child['failure']}: {reason!r}")
+            assert told, f"{name} is {child['state']}, {child['failure']}: {reason!r}"
             return child
 
         child = wait_until(f"{name} is {' or '.join(states)} with its class and reason", reached)
@@ -210,18 +210,12 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     for name, (_, states, word, sayings) in cases.items():
         child = seen(name, states, word, sayings)
         if name == "bad-command":
-            expect_equal(
-                sorted(child["tried_nodes"]), ["n1", "n2", "n3"], "the nodes that have tried"
-            )
+            assert sorted(child["tried_nodes"]) == ["n1", "n2", "n3"], "the nodes that have tried"
         if name == "out-of-memory":
-            expect_equal(
-                (child["last_exit"]["oom"], child["last_exit"]["signal"]),
-                (True, "SIGKILL"),
-                "its last exit",
-            )
-            expect(child["restarts"] >= 1, "it was not restarted by policy")
+            assert (child["last_exit"]["oom"], child["last_exit"]["signal"]) == (True, "SIGKILL")
+            assert child["restarts"] >= 1, "it was not restarted by policy"
         if name == "crash-by-code":
-            expect_equal(child["last_exit"]["oom"], False, "oom of a crash")
+            assert child["last_exit"]["oom"] is False, "oom of a crash"
     taken.close()
 
     # All servers are silent for longer than the lease, and no witnesses extend it: the wardens
@@ -248,7 +242,7 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     cluster.kill_node(node)
     seen("lost", ("failed",), "lost", (f"its node '{node}' was lost",))
     table(rows)
-    expect(len(rows) >= 15, f"only {len(rows)} failures were shown")
+    assert len(rows) >= 15, f"only {len(rows)} failures were shown"
 
 
 def processor_seconds(pid):
@@ -286,18 +280,16 @@ def test_the_owner_of_a_taken_port_is_looked_up_once_for_many_children(cluster):
 
     with open("/proc/self/comm", encoding="utf-8") as file:
         reason = f"port {port} ('http') is in use by pid {os.getpid()} ({file.read().strip()})"
-    wait_until(
-        "all say that the port is taken",
-        lambda: expect_equal(
-            what_they_say(), {("backoff", "port_taken", None, reason)}, "what they say"
-        )
-        is None,
-        every=0.5,
-    )
+
+    def all_agree():
+        assert what_they_say() == {("backoff", "port_taken", None, reason)}
+        return True
+
+    wait_until("all say that the port is taken", all_agree, every=0.5)
     took = processor_seconds(agent) - before
     remark(f"{took:.2f} s of the agent's processor time")
     # A search for each child, at tens of milliseconds, would take more than 10 s.
-    expect(took < 5 * cluster.slow, f"it took the agent {took:.2f} s of processor time")
+    assert took < 5 * cluster.slow, f"it took the agent {took:.2f} s of processor time"
     taken.close()
 
 
@@ -306,7 +298,7 @@ def test_the_owner_of_a_taken_port_is_looked_up_once_for_many_children(cluster):
 def test_resource_limits_are_enforced_and_their_mechanism_is_reported(cluster):
     """Memory, processor time and processes; also after its agent was killed."""
     cluster.put({"name": "free", "command": ["/bin/sleep", "100000"]})
-    expect_equal(cluster.child("free")["limits_in_force"], [], "limits of one that has none")
+    assert cluster.child("free")["limits_in_force"] == [], "limits of one that has none"
     child = cluster.put(
         {
             "name": "bounded",
@@ -315,15 +307,14 @@ def test_resource_limits_are_enforced_and_their_mechanism_is_reported(cluster):
         }
     )
     words = child["limits_in_force"]
-    expect_equal(
-        [word.partition(":")[0] for word in words],
-        ["memory", "cpu", "pids"],
-        "the limits that are told",
-    )
-    expect(
-        all(word.partition(":")[2] in ("cgroup1", "cgroup2", "none") for word in words),
-        f"what puts them in force: {words}",
-    )
+    assert [word.partition(":")[0] for word in words] == [
+        "memory",
+        "cpu",
+        "pids",
+    ], "the limits that are told"
+    assert all(
+        word.partition(":")[2] in ("cgroup1", "cgroup2", "none") for word in words
+    ), f"what puts them in force: {words}"
     if "cpu:cgroup1" in words or "cpu:cgroup2" in words:
 
         def used():
@@ -334,22 +325,21 @@ def test_resource_limits_are_enforced_and_their_mechanism_is_reported(cluster):
         before, began = used(), time.monotonic()
         time.sleep(3)
         share = (used() - before) / (time.monotonic() - began)
-        expect(share < 0.35, f"it used {share:.2f} of a processor, with cpu_millis 200")
+        assert share < 0.35, f"it used {share:.2f} of a processor, with cpu_millis 200"
     cluster.kill("agent-n1")
     wait_until(
         "another agent has adopted it",
         lambda: cluster.node("n1")["state"] == "ready" and cluster.pid("agent-n1"),
     )
     again = cluster.wait_state("bounded", "running")
-    expect_equal(
-        (again["pid"], again["limits_in_force"]),
-        (child["pid"], words),
-        "after its agent was killed",
-    )
+    assert (again["pid"], again["limits_in_force"]) == (
+        child["pid"],
+        words,
+    ), "after its agent was killed"
     told = cluster.run("show", "bounded")
-    expect(words[0] in told.stdout, f"`brood show` does not say what is in force: {told.stdout}")
+    assert words[0] in told.stdout, f"`brood show` does not say what is in force: {told.stdout}"
     cluster.api("POST", "/v1/children/bounded/stop?wait=stopped")
-    expect_equal(cluster.child("bounded")["limits_in_force"], [], "limits of one that is stopped")
+    assert cluster.child("bounded")["limits_in_force"] == [], "limits of one that is stopped"
 
 
 @pytest.mark.timeout(90)
@@ -360,18 +350,17 @@ def test_a_failed_child_can_be_started_once_its_program_exists(cluster):
     path = os.path.join(cluster.directory, "comes-later")
     cluster.put({"name": "web", "command": [path, "100000"]}, wait=None)
     child = cluster.wait_state("web", "failed")
-    expect_equal(
-        (child["failure"], child["tried_nodes"]),
-        ("bad_command", ["n1"]),
-        "after its only node has tried",
-    )
+    assert (child["failure"], child["tried_nodes"]) == (
+        "bad_command",
+        ["n1"],
+    ), "after its only node has tried"
     os.symlink("/bin/sleep", path)
     started = cluster.api("POST", "/v1/children/web/start?wait=running")
-    expect_equal(
-        (started["state"], started["failure"], started["tried_nodes"]),
-        ("running", None, []),
-        "once the program is there",
-    )
+    assert (started["state"], started["failure"], started["tried_nodes"]) == (
+        "running",
+        None,
+        [],
+    ), "once the program is there"
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -385,9 +374,7 @@ def test_waiting_for_running_ignores_a_node_that_lacks_the_program(cluster):
                 "placement": {"prefer": ["name == n1"]},
             }
         )
-        expect_equal(
-            (child["state"], child["node"]), ("running", "n2"), "where the answer says it runs"
-        )
+        assert (child["state"], child["node"]) == ("running", "n2"), "where the answer says it runs"
 
 
 @pytest.mark.timeout(120)
@@ -396,8 +383,7 @@ def test_a_suspended_warden_is_replaced_and_its_children_restart(cluster):
     """Its agent renews all the time, so the leader moves nothing; its guardian fences them, then
     ends it, and the agent takes its place."""
     if not cluster.has_cgroups():
-        remark("not tried: a guardian needs cgroups")
-        return
+        pytest.skip("a guardian needs cgroups")
     cluster.put(cluster.witness_spec("web", "beat=50"))
     before = cluster.child("web")
     node = before["node"]
@@ -410,6 +396,6 @@ def test_a_suspended_warden_is_replaced_and_its_children_restart(cluster):
 
     after = wait_until("it runs again", again, every=0.05)
     remark(f"{time.monotonic() - began:.1f} s after the halt")
-    expect_equal(after["node"], node, "its node")
-    expect(not process_alive(halted), "the halted warden is still there")
-    expect(not process_alive(before["pid"]), "the fenced process is still there")
+    assert after["node"] == node
+    assert not process_alive(halted), "the halted warden is still there"
+    assert not process_alive(before["pid"]), "the fenced process is still there"

@@ -5,7 +5,7 @@ import json
 import os
 import signal
 
-from tests.lib.harness import expect_equal, wait_until
+from tests.lib.harness import wait_until
 
 
 def members(cluster, group, query="", server=1):
@@ -26,10 +26,8 @@ def test_a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
 
     def check(when):
         for server in (1, 2, 3):
-            expect_equal(members(cluster, "web", server=server), ["w-0", "w-1"], f"'web' {when}")
-            expect_equal(
-                members(cluster, "night", server=server), ["alone", "w-1"], f"'night' {when}"
-            )
+            assert members(cluster, "web", server=server) == ["w-0", "w-1"], f"'web' {when}"
+            assert members(cluster, "night", server=server) == ["alone", "w-1"], f"'night' {when}"
 
     check("at first")
     wait_until("w-1 says that it runs", lambda: cluster.starts("w-1"))
@@ -46,24 +44,23 @@ def test_a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
     shown = cluster.get("/v1/groups/night?state=running").json["members"]
     for member in shown:
         child = cluster.child(member["name"])
-        expect_equal(
-            (member["node"], member["pid"], member["state"]),
-            (child["node"], child["pid"], "running"),
-            "a member's place",
-        )
+        assert (member["node"], member["pid"], member["state"]) == (
+            child["node"],
+            child["pid"],
+            "running",
+        ), "a member's place"
     cluster.api("POST", "/v1/children/alone/stop?wait=stopped")
-    expect_equal(members(cluster, "night", "?state=running"), ["w-1"], "those of 'night' that run")
-    expect_equal(
-        cluster.run("groups", "-o", "name", "night").stdout.split(),
-        ["alone", "w-1"],
-        "brood name group show night",
-    )
-    expect_equal(
-        json.loads(cluster.run("groups", "-o", "json", "leave", "night", "w-1").stdout),
-        {"group": "night", "name": "w-1", "action": "leave"},
-        "brood name group leave -o json",
-    )
-    expect_equal(members(cluster, "night"), ["alone"], "'night' after w-1 has left it")
-    expect_equal(
-        cluster.run("groups", "leave", "web", "w-1").returncode, 4, "leaving a group of one's spec"
-    )
+    assert members(cluster, "night", "?state=running") == ["w-1"], "those of 'night' that run"
+    assert cluster.run("groups", "-o", "name", "night").stdout.split() == [
+        "alone",
+        "w-1",
+    ], "brood name group show night"
+    assert json.loads(cluster.run("groups", "-o", "json", "leave", "night", "w-1").stdout) == {
+        "group": "night",
+        "name": "w-1",
+        "action": "leave",
+    }, "brood name group leave -o json"
+    assert members(cluster, "night") == ["alone"], "'night' after w-1 has left it"
+    assert (
+        cluster.run("groups", "leave", "web", "w-1").returncode == 4
+    ), "leaving a group of one's spec"

@@ -8,7 +8,7 @@ import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.handoffs import event_types, handoff_records, handoff_spec, held, timeline
-from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.harness import assert_stays, process_alive, remark, wait_until
 
 
 def move(cluster, name, to, wait=True):
@@ -41,15 +41,11 @@ def other(node):
 def test_a_moved_child_receives_its_handoff_state(cluster):
     child = cluster.put(handoff_spec(cluster, "heir"))
     moved = move(cluster, "heir", other(child["node"]))
-    expect_equal(moved["node"], other(child["node"]), "where it runs")
+    assert moved["node"] == other(child["node"]), "where it runs"
     wait_heir(cluster, "heir")
-    expect_equal(
-        timeline(cluster, "heir"),
-        ["handoff_begun", "handoff_exported"],
-        "its timeline",
-    )
+    assert timeline(cluster, "heir") == ["handoff_begun", "handoff_exported"]
     given = handoff_records(cluster, "heir", "given")
-    expect_equal(len(given), 1, "how often it was given its state")
+    assert len(given) == 1, "how often it was given its state"
     os.kill(moved["pid"], signal.SIGKILL)
     wait_until(
         "the process after a crash is given the same state",
@@ -72,7 +68,7 @@ def act(cluster, path, body=None, status=200):
 
 def brood(cluster, *arguments, code=0):
     done = cluster.run(*arguments)
-    expect_equal(done.returncode, code, f"the exit code of {arguments} ({done.stderr})")
+    assert done.returncode == code, f"the exit code of {arguments} ({done.stderr})"
 
 
 def values(cluster, name, word):
@@ -91,17 +87,17 @@ def test_every_planned_stop_hands_off_and_says_why(cluster):
         "drain": lambda node: brood(cluster, "drain", node),
         "shutdown": lambda node: cluster.kill(f"warden-{node}", signal.SIGTERM),
     }
-    expect_equal(call(cluster, "heir"), 1, "the first reply")
+    assert call(cluster, "heir") == 1, "the first reply"
     for count, (reason, stop) in enumerate(stops.items(), 2):
         before = cluster.child("heir")
         stop(before["node"])
         reach(cluster, "heir", "a new epoch", lambda c, b=before: c["epoch"] > b["epoch"])
         wait_heir(cluster, "heir")
-        expect_equal(call(cluster, "heir"), count, f"the reply after the {reason}")
-    expect_equal(values(cluster, "heir", "asked"), list(stops), "the reasons")
+        assert call(cluster, "heir") == count, f"the reply after the {reason}"
+    assert values(cluster, "heir", "asked") == list(stops), "the reasons"
     brood(cluster, "restart", "heir", "--discard-state")
-    expect_equal(call(cluster, "heir"), 1, "the reply after the state was discarded")
-    expect_equal(values(cluster, "heir", "expects"), [None, *"11111", None], "BROOD_HANDOFF")
+    assert call(cluster, "heir") == 1, "the reply after the state was discarded"
+    assert values(cluster, "heir", "expects") == [None, *"11111", None], "BROOD_HANDOFF"
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -113,26 +109,26 @@ def test_the_state_is_requested_after_the_calls_in_progress(cluster):
         move(cluster, "heir", other(child["node"]), wait=False)
         assert_stays("it is not asked", lambda: not values(cluster, "heir", "asked"), 0.5)
     wait_heir(cluster, "heir")
-    expect_equal((reply.result(), call(cluster, "heir")), (1, 2), "the replies")
+    assert (reply.result(), call(cluster, "heir")) == (1, 2), "the replies"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 @pytest.mark.timeout(120)
-def test_a_deployment_keeps_discards_or_reports_the_loss_of_the_state(cluster):
+def test_a_rollout_keeps_discards_or_reports_the_loss_of_the_state(cluster):
     def release(*options):
         spec = handoff_spec(cluster, "heir", *options, count=1, update={"stable_ms": 0})
         return cluster.api("PUT", "/v1/services/heir?wait", spec, status=(200, 201), timeout=60)
 
     release()
     call(cluster, "heir-0")
-    expect_equal(release("answer=ignore")["outcome"], "succeeded", "the release")
+    assert release("answer=ignore")["outcome"] == "succeeded"
     wait_heir(cluster, "heir-0")
-    expect_equal(call(cluster, "heir-0"), 2, "the reply after the release")
-    expect_equal(act(cluster, "services/heir/restart"), "state_lost", "a declined restart")
+    assert call(cluster, "heir-0") == 2, "the reply after the release"
+    assert act(cluster, "services/heir/restart") == "state_lost", "a declined restart"
     for command in ("rollback", "restart"):
         call(cluster, "heir-0")
         brood(cluster, command, "heir", "--discard-state")
-        expect_equal(call(cluster, "heir-0"), 1, f"the reply after the {command}")
+        assert call(cluster, "heir-0") == 1, f"the reply after the {command}"
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -152,15 +148,15 @@ def test_a_failed_handoff_cancels_a_move_and_is_reported_by_other_stops(
         cluster, "heir", option, handoff_timeout_ms=timeout_ms, ready={"type": "notify"}
     )
     before = cluster.put(spec)
-    expect_equal(act(cluster, "children/heir/move", status=409), "conflict", "the move")
+    assert act(cluster, "children/heir/move", status=409) == "conflict"
     after = cluster.child("heir")
-    expect_equal((after["state"], after["pid"]), ("running", before["pid"]), "the process")
-    expect(why in after["handoff_reason"], after["handoff_reason"])
-    expect_equal(call(cluster, "heir"), 1, "the reply after the cancelled move")
+    assert (after["state"], after["pid"]) == ("running", before["pid"]), "the process"
+    assert why in after["handoff_reason"], after["handoff_reason"]
+    assert call(cluster, "heir") == 1, "the reply after the cancelled move"
     brood(cluster, "restart", "heir", code=14)
     brood(cluster, "drain", cluster.child("heir")["node"], code=14)
     reason = cluster.wait_state("heir", "running")["handoff_reason"]
-    expect("lost" in reason and why in reason, reason)
+    assert "lost" in reason and why in reason, reason
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -174,7 +170,7 @@ def test_a_child_can_skip_a_handoff_or_exit_after_it(cluster):
         spec = handoff_spec(cluster, name, f"answer={name}", handoff_timeout_ms=timeout_ms)
         move(cluster, name, other(cluster.put(spec)["node"]))
         reach(cluster, name, "no state waits", lambda c: c["handoff"] is None)
-        expect_equal(timeline(cluster, name), events, f"the timeline of {name}")
+        assert timeline(cluster, name) == events, f"the timeline of {name}"
 
 
 @pytest.mark.cluster(servers=1, agents=2, restart=False, lease_ms=30000)
@@ -212,54 +208,51 @@ def test_a_rebalance_hands_off_state_and_skips_a_child_that_declines(cluster):
     before = {child["spec"]["name"]: child for child in cluster.wait_all_running(6)}
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": True})
     plan = cluster.api("POST", "/v1/rebalance", status=202)["moves"]
-    expect_equal(
-        {(move["from"], move["to"]) for move in plan},
-        {("n1", "n3"), ("n2", "n3")},
-        "from where to where",
-    )
-    expect(
-        "aloof" in [move["name"] for move in plan],
-        f"one that would stay is not asked to move: {plan}",
-    )
+    assert {(move["from"], move["to"]) for move in plan} == {
+        ("n1", "n3"),
+        ("n2", "n3"),
+    }, "from where to where"
+    assert "aloof" in [
+        move["name"] for move in plan
+    ], f"one that would stay is not asked to move: {plan}"
     wait_rebalanced(cluster)
     now = {child["spec"]["name"]: child for child in cluster.children()}
     moved = [name for name, child in now.items() if child["pid"] != before[name]["pid"]]
-    expect_equal(
-        sorted(child["node"] for child in now.values()),
-        ["n1", "n1", "n2", "n2", "n3", "n3"],
-        "nodes in the end",
-    )
-    expect_equal(
-        {before[name]["node"] for name in moved}, {"n1", "n2"}, "the nodes of those that were moved"
-    )
+    assert sorted(child["node"] for child in now.values()) == [
+        "n1",
+        "n1",
+        "n2",
+        "n2",
+        "n3",
+        "n3",
+    ], "nodes in the end"
+    assert {before[name]["node"] for name in moved} == {
+        "n1",
+        "n2",
+    }, "the nodes of those that were moved"
     for name, child in now.items():
-        expect_equal(
-            child["node"], "n3" if name in moved else before[name]["node"], f"the node of {name}"
-        )
+        assert child["node"] == (
+            "n3" if name in moved else before[name]["node"]
+        ), f"the node of {name}"
         if name in moved:
             wait_heir(cluster, name)
-            expect_equal(
-                [fence for fence, _ in handoff_records(cluster, name, "handed")],
-                [before[name]["fence"]],
-                f"who handed {name} over",
-            )
-            expect_equal(
-                timeline(cluster, name),
-                ["handoff_begun", "handoff_exported"],
-                f"the timeline of {name}",
-            )
+            assert [fence for fence, _ in handoff_records(cluster, name, "handed")] == [
+                before[name]["fence"]
+            ], f"who handed {name} over"
+            assert timeline(cluster, name) == [
+                "handoff_begun",
+                "handoff_exported",
+            ], f"the timeline of {name}"
         elif name != "aloof":
-            expect_equal(timeline(cluster, name), [], f"the timeline of {name}, which was to stay")
-    expect("aloof" not in moved, "one that chose to stay was moved")
-    expect_equal(
-        timeline(cluster, "aloof"),
-        ["handoff_begun", "handoff_ignored"],
-        "the timeline of one that stays",
-    )
-    expect(
-        "declined" in now["aloof"]["handoff_reason"],
-        f"why it was not moved: {now['aloof']['handoff_reason']!r}",
-    )
+            assert timeline(cluster, name) == [], f"the timeline of {name}, which was to stay"
+    assert "aloof" not in moved, "one that chose to stay was moved"
+    assert timeline(cluster, "aloof") == [
+        "handoff_begun",
+        "handoff_ignored",
+    ], "the timeline of one that stays"
+    assert (
+        "declined" in now["aloof"]["handoff_reason"]
+    ), f"why it was not moved: {now['aloof']['handoff_reason']!r}"
     remark(f"{' and '.join(moved)} have their states")
 
 
@@ -273,22 +266,22 @@ def test_a_rebalance_waits_for_the_answer_of_a_child_and_moves_no_other_in_its_p
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": True})
     with held(cluster, "heir-0", "answer"), held(cluster, "heir-1", "answer"):
         plan = cluster.api("POST", "/v1/rebalance", status=202)["moves"]
-        expect_equal([move["to"] for move in plan], ["n3"], "where to")
+        assert [move["to"] for move in plan] == ["n3"], "where to"
         goes, stays = plan[0]["name"], next(name for name in before if name != plan[0]["name"])
         reach(cluster, goes, "it was asked", lambda c: c["handoff"] == "asked")
-        expect_equal(cluster.api("POST", "/v1/rebalance?dry_run")["moves"], [], "the other moves")
+        assert cluster.api("POST", "/v1/rebalance?dry_run")["moves"] == [], "the other moves"
         assert_stays("the other one is not asked", lambda: not timeline(cluster, stays), 7)
     wait_until("it has answered", lambda: handoff_records(cluster, goes, "handed"))
     rebalancing, mover = cluster.api("GET", "/v1/cluster")["rebalancing"], cluster.child(goes)
-    expect(
-        rebalancing or (mover["node"], mover["state"]) == ("n3", "running"),
-        "the rebalance is said to be done before its only move is",
-    )
-    expect_equal(wait_heir(cluster, goes)["node"], "n3", "where it runs")
+    assert rebalancing or (mover["node"], mover["state"]) == (
+        "n3",
+        "running",
+    ), "the rebalance is said to be done before its only move is"
+    assert wait_heir(cluster, goes)["node"] == "n3", "where it runs"
     wait_rebalanced(cluster)
     after = cluster.child(stays)
-    expect_equal((after["pid"], after["node"]), (before[stays]["pid"], "n1"), "the other one")
-    expect_equal(timeline(cluster, stays), [], "the timeline of the other one")
+    assert (after["pid"], after["node"]) == (before[stays]["pid"], "n1"), "the other one"
+    assert timeline(cluster, stays) == [], "the timeline of the other one"
 
 
 def reach(cluster, name, what, question):
@@ -300,7 +293,7 @@ def before_its_start(cluster, name, child, to):
     cluster.kill(f"warden-{to}", signal.SIGSTOP)
     move(cluster, name, to, wait=False)
     reach(cluster, name, "it is given to the node", lambda c: c["node"] == to)
-    expect_equal(cluster.child(name)["pid"], None, "the pid of what was not started")
+    assert cluster.child(name)["pid"] is None, "the pid of what was not started"
     cluster.kill_node(to)
 
 
@@ -333,7 +326,7 @@ def die_at_each_step(cluster):
         to = other(child["node"])
         step(cluster, name, child, to)
         wait_heir(cluster, name, 40)
-        expect_equal(len(values(cluster, name, "handed")), 1, f"{name}: the number of exports")
+        assert len(values(cluster, name, "handed")) == 1, f"{name}: the number of exports"
         yield to
 
 
@@ -360,7 +353,7 @@ def test_a_target_that_dies_at_any_step_for_good_does_not_lose_the_state(cluster
         step(cluster, name, child, to)
         dead.add(to)
         found = wait_heir(cluster, name, 40)
-        expect(found["node"] not in dead, f"{name} runs on {found['node']}, which is dead")
+        assert found["node"] not in dead, f"{name} runs on {found['node']}, which is dead"
 
 
 @pytest.mark.timeout(180)
@@ -372,12 +365,8 @@ def test_a_source_that_dies_after_the_answer_does_not_lose_the_state(cluster):
         move(cluster, "heir", to, wait=False)
         wait_until("its state is stored", lambda: "handoff_exported" in timeline(cluster, "heir"))
         kill_with_node(cluster, child)
-    expect_equal(wait_heir(cluster, "heir", 40)["node"], to, "where it runs")
-    expect_equal(
-        timeline(cluster, "heir"),
-        ["handoff_begun", "handoff_exported"],
-        "its timeline",
-    )
+    assert wait_heir(cluster, "heir", 40)["node"] == to, "where it runs"
+    assert timeline(cluster, "heir") == ["handoff_begun", "handoff_exported"]
 
 
 @pytest.mark.timeout(180)
@@ -397,7 +386,7 @@ def test_a_handoff_survives_a_crash_of_either_agent(cluster):
         move(cluster, "given", to)
         cluster.kill(f"agent-{to}")
     wait_heir(cluster, "given")
-    expect_equal(len(cluster.starts("given")), 2, "how often it was started")
+    assert len(cluster.starts("given")) == 2, "how often it was started"
 
 
 @pytest.mark.timeout(180)
@@ -418,7 +407,7 @@ def test_a_leader_that_dies_at_any_step_does_not_lose_the_state(cluster):
             pid = cluster.kill(f"server-{leader}")
         wait_until("it is dead", lambda p=pid: not process_alive(p))
         wait_until("there is a leader", cluster.leader)
-        expect_equal(wait_heir(cluster, name, 40)["node"], to, f"{name}: where it runs")
+        assert wait_heir(cluster, name, 40)["node"] == to, f"{name}: where it runs"
         wait_until(
             "the server is back", lambda s=leader: cluster.get("/readyz", server=s).status == 200
         )
@@ -435,10 +424,9 @@ def freeze(cluster, node):
 def test_overlap_runs_two_instances_until_the_older_one_hands_off(cluster):
     cluster.may_overlap.add("twice")
     child = cluster.put(handoff_spec(cluster, "twice", partition="overlap"))
-    expect(
-        "overlap" in child["reason"],
-        f"its status does not say what it gives up: {child['reason']!r}",
-    )
+    assert (
+        "overlap" in child["reason"]
+    ), f"its status does not say what it gives up: {child['reason']!r}"
     agent = freeze(cluster, child["node"])
     newer = wait_until(
         "it runs elsewhere as well",
@@ -448,30 +436,27 @@ def test_overlap_runs_two_instances_until_the_older_one_hands_off(cluster):
             else None
         )(cluster.child("twice")),
     )
-    expect(process_alive(child["pid"]), "the older one was stopped")
-    expect(
-        child["node"] in newer["reason"],
-        f"the reason does not say where the older one is: {newer['reason']!r}",
-    )
+    assert process_alive(child["pid"]), "the older one was stopped"
+    assert (
+        child["node"] in newer["reason"]
+    ), f"the reason does not say where the older one is: {newer['reason']!r}"
     os.kill(agent, signal.SIGCONT)
     wait_until("the older one is gone", lambda: not process_alive(child["pid"]))
     handed = handoff_records(cluster, "twice", "handed")
-    expect_equal([fence for fence, _ in handed], [child["fence"]], "who has handed a state over")
+    assert [fence for fence, _ in handed] == [child["fence"]], "who has handed a state over"
     wait_until("the newer one has its state", lambda: handoff_records(cluster, "twice", "resolved"))
-    expect_equal(
-        handoff_records(cluster, "twice", "resolved"),
-        [(newer["fence"], handed[0][1])],
-        "who was given which state",
-    )
+    assert handoff_records(cluster, "twice", "resolved") == [
+        (newer["fence"], handed[0][1])
+    ], "who was given which state"
     wait_until("that is reported", lambda: "conflict_delivered" in event_types(cluster, "twice"))
     after = cluster.child("twice")
-    expect_equal((after["pid"], after["node"]), (newer["pid"], newer["node"]), "the newer one")
-    expect(
-        child["node"] not in after["reason"], f"it is said to live twice still: {after['reason']!r}"
-    )
+    assert (after["pid"], after["node"]) == (newer["pid"], newer["node"]), "the newer one"
+    assert (
+        child["node"] not in after["reason"]
+    ), f"it is said to live twice still: {after['reason']!r}"
     types = event_types(cluster, "twice")
     for word in ("overlap", "conflict", "conflict_resolved", "conflict_delivered"):
-        expect(word in types, f"'{word}' is not in its timeline: {types}")
+        assert word in types, f"'{word}' is not in its timeline: {types}"
 
 
 @pytest.mark.timeout(120)
@@ -503,5 +488,5 @@ def test_overlap_stops_the_older_instance_even_without_a_reply(cluster):
         )
         os.kill(agent, signal.SIGCONT)
         wait_until("the older one is gone", lambda c=child: not process_alive(c["pid"]))
-        expect_equal(cluster.child(name)["pid"], newer["pid"], f"the pid of the newer {name}")
+        assert cluster.child(name)["pid"] == newer["pid"], f"the pid of the newer {name}"
         wait_until("the node is ready", lambda c=child: cluster.node(c["node"])["state"] == "ready")

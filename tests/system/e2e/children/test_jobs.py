@@ -5,7 +5,7 @@ import pathlib
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 
 
 def runs_of(cluster, name):
@@ -19,29 +19,27 @@ def test_runs_are_recorded_and_a_failure_stays_until_it_is_dismissed(cluster):
             "run", "job", "--attach", "--replace", *options, "--", "/bin/sh", "-c", script
         )
 
-    expect_equal(run("echo first").returncode, 0, "exit code of the first run")
+    assert run("echo first").returncode == 0
     hangs = "trap 'exit 0' TERM; echo second; sleep 1000 & wait"
     done = run(hangs, "--time-limit", "300ms", "--retries", "1", "--retain", "0")
-    expect(done.returncode != 0 and "time limit" in done.stderr, f"over its limit: {done}")
-    expect_equal(
-        [(r["number"], r["state"], r["attempts"], r["failure"]) for r in runs_of(cluster, "job")],
-        [(2, "failed", 2, "time_limit"), (1, "succeeded", 1, None)],
-        "its runs",
-    )
-    expect_equal(cluster.run("logs", "job", "--run", "1").stdout, "first\n", "output of run 1")
-    expect_equal(cluster.run("logs", "job", "--run", "3").returncode, 3, "a run that is to come")
-    expect("brood logs job --run 2" in cluster.run("status").stdout, "status is silent")
+    assert done.returncode != 0 and "time limit" in done.stderr, f"over its limit: {done}"
+    assert [
+        (r["number"], r["state"], r["attempts"], r["failure"]) for r in runs_of(cluster, "job")
+    ] == [(2, "failed", 2, "time_limit"), (1, "succeeded", 1, None)]
+    assert cluster.run("logs", "job", "--run", "1").stdout == "first\n", "output of run 1"
+    assert cluster.run("logs", "job", "--run", "3").returncode == 3, "a run that is to come"
+    assert "brood logs job --run 2" in cluster.run("status").stdout, "status is silent"
     metrics = cluster.get("/metrics?children").text
-    expect('brood_job_failed{name="job",supervisor="default"} 1' in metrics, metrics)
-    expect('brood_child_up{name="job"' not in metrics, "the job looks like a daemon that is down")
-    expect_equal(cluster.run("dismiss", "job").returncode, 0, "exit code of dismiss")
+    assert 'brood_job_failed{name="job",supervisor="default"} 1' in metrics, metrics
+    assert 'brood_child_up{name="job"' not in metrics, "the job looks like a daemon that is down"
+    assert cluster.run("dismiss", "job").returncode == 0
     wait_until("it has expired", lambda: cluster.get("/v1/children/job").status == 404)
     fails = {"name": "job", "command": ["/bin/false"], "restart": "temporary", "retries": 1}
     answer = cluster.request("PUT", "/v1/children/job?wait=completed", fails)
-    expect(answer.status == 409 and "run 1 of 'job' failed" in answer.text, f"waited for: {answer}")
+    assert answer.status == 409 and "run 1 of 'job' failed" in answer.text, f"waited for: {answer}"
     expiring = {"name": "job", "command": ["/bin/true"], "restart": "temporary", "retain_ms": 1}
     cluster.api("POST", "/v1/apply", {"children": [expiring]})
-    expect_equal(cluster.child("job")["spec"]["retain_ms"], None, "retain_ms after an apply")
+    assert cluster.child("job")["spec"]["retain_ms"] is None, "retain_ms after an apply"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -55,7 +53,7 @@ def test_a_time_limit_holds_while_a_runner_waits_for_readiness(cluster):
         "time_limit_ms": 200,
     }
     response = cluster.request("PUT", "/v1/children/job?wait=completed", job)
-    expect(response.status == 409 and "time limit" in response.text, f"waited for: {response}")
+    assert response.status == 409 and "time limit" in response.text, f"waited for: {response}"
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -64,10 +62,10 @@ def test_the_output_of_a_run_is_read_from_the_node_where_it_ran(cluster):
         cluster.run("uncordon", node)
         cluster.run("cordon", other)
         cluster.run("run", "job", "--attach", "--replace", "--", "/bin/echo", node)
-    expect_equal([run["node"] for run in runs_of(cluster, "job")], ["n2", "n1"], "their nodes")
+    assert [run["node"] for run in runs_of(cluster, "job")] == ["n2", "n1"]
     for number in (1, 2):
         done = cluster.run("logs", "job", "--run", str(number))
-        expect_equal(done.stdout, f"n{number}\n", f"output of run {number}")
+        assert done.stdout == f"n{number}\n", f"output of run {number}"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -75,19 +73,19 @@ def test_a_drain_waits_for_a_job_until_its_deadline(cluster):
     go = pathlib.Path(cluster.directory, "go")
     script = f"until [ -e {go} ]; do sleep 0.05; done"
     cluster.put({"name": "job", "restart": "temporary", "command": ["/bin/sh", "-c", script]})
-    expect_equal(cluster.run("cordon", "n1").returncode, 0, "exit code of cordon")
-    expect_equal(cluster.get("/v1/nodes/n1").json["eligible"], False, "eligible")
-    expect_equal(cluster.run("uncordon", "n1").returncode, 0, "exit code of uncordon")
+    assert cluster.run("cordon", "n1").returncode == 0
+    assert cluster.get("/v1/nodes/n1").json["eligible"] is False
+    assert cluster.run("uncordon", "n1").returncode == 0
     done = cluster.run("drain", "n1", "--timeout", "300ms")
-    expect(done.returncode == 7 and "for job job to finish" in done.stderr, f"it waits: {done}")
+    assert done.returncode == 7 and "for job job to finish" in done.stderr, f"it waits: {done}"
     go.touch()
-    expect_equal(cluster.run("drain", "n1").returncode, 0, "exit code after the job's end")
+    assert cluster.run("drain", "n1").returncode == 0, "exit code after the job's end"
     go.unlink()
     cluster.run("uncordon", "n1")
     cluster.api("POST", "/v1/children/job/start?wait=running&stable_ms=0")
     done = cluster.run("drain", "n1", "--deadline", "1500ms")
-    expect(done.returncode == 1 and "'job' was stopped" in done.stderr, f"at the deadline: {done}")
-    expect_equal([run["state"] for run in runs_of(cluster, "job")], ["failed", "succeeded"], "runs")
+    assert done.returncode == 1 and "'job' was stopped" in done.stderr, f"at the deadline: {done}"
+    assert [run["state"] for run in runs_of(cluster, "job")] == ["failed", "succeeded"]
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -101,9 +99,9 @@ def test_a_job_succeeds_only_if_its_subprocesses_finish(cluster):
         result = pathlib.Path(cluster.directory, mode)
         outlives = f"(while kill -0 $$; do sleep 0.05; done; sleep 0.1; : >{result}) &"
         slow = run(f"slow-{mode}", outlives, stop_mode=mode, shutdown_ms=600_000)
-        expect(slow["state"] == "succeeded" and result.exists(), slow)
+        assert slow["state"] == "succeeded" and result.exists(), slow
         cut = run(f"cut-{mode}", "sleep 1000 &", stop_mode=mode, shutdown_ms=100)
-        expect_equal((cut["state"], cut["failure"]), ("failed", "unfinished"), cut["reason"])
+        assert (cut["state"], cut["failure"]) == ("failed", "unfinished"), cut["reason"]
     pid_file = pathlib.Path(cluster.directory, "pid")
     forks = f"sleep 1000 & (until [ -e {pid_file}.go ]; do sleep 0.05; done) & echo $! >{pid_file}"
     cut = run(
@@ -113,7 +111,7 @@ def test_a_job_succeeds_only_if_its_subprocesses_finish(cluster):
         hooks={"after_start": [{"command": ["/bin/touch", f"{pid_file}.go"]}]},
         shutdown_ms=100,
     )
-    expect_equal((cut["state"], cut["failure"]), ("failed", "unfinished"), cut["reason"])
+    assert (cut["state"], cut["failure"]) == ("failed", "unfinished"), cut["reason"]
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -122,5 +120,5 @@ def test_a_job_whose_hooks_have_run_is_not_tried_on_another_node(cluster):
     hooks = {"before_start": [{"command": ["/bin/sh", "-c", f"echo ran >>{trace}"]}]}
     job = {"name": "job", "command": ["/no/such/program"], "restart": "temporary", "hooks": hooks}
     cluster.put(job, wait=None)
-    expect_equal(cluster.wait_state("job", "failed")["failure"], "bad_command", "the failure")
-    expect_equal(trace.read_text(), "ran\n", "the runs of its hook")
+    assert cluster.wait_state("job", "failed")["failure"] == "bad_command"
+    assert trace.read_text() == "ran\n", "the runs of its hook"

@@ -11,7 +11,7 @@ import threading
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import DEADLINE_S, expect, expect_equal, wait_until
+from tests.lib.harness import DEADLINE_S, wait_until
 
 # Each process says where it begins, counts, and has last words.
 TALKER = """trap 'echo "$BROOD_FENCE ends"; exit 0' TERM
@@ -33,7 +33,7 @@ class Follower:
         )
         self.connection.request("GET", "/v1/children/" + query)
         self.response = self.connection.getresponse()
-        expect_equal(self.response.status, 200, f"the status of {query}")
+        assert self.response.status == 200, f"the status of {query}"
         self.thread = threading.Thread(target=self.read, daemon=True)
         self.thread.start()
 
@@ -52,31 +52,25 @@ class Follower:
 def check_whole(lines, fences, what):
     """Every line of each process, once and in order; the first process may have begun before the
     first line."""
-    expect_equal(
-        list(dict.fromkeys(line.split()[0] for line in lines)),
-        [str(fence) for fence in fences],
-        f"whose output {what} has",
-    )
+    assert list(dict.fromkeys(line.split()[0] for line in lines)) == [
+        str(fence) for fence in fences
+    ], f"whose output {what} has"
     for position, fence in enumerate(fences):
         words = [line.split()[1] for line in lines if line.split()[0] == str(fence)]
         if position > 0:
-            expect_equal(words.pop(0), "begins", f"{what}: the first word of {fence}")
+            assert words.pop(0) == "begins", f"{what}: the first word of {fence}"
         if words[0] == "begins":
             del words[0]
         if words[-1] == "ends":
             del words[-1]
         else:
-            expect_equal(
-                position,
-                len(fences) - 1,
-                f"{what}: the last words of {fence} are missing; the process",
-            )
+            assert (
+                position == len(fences) - 1
+            ), f"{what}: the last words of {fence} are missing; the process"
         first = int(words[0]) if position == 0 else 1
-        expect_equal(
-            [int(word) for word in words],
-            list(range(first, first + len(words))),
-            f"{what}: the lines of {fence}",
-        )
+        assert [int(word) for word in words] == list(
+            range(first, first + len(words))
+        ), f"{what}: the lines of {fence}"
 
 
 @pytest.mark.timeout(90)
@@ -121,9 +115,9 @@ def test_following_logs_continues_across_moves_until_the_child_is_removed(cluste
             after = cluster.api(
                 "POST", f"/v1/children/talker/{step}?wait=running", timeout=DEADLINE_S
             )
-            expect_equal(
-                after["node"] != before["node"], step == "move", f"another node after {step}"
-            )
+            assert (after["node"] != before["node"]) == (
+                step == "move"
+            ), f"another node after {step}"
             fences.append(after["fence"])
             all_hear(fences[-1])
         cluster.api("POST", "/v1/children/talker/stop?wait=stopped", timeout=DEADLINE_S)
@@ -131,10 +125,9 @@ def test_following_logs_continues_across_moves_until_the_child_is_removed(cluste
             "the last words are heard",
             lambda: all(follower.lines[-1] == f"{fences[-1]} ends" for follower in followers),
         )
-        expect(
-            not any(follower.ended for follower in followers),
-            "a follower of a stopped child was left",
-        )
+        assert not any(
+            follower.ended for follower in followers
+        ), "a follower of a stopped child was left"
         fences.append(
             cluster.api("POST", "/v1/children/talker/start?wait=running", timeout=DEADLINE_S)[
                 "fence"
@@ -144,12 +137,12 @@ def test_following_logs_continues_across_moves_until_the_child_is_removed(cluste
         cluster.api("DELETE", "/v1/children/talker?wait", status=200, timeout=DEADLINE_S)
         wait_until("all answers end", lambda: all(follower.ended for follower in followers))
         for server, follower in enumerate(followers, 1):
-            expect(not follower.cut, f"the answer of server {server} was cut")
+            assert not follower.cut, f"the answer of server {server} was cut"
             check_whole(follower.lines, fences, f"server {server}")
-            expect_equal(follower.lines[-1], f"{fences[-1]} ends", "the last line")
+            assert follower.lines[-1] == f"{fences[-1]} ends", "the last line"
         errors = command.communicate(timeout=10 * cluster.slow)[1]
-        expect_equal(command.returncode, 0, f"the command's exit code: {errors}")
-        expect("removed" in errors, f"the command does not say why it ends: {errors!r}")
+        assert command.returncode == 0, f"the command's exit code: {errors}"
+        assert "removed" in errors, f"the command does not say why it ends: {errors!r}"
         check_whole(lines_printed(), fences, "the command")
     finally:
         command.kill()
@@ -190,18 +183,16 @@ def test_followed_output_goes_on_after_its_node_is_lost(cluster):
     try:
         lose(["agent", "warden"], signal.SIGKILL)
         wait_until("it goes on", lambda: f"{fences[-1]} 3" in follower.lines)
-        expect(not follower.ended, "the answer has ended")
+        assert not follower.ended, "the answer has ended"
         cluster.kill("agent-" + cluster.child("talker")["node"])
         wait_until("the answer ends", lambda: follower.ended)
-        expect(follower.cut, "an answer that is not whole has ended as if it were")
-        expect_equal(
-            len(follower.lines), len(set(follower.lines)), "lines, and lines that are not repeated"
-        )
-        expect_equal(
-            list(dict.fromkeys(int(line.split()[0]) for line in follower.lines)),
-            fences,
-            "whose output was heard",
-        )
+        assert follower.cut, "an answer that is not whole has ended as if it were"
+        assert len(follower.lines) == len(
+            set(follower.lines)
+        ), "lines, and lines that are not repeated"
+        assert (
+            list(dict.fromkeys(int(line.split()[0]) for line in follower.lines)) == fences
+        ), "whose output was heard"
     finally:
         os.kill(silent[0], signal.SIGCONT)
 
@@ -260,7 +251,7 @@ def test_the_output_of_an_epoch_is_found_on_the_node_that_ran_it(cluster):
         "it has output", lambda: f"{old['fence']} 2" in cluster.get("/v1/children/talker/logs").text
     )
     new = cluster.api("POST", "/v1/children/talker/move?wait=running", timeout=DEADLINE_S)
-    expect(new["node"] != old["node"], "it has not moved")
+    assert new["node"] != old["node"], "it has not moved"
     for server in (1, 2, 3):
         wait_until(
             f"server {server} knows of the move",
@@ -270,19 +261,16 @@ def test_the_output_of_an_epoch_is_found_on_the_node_that_ran_it(cluster):
             lines = cluster.get(
                 f"/v1/children/talker/logs?tail=100000&epoch={old['epoch']}{query}", server=server
             ).text.splitlines()
-            expect(lines, f"server {server} has nothing of epoch {old['epoch']}")
-            expect_equal(
-                (lines[0], lines[-1]),
-                (f"{old['fence']} begins", f"{old['fence']} ends"),
-                f"the first and last line, through server {server}",
-            )
+            assert lines, f"server {server} has nothing of epoch {old['epoch']}"
+            assert (lines[0], lines[-1]) == (
+                f"{old['fence']} begins",
+                f"{old['fence']} ends",
+            ), f"the first and last line, through server {server}"
         answer = cluster.get(
             f"/v1/children/talker/logs?epoch={new['epoch'] + 1000000}", server=server
         )
-        expect_equal(
-            (answer.status, answer.json["code"]), (404, "not_found"), "an epoch that never was"
-        )
-        expect("epoch" in answer.json["detail"], f"the problem does not name the epoch: {answer}")
+        assert (answer.status, answer.json["code"]) == (404, "not_found"), "an epoch that never was"
+        assert "epoch" in answer.json["detail"], f"the problem does not name the epoch: {answer}"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -294,21 +282,18 @@ def test_logs_have_timestamps_and_exclude_a_removed_child_of_the_same_name(clust
     run("first")
     cluster.api("DELETE", "/v1/children/job?wait", status=200, timeout=DEADLINE_S)
     run("second")
-    expect_equal(
-        cluster.get("/v1/children/job/logs").text, "second\n", "the output of the second one"
-    )
+    assert cluster.get("/v1/children/job/logs").text == "second\n", "the output of the second one"
     told = cluster.get("/v1/children/job/logs?timestamps").text
-    expect(
-        re.fullmatch(r"20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z second\n", told),
-        f"a line without its time: {told!r}",
-    )
+    assert re.fullmatch(
+        r"20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z second\n", told
+    ), f"a line without its time: {told!r}"
     printed = subprocess.run(
         [cluster.brood, "--server", cluster.url(1), "logs", "job", "-t"],
         capture_output=True,
         text=True,
         check=True,
     ).stdout
-    expect_equal(printed, told, "what the command prints")
+    assert printed == told, "what the command prints"
 
 
 @pytest.mark.timeout(90)
@@ -339,11 +324,9 @@ def test_a_stalled_agent_or_disk_does_not_block_the_output_of_a_child(cluster):
         )
 
     goes_on(200)  # more than waits for the disk
-    expect_equal(
-        [cluster.child(name)["fence"] for name in ("quiet", "loud")],
-        fences,
-        "the fences, after the disk stood still",
-    )
+    assert [
+        cluster.child(name)["fence"] for name in ("quiet", "loud")
+    ] == fences, "the fences, after the disk stood still"
     agent = cluster.kill("agent-n1", signal.SIGSTOP)
     try:
         goes_on(30)  # more than a pipe holds
@@ -373,6 +356,6 @@ def test_a_job_that_failed_without_output_has_empty_output(cluster):
     wait_until("the job has failed", lambda: cluster.child("mute")["state"] == "failed")
     for options in ((), ("--run", "1"), ("--follow",), ("--follow", "--run", "1")):
         done = cluster.run("logs", "mute", *options)
-        expect_equal((done.returncode, done.stdout), (0, ""), f"logs {options}: {done.stderr}")
+        assert (done.returncode, done.stdout) == (0, ""), f"logs {options}: {done.stderr}"
     follower = Follower(cluster, 1, "mute/logs?follow&until_end")
-    expect_equal(follower.response.getheader("X-Accel-Buffering"), "no", "X-Accel-Buffering")
+    assert follower.response.getheader("X-Accel-Buffering") == "no"

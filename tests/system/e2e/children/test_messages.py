@@ -16,7 +16,7 @@ import time
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import ROOT, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.harness import ROOT, process_alive, remark, skip_part, wait_until
 
 SPEAKER = str(ROOT / "tests/system/e2e/speaker.py")
 EXAMPLES = ("hello-c", "hello-python", "hello-sh")
@@ -64,11 +64,10 @@ def test_a_call_reaches_a_child_through_every_server_and_after_every_restart(clu
     first = cluster.child("web")
     for server in (1, 2, 3):
         answer = call(cluster, "web", {"n": server}, server=server)
-        expect_equal(
-            (answer["pid"], answer["body"]),
-            (first["pid"], {"n": server}),
-            f"the reply through server {server}",
-        )
+        assert (answer["pid"], answer["body"]) == (
+            first["pid"],
+            {"n": server},
+        ), f"the reply through server {server}"
     # What is said is passed on as it was written.
     exact = cluster.request(
         "POST",
@@ -76,15 +75,14 @@ def test_a_call_reaches_a_child_through_every_server_and_after_every_restart(clu
         json.dumps({"do": "raw", "text": '{ "n": 12345678901234567890.10 }'}),
         server=2,
     )
-    expect_equal(
-        (exact.status, exact.text), (200, '{ "n": 12345678901234567890.10 }'), "the reply's body"
-    )
-    expect_equal(call(cluster, "web", {"do": "twice"}), 1, "the first of two replies to one call")
-    expect_equal(
-        call(cluster, "web", {"do": "noise"}),
-        "after the noise",
-        "a reply after what no agent can read",
-    )
+    assert (exact.status, exact.text) == (
+        200,
+        '{ "n": 12345678901234567890.10 }',
+    ), "the reply's body"
+    assert call(cluster, "web", {"do": "twice"}) == 1, "the first of two replies to one call"
+    assert (
+        call(cluster, "web", {"do": "noise"}) == "after the noise"
+    ), "a reply after what no agent can read"
 
     # The agent dies, the child does not notice; what was asked before is not answered to who asks
     # now.
@@ -94,38 +92,30 @@ def test_a_call_reaches_a_child_through_every_server_and_after_every_restart(clu
         "the agent is back", lambda: cluster.pid(f"agent-{first['node']}") not in (None, dead)
     )
     answer = wait_until("web answers", lambda: call(cluster, "web", "again", server=3))
-    expect_equal(
-        (answer["pid"], answer["body"]),
-        (first["pid"], "again"),
-        "the reply by way of the next agent",
-    )
+    assert (answer["pid"], answer["body"]) == (
+        first["pid"],
+        "again",
+    ), "the reply by way of the next agent"
 
     # Crashed by a message to its name: back under its name, in its groups.
     fence = cluster.child("web")["fence"]
     problem = call(cluster, "web", {"do": "crash"}, status=(504,), server=2)
-    expect_equal(
-        problem["code"], "unknown_outcome", "what a call of one that crashes on it is told"
-    )
+    assert problem["code"] == "unknown_outcome", "what a call of one that crashes on it is told"
     answer = answers_again(cluster, "web")
-    expect(
-        answer["pid"] != first["pid"] and int(answer["fence"]) > fence,
-        f"the crashed one answered: {answer}",
-    )
+    assert (
+        answer["pid"] != first["pid"] and int(answer["fence"]) > fence
+    ), f"the crashed one answered: {answer}"
     for group in ("team", "night"):
-        expect_equal(
-            list(call_group(cluster, group, 1, int(3000 * cluster.slow))),
-            ["web"],
-            f"members of '{group}' after the crash",
-        )
+        assert list(call_group(cluster, group, 1, int(3000 * cluster.slow))) == [
+            "web"
+        ], f"members of '{group}' after the crash"
 
     # Moved: the same name on another node answers.
     moved = cluster.api("POST", "/v1/children/web/move?wait=running")
-    expect(moved["node"] != first["node"], "it was not moved")
-    expect_equal(
-        answers_again(cluster, "web")["pid"],
-        cluster.child("web")["pid"],
-        "the pid that answers after the move",
-    )
+    assert moved["node"] != first["node"], "it was not moved"
+    assert (
+        answers_again(cluster, "web")["pid"] == cluster.child("web")["pid"]
+    ), "the pid that answers after the move"
 
 
 @pytest.mark.cluster(agents=1, lease_ms=SHORT_LEASE_MS)
@@ -147,47 +137,37 @@ def test_an_undeliverable_message_fails_immediately_with_a_reason(cluster):
             ):
                 path = f"/v1/names/{name}/{action}?timeout_ms=600000"  # never reached
                 answer = cluster.request("POST", path, body, server=server)
-                expect_equal(
-                    (answer.status, answer.json["code"], answer.json["delivered"]),
-                    (status, code, "no"),
-                    f"{action} to {name}: {answer}",
-                )
-    expect(
-        "stopped" in cluster.request("POST", "/v1/names/off/call", "1").json["detail"],
-        "the detail does not tell its state",
-    )
+                assert (answer.status, answer.json["code"], answer.json["delivered"]) == (
+                    status,
+                    code,
+                    "no",
+                ), f"{action} to {name}: {answer}"
+    assert (
+        "stopped" in cluster.request("POST", "/v1/names/off/call", "1").json["detail"]
+    ), "the detail does not tell its state"
     whole = json.dumps("x" * 65534)
     for size in (65537, 300000):
         problem = call(cluster, "web", {"do": "large", "size": size}, status=(413,))
-        expect_equal(
-            (problem["delivered"], problem["retryable"]), ("unknown", False), "a large reply"
-        )
+        assert (problem["delivered"], problem["retryable"]) == ("unknown", False), "a large reply"
     for text in ('{"a":1e999,"a":"\\u0000"}', "[" * 200 + "]" * 200, "1" * 100):
         body = '{"do": "raw", "text": %s, "also": %s}' % (json.dumps(text), text)
-        expect_equal(
-            cluster.request("POST", "/v1/names/web/call", body).text, text, "an unusual value"
-        )
-    expect_equal(
-        cluster.request("POST", "/v1/names/web/messages", whole).status, 202, "a message of 64 KiB"
-    )
-    expect_equal(
-        len(call(cluster, "web", {"do": "large", "size": 65536})), 65534, "a reply of 64 KiB"
-    )
+        assert cluster.request("POST", "/v1/names/web/call", body).text == text, "an unusual value"
+    assert (
+        cluster.request("POST", "/v1/names/web/messages", whole).status == 202
+    ), "a message of 64 KiB"
+    assert len(call(cluster, "web", {"do": "large", "size": 65536})) == 65534, "a reply of 64 KiB"
     # None of it is in the log, and a name may be published to that is no group.
     cluster.wait_settled()
     index = cluster.get("/v1/names/web").index
     call(cluster, "web", "hello")
-    expect_equal(
-        cluster.api("POST", "/v1/groups/nobody/messages", "1", 202),
-        {"count": 0, "failed": []},
-        "a message to an empty group",
-    )
-    expect_equal(
-        cluster.api("POST", "/v1/groups/nobody/call", "1"),
-        {"replies": []},
-        "a call to an empty group",
-    )
-    expect_equal(cluster.get("/v1/names/web").index, index, "the revision after messages")
+    assert cluster.api("POST", "/v1/groups/nobody/messages", "1", 202) == {
+        "count": 0,
+        "failed": [],
+    }, "a message to an empty group"
+    assert cluster.api("POST", "/v1/groups/nobody/call", "1") == {
+        "replies": []
+    }, "a call to an empty group"
+    assert cluster.get("/v1/names/web").index == index, "the index after messages"
 
 
 @pytest.mark.timeout(90)
@@ -205,26 +185,26 @@ def test_a_child_that_ignores_its_channel_does_not_block_other_calls(cluster):
 
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
         statuses = list(pool.map(send, range(160)))
-        expect(
-            set(statuses) <= {202, 429, 504},
-            f"statuses of messages to the deaf one: {set(statuses)}",
-        )
-        expect(
-            statuses.count(202) < 10 and 504 in statuses,
-            f"its socket took more than it holds: {statuses.count(202)}",
-        )
+        assert set(statuses) <= {
+            202,
+            429,
+            504,
+        }, f"statuses of messages to the deaf one: {set(statuses)}"
+        assert (
+            statuses.count(202) < 10 and 504 in statuses
+        ), f"its socket took more than it holds: {statuses.count(202)}"
         # These calls stay pending until the child is stopped.
         path = "/v1/names/deaf/call?timeout_ms=600000"
         calls = [pool.submit(cluster.request, "POST", path, "1") for _ in range(8)]
         for number in range(50):
-            expect_equal(call(cluster, "web", number)["body"], number, "a call beside the deaf one")
+            assert call(cluster, "web", number)["body"] == number, "a call beside the deaf one"
         cluster.api("POST", "/v1/children/deaf/stop")
         for done in calls:
-            expect(done.result().status in (409, 429, 504), f"a pending call: {done.result()}")
-    expect_equal(cluster.pid("agent-n1"), agent, "the agent's pid")
+            assert done.result().status in (409, 429, 504), f"a pending call: {done.result()}"
+    assert cluster.pid("agent-n1") == agent
     if cluster.slow == 1:
         grown = resident_kib(agent) - before
-        expect(grown < 16 * 1024, f"the agent has grown by {grown} KiB")
+        assert grown < 16 * 1024, f"the agent has grown by {grown} KiB"
 
 
 @pytest.mark.timeout(90)
@@ -247,35 +227,26 @@ def test_a_group_call_returns_a_status_for_each_member(cluster):
         began = time.monotonic()
         replies = call_group(cluster, "team", {"n": server}, limit_ms, server=server)
         took_ms = (time.monotonic() - began) * 1000
-        expect_equal(list(replies), sorted(replies), "the order of the replies")
-        expect_equal(
-            {name: reply["status"] for name, reply in replies.items()},
-            dict(
-                {f"w-{number}": "ok" for number in range(6)},
-                deaf="timeout",
-                off="not_running",
-                plain="error",
-            ),
-            "the statuses",
-        )
+        assert list(replies) == sorted(replies), "the order of the replies"
+        assert {name: reply["status"] for name, reply in replies.items()} == dict(
+            {f"w-{number}": "ok" for number in range(6)},
+            deaf="timeout",
+            off="not_running",
+            plain="error",
+        ), "the statuses"
         for number in range(6):
             reply = replies[f"w-{number}"]
-            expect_equal(
-                (reply["body"]["body"], reply["body"]["pid"]),
-                ({"n": server}, cluster.child(reply["name"])["pid"]),
-                "a member's reply",
-            )
-            expect(reply["ms"] < limit_ms, f"a member that answered took {reply['ms']} ms")
-        expect(
-            limit_ms * 0.9 < took_ms < 2 * limit_ms,
-            f"the whole took {took_ms:.0f} ms",
-        )
+            assert (reply["body"]["body"], reply["body"]["pid"]) == (
+                {"n": server},
+                cluster.child(reply["name"])["pid"],
+            ), "a member's reply"
+            assert reply["ms"] < limit_ms, f"a member that answered took {reply['ms']} ms"
+        assert limit_ms * 0.9 < took_ms < 2 * limit_ms, f"the whole took {took_ms:.0f} ms"
     published = cluster.api("POST", "/v1/groups/team/messages", json.dumps("news"), 202, server=3)
-    expect_equal(
-        (published["count"], [failed["name"] for failed in published["failed"]]),
-        (7, ["off", "plain"]),
-        "what was published",
-    )
+    assert (published["count"], [failed["name"] for failed in published["failed"]]) == (
+        7,
+        ["off", "plain"],
+    ), "what was published"
     for number in range(6):
         wait_until(
             f"w-{number} has heard it",
@@ -291,11 +262,9 @@ def test_a_group_call_returns_a_status_for_each_member(cluster):
     finally:
         cluster.kill(f"agent-{node}", signal.SIGCONT)
     for name, place in nodes.items():
-        expect_equal(
-            replies[name]["status"],
-            "timeout" if place == node else "ok",
-            f"the status of {name} while the agent of {node} is halted",
-        )
+        assert replies[name]["status"] == (
+            "timeout" if place == node else "ok"
+        ), f"the status of {name} while the agent of {node} is halted"
 
 
 @pytest.mark.timeout(90)
@@ -339,17 +308,17 @@ def test_messages_are_delivered_at_most_once_across_agent_crashes(cluster):
         for sender in senders:
             sender.result()
     answers_again(cluster, "web")  # what came before it has been heard
-    expect_equal(cluster.child("web")["pid"], child["pid"], "the child's pid")
+    assert cluster.child("web")["pid"] == child["pid"]
     with open(notes, encoding="ascii") as file:
         heard = [int(line) for line in file]
-    expect_equal(len(heard), len(set(heard)), "how many were heard, and how many different ones")
+    assert len(heard) == len(set(heard)), "how many were heard, and how many different ones"
     sent = {number for number, status in statuses.items() if status == 202}
     never = {number for number, status in statuses.items() if status in (429, 503)}
-    expect(not sent - set(heard), f"answered 202, and never heard: {sorted(sent - set(heard))[:5]}")
-    expect(
-        not never & set(heard), f"answered 429 or 503, and heard: {sorted(never & set(heard))[:5]}"
-    )
-    expect(len(sent) > 50, f"nothing was tried: {len(sent)} sent, {len(never)} refused")
+    assert not sent - set(heard), f"answered 202, and never heard: {sorted(sent - set(heard))[:5]}"
+    assert not never & set(
+        heard
+    ), f"answered 429 or 503, and heard: {sorted(never & set(heard))[:5]}"
+    assert len(sent) > 50, f"nothing was tried: {len(sent)} sent, {len(never)} refused"
     remark(
         f"{len(sent)} sent, {len(never)} refused, "
         f"{len(statuses) - len(sent) - len(never)} unknown, {len(heard)} heard, each once"
@@ -381,11 +350,9 @@ sys.exit(1)
     cluster.api("PUT", "/v1/children/web", speaker("web", command=command), (201,))
     with concurrent.futures.ThreadPoolExecutor(5) as pool:
         results = list(pool.map(lambda n: call(cluster, "web", n, (200, 504)), range(5)))
-    expect_equal(
-        [result["delivered"] for result in results if "pid" not in result],
-        ["unknown"],
-        "the failures",
-    )
+    assert [result["delivered"] for result in results if "pid" not in result] == [
+        "unknown"
+    ], "the failures"
 
 
 @pytest.mark.timeout(120)
@@ -396,12 +363,12 @@ def test_calls_outlast_an_agents_reload_a_servers_stop_and_the_quorum(cluster):
     late = {"do": "late", "ms": 2000}
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         large = pool.map(lambda n: call(cluster, "web", str(n) * 30000)["body"], range(8))
-        expect(list(large) == [str(n) * 30000 for n in range(8)], "large messages were changed")
+        assert list(large) == [str(n) * 30000 for n in range(8)], "large messages were changed"
 
         pending = pool.submit(call, cluster, "web", late)
         wait_heard(cluster, "web", "late")
         cluster.kill("warden-n1", signal.SIGUSR1)
-        expect_equal(pending.result(), "late", "the reply during a reload")
+        assert pending.result() == "late", "the reply during a reload"
         while cluster.pid("agent-n1") in (agent, None):
             call(cluster, "web", 1)
         call(cluster, "web", 1, server=3)
@@ -409,10 +376,10 @@ def test_calls_outlast_an_agents_reload_a_servers_stop_and_the_quorum(cluster):
         pending = pool.submit(call, cluster, "web", late, server=2)
         wait_heard(cluster, "web", "late", 2)
         cluster.kill("server-2", signal.SIGTERM)
-        expect_equal(pending.result(), "late", "the reply from a stopping server")
+        assert pending.result() == "late", "the reply from a stopping server"
     cluster.kill("server-1")
-    expect_equal(call(cluster, "web", 7, server=3)["body"], 7, "the reply without a quorum")
-    expect_equal(call_group(cluster, "none", 1, 1000, server=3), {}, "a group without a quorum")
+    assert call(cluster, "web", 7, server=3)["body"] == 7, "the reply without a quorum"
+    assert call_group(cluster, "none", 1, 1000, server=3) == {}, "a group without a quorum"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -437,9 +404,9 @@ def test_ten_stuck_children_with_full_backlogs_do_not_delay_another(cluster):
                 )
                 answered.register(caller, select.POLLIN)
             refused = wait_until("the backlog is full", lambda a=answered: a.poll(0))
-            expect_equal(os.read(refused[0][0], 12), b"HTTP/1.1 429", "the call beyond the backlog")
+            assert os.read(refused[0][0], 12) == b"HTTP/1.1 429", "the call beyond the backlog"
         for number in range(20):
-            expect_equal(call(cluster, "web", number)["body"], number, "the healthy child's reply")
+            assert call(cluster, "web", number)["body"] == number, "the healthy child's reply"
     wait_until(
         "abandoned calls leave the backlog",
         lambda: cluster.request("POST", "/v1/names/stuck-0/call?timeout_ms=50", "1").status == 504,
@@ -451,34 +418,34 @@ def test_the_command_line_calls_and_sends(cluster):
     cluster.put({"name": "plain", "command": ["/bin/sleep", "100000"], "groups": ["team"]})
     answers_again(cluster, "web")
     done = cluster.run("call", "web", '{"a": 1}')
-    expect_equal(
-        (done.returncode, json.loads(done.stdout)["body"]),
-        (0, {"a": 1}),
-        f"brood child call: {done.stderr}",
-    )
+    assert (done.returncode, json.loads(done.stdout)["body"]) == (
+        0,
+        {"a": 1},
+    ), f"brood child call: {done.stderr}"
     done = cluster.run("call", "web", "-", stdin='"from stdin"', server=2)
-    expect_equal(json.loads(done.stdout)["body"], "from stdin", "brood child call -")
+    assert json.loads(done.stdout)["body"] == "from stdin", "brood child call -"
     done = cluster.run("call", "--group", "team", '"all"', server=3)
-    expect(
-        done.returncode == 0
+    assert (
+        done.returncode == 1
         and "web" in done.stdout
         and "plain" in done.stdout
-        and "no channel" in done.stdout,
-        f"brood child call --group: {done}",
-    )
+        and "no channel" in done.stdout
+    ), f"brood child call --group: {done}"
     done = cluster.run("-o", "json", "call", "-g", "team", '"all"')
-    expect_equal(
-        [reply["status"] for reply in json.loads(done.stdout)["replies"]],
-        ["error", "ok"],
-        "brood -o json call -g",
-    )
-    expect("sent" in cluster.run("send", "web", '"news"').stdout, "brood child send")
+    assert [reply["status"] for reply in json.loads(done.stdout)["replies"]] == [
+        "error",
+        "ok",
+    ], "brood -o json call -g"
+    assert "sent" in cluster.run("send", "web", '"news"').stdout, "brood child send"
     done = cluster.run("send", "--group", "team", '"news"')
-    expect(
-        "sent to 1" in done.stdout and "plain" in done.stderr, f"brood child send --group: {done}"
-    )
+    assert (
+        "sent to 1" in done.stdout and "plain" in done.stderr
+    ), f"brood child send --group: {done}"
     for arguments, code in (
         (("call", "nobody", "1"), 3),
+        (("call", "--to-group", "nobody", "1"), 3),
+        (("call", "--to-group", "team", "1", "-o", "json"), 1),
+        (("send", "--to-group", "team", "1"), 1),
         (("call", "plain", "1"), 4),
         (("call", "web", "{"), 1),
         (("call", "web"), 2),
@@ -486,18 +453,14 @@ def test_the_command_line_calls_and_sends(cluster):
         (("call", "web", '{"do": "crash"}'), 1),
     ):
         done = cluster.run(*arguments)
-        expect_equal(
-            done.returncode, code, f"exit code of brood {' '.join(arguments)}: {done.stderr}"
-        )
-        expect(done.stderr.strip(), f"brood {' '.join(arguments)} fails without a word")
+        assert done.returncode == code, f"exit code of brood {' '.join(arguments)}: {done.stderr}"
+        assert done.stderr.strip(), f"brood {' '.join(arguments)} fails without a word"
     wait_until(
         "its last words are stored",
         lambda: '{"do": "crash"}' in cluster.get("/v1/children/web/logs").text,
     )
     heard = cluster.run("logs", "web").stdout
-    expect_equal(
-        heard.count('{"do": "crash"}'), 1, "how often the call that crashes it was repeated"
-    )
+    assert heard.count('{"do": "crash"}') == 1, "how often the call that crashes it was repeated"
 
 
 @pytest.mark.timeout(90)
@@ -506,39 +469,35 @@ def test_the_examples_greet_answer_and_crash_when_told_to(cluster):
     names = EXAMPLES + (
         ("hello-node",) if shutil.which("node", path="/usr/local/bin:/usr/bin:/bin") else ()
     )
+    if "hello-node" not in names:
+        skip_part("node is not installed")
     for file in ("hello.json", "hello-node.json")[: 1 if len(names) == len(EXAMPLES) else 2]:
         done = cluster.run("apply", "-f", os.path.join(examples, file), "--wait", timeout=60)
-        expect_equal(done.returncode, 0, f"brood apply -f {file}: {done.stdout}{done.stderr}")
+        assert done.returncode == 0, f"brood apply -f {file}: {done.stdout}{done.stderr}"
     for number, name in enumerate(names):
         answer = wait_until(f"{name} answers", lambda n=name: call(cluster, n, {"type": "status"}))
-        expect_equal(answer["name"], name, "who answers")
+        assert answer["name"] == name, "who answers"
         wait_until(
             f"{name} says hi",
             lambda n=name: f"{n} says hi!" in cluster.get(f"/v1/children/{n}/logs").text,
         )
         fence = cluster.child(name)["fence"]
         crashing = call(cluster, name, {"type": "crash"}, server=1 + number % 3)
-        expect_equal(
-            crashing.get("crashing"), True, f"the reply of {name} to a call that crashes it"
-        )
+        assert crashing.get("crashing") is True, f"the reply of {name} to a call that crashes it"
         wait_until(f"{name} has crashed", lambda pid=crashing["pid"]: not process_alive(pid))
         answer = wait_until(
             f"{name} answers again", lambda n=name: call(cluster, n, {"type": "status"})
         )
-        expect(answer["pid"] != crashing["pid"], f"{name} is not another process: {answer}")
+        assert answer["pid"] != crashing["pid"], f"{name} is not another process: {answer}"
         child = wait_until(
             f"the servers know of the next {name}",
             lambda n=name, pid=answer["pid"]: (  # it answers before it is reported
                 lambda now: now if now["pid"] == pid and now["state"] == "running" else None
             )(cluster.child(n)),
         )
-        expect(child["fence"] > fence, f"the fence of {name} has not grown")
-        expect_equal(
-            (child["last_exit"] or {}).get("signal"), "SIGABRT", f"the last exit of {name}"
-        )
+        assert child["fence"] > fence, f"the fence of {name} has not grown"
+        assert (child["last_exit"] or {}).get("signal") == "SIGABRT", f"the last exit of {name}"
     replies = call_group(cluster, "hello", {"type": "status"}, int(5000 * cluster.slow), server=3)
-    expect_equal(
-        {name: reply["status"] for name, reply in replies.items()},
-        {name: "ok" for name in names},
-        "the group of the examples",
-    )
+    assert {name: reply["status"] for name, reply in replies.items()} == {
+        name: "ok" for name in names
+    }, "the group of the examples"

@@ -52,7 +52,7 @@ class Puppets:
         assert self.outcome(response) == "succeeded"
 
     def outcome(self, response):
-        path = "/v1/deployments/" + response["deployment"]
+        path = "/v1/rollouts/" + response["rollout"]
         wait_until("the rollout ends", lambda: self.cluster.api("GET", path)["state"] != "running")
         return self.cluster.api("GET", path)["state"]
 

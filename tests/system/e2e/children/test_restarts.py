@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.harness import assert_stays, process_alive, remark, skip_part, wait_until
 
 
 @pytest.mark.timeout(90)
@@ -41,15 +41,15 @@ def test_a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
             every=0.01,
         )
         took.append((time.monotonic() - began) * 1000)
-        expect_equal(after["incarnation"], before["incarnation"] + 1, "incarnation")
-        expect_equal(after["epoch"], before["epoch"], "epoch")
-        expect_equal(after["fence"], after["epoch"] * 65536 + after["incarnation"], "fence")
-        expect_equal(after["last_exit"]["signal"], "SIGKILL", "last exit's signal")
-        expect(not process_alive(before["pid"]), "the killed process is still there")
+        assert after["incarnation"] == before["incarnation"] + 1
+        assert after["epoch"] == before["epoch"]
+        assert after["fence"] == after["epoch"] * 65536 + after["incarnation"]
+        assert after["last_exit"]["signal"] == "SIGKILL"
+        assert not process_alive(before["pid"]), "the killed process is still there"
     took.sort()
     remark(f"p50 {took[50]:.1f} ms, p99 {took[98]:.1f} ms, max {took[99]:.1f} ms")
     wait_until("the last process's own word", lambda: len(cluster.starts("web")) >= 101)
-    expect_equal(len(cluster.starts("web")), 101, "starts that the witness saw")
+    assert len(cluster.starts("web")) == 101, "starts that the witness saw"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -78,9 +78,9 @@ def test_the_first_restart_is_immediate_and_later_ones_wait_longer(cluster):
         )
     remark("waits " + ", ".join(f"{wait:.0f}" for wait in waits) + " ms")
     for wait, least in zip(waits[1:], (80, 160, 320)):  # 100, 200 and 400 ms, less the jitter
-        expect(
-            wait >= least, f"a later restart came after {wait:.0f} ms, before {least} ms: {waits}"
-        )
+        assert (
+            wait >= least
+        ), f"a later restart came after {wait:.0f} ms, before {least} ms: {waits}"
 
 
 @pytest.mark.timeout(90)
@@ -103,7 +103,7 @@ def test_a_crash_looper_backs_off_with_a_reason_and_disturbs_nobody(cluster):
         return child if child["state"] in ("backoff", "failed") and child["reason"] else None
 
     child = wait_until("it is in back-off with a reason", backing_off)
-    expect_equal(child["last_exit"]["code"], 3, "exit code")
+    assert child["last_exit"]["code"] == 3, "exit code"
 
     def moved():
         return (
@@ -117,12 +117,12 @@ def test_a_crash_looper_backs_off_with_a_reason_and_disturbs_nobody(cluster):
         )
 
     nodes = wait_until("its budget is spent and it is tried on another node", moved, every=0.2)
-    expect(len(nodes) > 1, f"it was only ever on {nodes}")
+    assert len(nodes) > 1, f"it was only ever on {nodes}"
     restarts = cluster.child("looper")["restarts"]
     assert_stays(
         "its restarts are delayed", lambda: cluster.child("looper")["restarts"] - restarts < 30, 3
     )
-    expect_equal(cluster.child("steady")["pid"], steady["pid"], "the pid of the steady one")
+    assert cluster.child("steady")["pid"] == steady["pid"], "the pid of the steady one"
     cluster.api("DELETE", "/v1/children/looper?wait=stopped", status=200)
 
 
@@ -153,8 +153,8 @@ def test_restart_policies_follow_otp_semantics(cluster):
             )
         else:
             child = cluster.wait_state(name, state)
-            expect_equal(child["last_exit"]["code"], code, f"exit code of {name}")
-            expect(state != "failed" or child["reason"], f"{name} says no reason")
+            assert child["last_exit"]["code"] == code, f"exit code of {name}"
+            assert state != "failed" or child["reason"], f"{name} says no reason"
             assert_stays(f"starts of {name}", lambda: len(cluster.starts(name)), 0.5, equal_to=1)
     cluster.put(
         cluster.witness_spec(
@@ -170,56 +170,51 @@ def test_restart_policies_follow_otp_semantics(cluster):
 def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(cluster):
     """stop, start, restart, update, move, signal and delete, with ?wait."""
     first = cluster.put(cluster.witness_spec("web", "beat=50"))
-    expect_equal(
-        (first["state"], first["revision"], first["desired"]),
-        ("running", 1, "running"),
-        "after PUT",
-    )
-    expect(process_alive(first["pid"]), "PUT ?wait=running answered before it ran")
+    assert (first["state"], first["revision"], first["desired"]) == (
+        "running",
+        1,
+        "running",
+    ), "after PUT"
+    assert process_alive(first["pid"]), "PUT ?wait=running answered before it ran"
 
     again = cluster.put(cluster.witness_spec("web", "beat=50"), status=200)
-    expect_equal(
-        (again["revision"], again["pid"]), (1, first["pid"]), "an equal PUT changes nothing"
-    )
+    assert (again["revision"], again["pid"]) == (1, first["pid"]), "an equal PUT changes nothing"
 
     described = cluster.put(
         cluster.witness_spec("web", "beat=50", description="a page"), status=200
     )
-    expect_equal(
-        (described["revision"], described["pid"]),
-        (2, first["pid"]),
-        "a description needs no restart",
-    )
+    assert (described["revision"], described["pid"]) == (
+        2,
+        first["pid"],
+    ), "a description needs no restart"
 
     updated = cluster.put(cluster.witness_spec("web", "beat=60"), status=200)
-    expect_equal(updated["revision"], 3, "generation after another command")
-    expect(
-        updated["pid"] != first["pid"] and updated["epoch"] > first["epoch"],
-        "another command needs another process",
-    )
-    expect(not process_alive(first["pid"]), "the old process lives on")
+    assert updated["revision"] == 3, "generation after another command"
+    assert (
+        updated["pid"] != first["pid"] and updated["epoch"] > first["epoch"]
+    ), "another command needs another process"
+    assert not process_alive(first["pid"]), "the old process lives on"
 
     stopped = cluster.api("POST", "/v1/children/web/stop?wait=stopped")
-    expect_equal((stopped["state"], stopped["desired"]), ("stopped", "stopped"), "after stop")
-    expect(not process_alive(updated["pid"]), "stopped, but its process lives")
+    assert (stopped["state"], stopped["desired"]) == ("stopped", "stopped"), "after stop"
+    assert not process_alive(updated["pid"]), "stopped, but its process lives"
     cluster.api("POST", "/v1/children/web/stop?wait=stopped")
 
     started = cluster.api("POST", "/v1/children/web/start?wait=running")
-    expect_equal((started["state"], started["revision"]), ("running", 3), "after start")
-    expect(started["fence"] > updated["fence"], "the fence did not grow")
+    assert (started["state"], started["revision"]) == ("running", 3), "after start"
+    assert started["fence"] > updated["fence"], "the fence did not grow"
 
     restarted = cluster.api("POST", "/v1/children/web/restart?wait=running")
-    expect(
-        restarted["pid"] != started["pid"] and restarted["fence"] > started["fence"],
-        "restart made no new process",
-    )
+    assert (
+        restarted["pid"] != started["pid"] and restarted["fence"] > started["fence"]
+    ), "restart made no new process"
 
     target = next(node["name"] for node in cluster.nodes() if node["name"] != restarted["node"])
     moved = cluster.api("POST", "/v1/children/web/move?wait=running", {"node": target})
-    expect_equal((moved["node"], moved["state"]), (target, "running"), "after move")
-    expect(not process_alive(restarted["pid"]), "moved, but the old process lives")
+    assert (moved["node"], moved["state"]) == (target, "running"), "after move"
+    assert not process_alive(restarted["pid"]), "moved, but the old process lives"
     elsewhere = cluster.api("POST", "/v1/children/web/move?wait=running")
-    expect(elsewhere["node"] != target, "move without a node left it where it was")
+    assert elsewhere["node"] != target, "move without a node left it where it was"
 
     cluster.put(
         {
@@ -234,13 +229,11 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
     )
     wait_until("it listens", lambda: "it listens" in cluster.get("/v1/children/ear/logs").text)
     cluster.api("POST", "/v1/children/ear/signal", {"signal": "SIGUSR1"}, status=(200, 202))
-    expect_equal(
-        cluster.wait_state("ear", "failed")["last_exit"]["code"], 7, "exit code after SIGUSR1"
-    )
+    assert cluster.wait_state("ear", "failed")["last_exit"]["code"] == 7, "exit code after SIGUSR1"
 
     pid = cluster.child("web")["pid"]
     cluster.api("DELETE", "/v1/children/web?wait=stopped", status=200)
-    expect(not process_alive(pid), "deleted, but its process lives")
+    assert not process_alive(pid), "deleted, but its process lives"
     cluster.api("GET", "/v1/children/web", status=404)
     cluster.api("GET", "/v1/names/web", status=404)
 
@@ -274,14 +267,14 @@ def test_a_stop_kills_a_child_and_grandchildren_that_ignore_sigterm(cluster):
     cluster.api("DELETE", "/v1/children/stubborn?wait=stopped", status=200)
     took = time.monotonic() - began
     # If shutdown_ms were ignored, it would take the default of 5 s.
-    expect(0.4 < took < 5, f"it took {took:.1f} s to end, with shutdown_ms 500")
+    assert 0.4 < took < 5, f"it took {took:.1f} s to end, with shutdown_ms 500"
     if child["containment"] == "cgroup":
         left = [
             pid
             for pid in os.listdir("/proc")
             if pid.isdigit() and _belongs(pid, cluster.witness_dir)
         ]
-        expect(not left, f"grandchildren are left: {left}")
+        assert not left, f"grandchildren are left: {left}"
 
 
 def _belongs(pid, directory):
@@ -318,29 +311,30 @@ def test_a_command_that_cannot_run_fails_with_a_reason_and_does_not_spin(cluster
                 "nobody-of-that-name",
             )
         )
+    else:
+        skip_part("an unknown user needs root")
     for name, fields, _ in cases:
         cluster.put(dict(fields, name=name), wait=None)
     for name, _, word in cases:
         child = cluster.wait_state(name, "failed", "backoff")
-        expect(
-            word in child["reason"],
-            f"{name}: its reason does not say what is wrong: {child['reason']!r}",
-        )
+        assert (
+            word in child["reason"]
+        ), f"{name}: its reason does not say what is wrong: {child['reason']!r}"
     for name, _, _ in cases:
         cluster.wait_state(name, "failed")
     before = cluster.get("/v1/children?limit=1").index
     time.sleep(3)
     spun = cluster.get("/v1/children?limit=1").index - before
-    expect(spun < 30, f"{spun} commands in 3 s for children that cannot run")
+    assert spun < 30, f"{spun} commands in 3 s for children that cannot run"
     for name, _, _ in cases:
-        expect(cluster.child(name)["restarts"] < 20, f"{name} spins")
+        assert cluster.child(name)["restarts"] < 20, f"{name} spins"
     answer = cluster.request(
         "PUT",
         "/v1/children/waits?wait=running&timeout_ms=8000",
         {"name": "waits", "command": ["/no/such/program"]},
     )
-    expect(answer.status in (409, 504), f"waiting for what cannot run: {answer}")
-    expect("/no/such/program" in answer.text, f"the answer does not say why: {answer}")
+    assert answer.status in (409, 504), f"waiting for what cannot run: {answer}"
+    assert "/no/such/program" in answer.text, f"the answer does not say why: {answer}"
     # A spec that is put right runs at once.
     cluster.put({"name": "no-such-command", "command": ["/bin/sleep", "1000"]}, status=200)
 
@@ -371,21 +365,20 @@ def test_a_child_sees_its_own_environment_and_nothing_else(cluster):
     )
     child = cluster.child("env")
     variables = dict(line.split("=", 1) for line in text.splitlines() if "=" in line)
-    expect_equal(variables["BROOD_NAME"], "env", "BROOD_NAME")
-    expect_equal(int(variables["BROOD_FENCE"]), child["fence"], "BROOD_FENCE")
-    expect_equal(int(variables["BROOD_EPOCH"]), child["epoch"], "BROOD_EPOCH")
-    expect_equal(variables["BROOD_NODE"], child["node"], "BROOD_NODE")
-    expect_equal(variables["BROOD_ADDRESS"], child["address"], "BROOD_ADDRESS")
-    expect_equal(variables["BROOD_SUPERVISOR"], "default", "BROOD_SUPERVISOR")
-    expect_equal(int(variables["BROOD_PORT_HTTP"]), child["ports"]["http"], "BROOD_PORT_HTTP")
-    expect_equal(
-        variables["WHERE"], f"port {child['ports']['http']}", "a value that uses ${BROOD_PORT_HTTP}"
-    )
-    expect_equal(variables["MODE"], "prod", "MODE")
-    expect(
-        "PATH" in variables and "BROOD_DATA_DIR" in variables and "BROOD_REVISION" in variables,
-        f"missing: {variables}",
-    )
+    assert variables["BROOD_NAME"] == "env"
+    assert int(variables["BROOD_FENCE"]) == child["fence"]
+    assert int(variables["BROOD_EPOCH"]) == child["epoch"]
+    assert variables["BROOD_NODE"] == child["node"]
+    assert variables["BROOD_ADDRESS"] == child["address"]
+    assert variables["BROOD_SUPERVISOR"] == "default"
+    assert int(variables["BROOD_PORT_HTTP"]) == child["ports"]["http"]
+    assert (
+        variables["WHERE"] == f"port {child['ports']['http']}"
+    ), "a value that uses ${BROOD_PORT_HTTP}"
+    assert variables["MODE"] == "prod"
+    assert (
+        "PATH" in variables and "BROOD_DATA_DIR" in variables and "BROOD_REVISION" in variables
+    ), f"missing: {variables}"
     strange = {key for key in variables if not key.startswith("BROOD_")} - {
         "PATH",
         "LANG",
@@ -401,17 +394,16 @@ def test_a_child_sees_its_own_environment_and_nothing_else(cluster):
         "_",
         "LC_CTYPE",
     }
-    expect(not strange, f"it sees {strange}")
+    assert not strange, f"it sees {strange}"
     lines = text.splitlines()
-    expect(
-        "0 1 2 3 " in lines or "0 1 2 " in lines, f"it has more descriptors than 0, 1 and 2: {text}"
-    )
-    expect("/usr" in lines and "0027" in lines, f"its directory or umask is wrong: {text}")
+    assert (
+        "0 1 2 3 " in lines or "0 1 2 " in lines
+    ), f"it has more descriptors than 0, 1 and 2: {text}"
+    assert "/usr" in lines and "0027" in lines, f"its directory or umask is wrong: {text}"
     with open(f"/proc/{child['pid']}/limits", encoding="ascii") as file:
-        expect(
-            any(line.startswith("Max open files") and line.split()[3] == "333" for line in file),
-            "RLIMIT_NOFILE is not 333",
-        )
+        assert any(
+            line.startswith("Max open files") and line.split()[3] == "333" for line in file
+        ), "RLIMIT_NOFILE is not 333"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -435,7 +427,7 @@ def test_a_dynamic_port_is_allocated_reported_and_reachable(cluster):
     import urllib.request
 
     place = cluster.api("GET", "/v1/names/web?wait=running")
-    expect(place["ports"]["http"] > 0, f"no port was chosen: {place}")
+    assert place["ports"]["http"] > 0, f"no port was chosen: {place}"
 
     def served():
         with urllib.request.urlopen(

@@ -14,7 +14,7 @@ import sys
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.harness import process_alive, wait_until
 
 SLEEP = ["/bin/sleep", "1000"]
 # Notes each signal in the file "diary", and ends by SIGTERM once the file "end" is there.
@@ -67,7 +67,7 @@ class Child:
 
     def becomes(self, state, words=""):
         child = self.cluster.wait_state(self.name, state)
-        expect(words in child["reason"], f"{self.name}: '{words}' is not in '{child['reason']}'")
+        assert words in child["reason"], f"{self.name}: '{words}' is not in '{child['reason']}'"
         return child
 
     def diary(self):
@@ -106,28 +106,31 @@ def test_hooks_run_in_order_and_once_each_although_the_agent_dies_in_them(cluste
     for step in ("before", "after"):
         web.notes(step)
         replace_agent(cluster)
-        expect_equal(web["state"], "starting", f"its state in '{step}'")
+        assert web["state"] == "starting", f"its state in '{step}'"
         web.allow(step)
     pid = web.becomes("running")["pid"]
-    expect_equal(
-        pathlib.Path(f"/proc/{pid}/comm").read_text(), "sh\n", "the process whose pid is shown"
-    )
+    assert pathlib.Path(f"/proc/{pid}/comm").read_text() == "sh\n", "the process whose pid is shown"
     web.ask("signal", {"signal": "SIGHUP"})
     web.notes("HUP")
     web.allow("end")
     web.ask("stop")
     web.notes("last")
-    expect_equal(web["state"], "stopping", "its state in after_stop")
+    assert web["state"] == "stopping", "its state in after_stop"
     web.allow("last")
     web.becomes("stopped", "after_stop command 1 ('/bin/sh') failed: exited with code 3: no disk")
-    expect_equal(
-        web.diary(),
-        ["before", "main", "after", "HUP", f"stop {pid}", "TERM", "last", "exited 0"],
-        "what ran",
-    )
-    expect(
-        "hook_failed" in [event["type"] for event in cluster.events()], "an event tells of the hook"
-    )
+    assert web.diary() == [
+        "before",
+        "main",
+        "after",
+        "HUP",
+        f"stop {pid}",
+        "TERM",
+        "last",
+        "exited 0",
+    ], "what ran"
+    assert "hook_failed" in [
+        event["type"] for event in cluster.events()
+    ], "an event tells of the hook"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -181,7 +184,7 @@ def test_a_start_through_a_runner_that_fails_says_why(cluster):
     ]
     children = [Child(cluster, f"c{number}").put(**case[2]) for number, case in enumerate(cases)]
     for child, (failure, words, _) in zip(children, cases):
-        expect_equal(child.becomes("failed", words)["failure"], failure, f"the class of '{words}'")
+        assert child.becomes("failed", words)["failure"] == failure, f"the class of '{words}'"
     Child(cluster, "again").put(
         hooks={"before_start": [hook("test -e tried || { : >tried; exit 1; }")]}
     ).becomes("running")
@@ -214,48 +217,40 @@ def test_a_runner_stops_as_the_warden_does_and_cleans_up_after_a_kill(cluster):
     for child in (stubborn, at_once, hanging, early):
         child.ask("stop")
     os.kill(crashed["pid"], signal.SIGKILL)
-    expect(
-        not crashed.becomes("stopping", "after_stop")["ready"],
-        "a crashed child is not ready while it cleans up",
-    )
+    assert not crashed.becomes("stopping", "after_stop")[
+        "ready"
+    ], "a crashed child is not ready while it cleans up"
     crashed.allow("last")
-    expect_equal(crashed.becomes("running")["last_exit"]["signal"], "SIGKILL", "how it had ended")
-    expect_equal(
-        stubborn.becomes("stopped", "after SIGTERM and had to be killed")["failure"],
-        "stop_timeout",
-        "its failure",
+    assert crashed.becomes("running")["last_exit"]["signal"] == "SIGKILL", "how it had ended"
+    assert (
+        stubborn.becomes("stopped", "after SIGTERM and had to be killed")["failure"]
+        == "stop_timeout"
     )
-    expect_equal(
-        stubborn.diary(), ["main", "TERM", "killed KILL"], "one signal, the kill, the hook"
-    )
+    assert stubborn.diary() == ["main", "TERM", "killed KILL"], "one signal, the kill, the hook"
     at_once.becomes("stopped")
-    expect_equal(
-        hanging.becomes("stopped", "stop command 1")["last_exit"]["signal"],
-        "SIGTERM",
-        "the end despite a hanging hook",
-    )
+    assert (
+        hanging.becomes("stopped", "stop command 1")["last_exit"]["signal"] == "SIGTERM"
+    ), "the end despite a hanging hook"
     early.becomes("stopped")
-    expect_equal(early.diary(), ["never", "exited 1"], "what runs when a start is stopped")
+    assert early.diary() == ["never", "exited 1"], "what runs when a start is stopped"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_reload_keeps_the_process_and_tells_when_it_fails(cluster):
     plain = Child(cluster, "plain").put("running", command=sh(DIARIST), ready=IS_UP, shutdown_ms=0)
     pid = plain["pid"]
-    expect(
-        "reload.signal" in plain.ask("reload", status=(409,))["detail"],
-        "the refusal says what is missing",
-    )
+    assert (
+        "reload.signal" in plain.ask("reload", status=(409,))["detail"]
+    ), "the refusal says what is missing"
     plain.put(reload={"signal": "SIGHUP", "config_version": "1"}).notes("HUP")
     changed = {**plain.spec, "reload": {"signal": "SIGHUP", "config_version": "2"}}
     step = cluster.apply([changed])["plan"][0]
-    expect_equal((step["reloads"], step["restarts"]), (True, False), "the plan")
+    assert (step["reloads"], step["restarts"]) == (True, False), "the plan"
     wait_until("the second reload", lambda: plain.diary() == ["main", "HUP", "HUP"])
-    expect_equal(plain["pid"], pid, "its pid")
-    expect(
-        f"PPid:\t{cluster.pid('warden-n1')}\n" in pathlib.Path(f"/proc/{pid}/status").read_text(),
-        "a signal needs no runner",
-    )
+    assert plain["pid"] == pid
+    assert (
+        f"PPid:\t{cluster.pid('warden-n1')}\n" in pathlib.Path(f"/proc/{pid}/status").read_text()
+    ), "a signal needs no runner"
 
     web = Child(cluster, "web")
     done = cluster.run(
@@ -277,25 +272,24 @@ def test_a_reload_keeps_the_process_and_tells_when_it_fails(cluster):
         "--",
         *sh(DIARIST),
     )
-    expect_equal(done.returncode, 0, done.stderr)
+    assert done.returncode == 0, done.stderr
     web.notes("main")
     pid = web.becomes("running")["pid"]
     done = cluster.run("reload", "web")
-    expect(done.returncode == 1 and "config: No such file" in done.stderr, done)
+    assert done.returncode == 1 and "config: No such file" in done.stderr, done
     web.allow("config")
     web.ask("reload")
     web.notes("slow")
     replace_agent(cluster)
-    expect_equal(web["reload"]["state"], "pending", "the reload")
+    assert web["reload"]["state"] == "pending"
     web.allow("slow")
     web.notes("HUP")
-    expect_equal(web.diary(), ["main", "slow", "HUP"], "what ran")
-    expect_equal(cluster.run("reload", "web").stdout, "web: reloaded\n", "brood reload")
-    expect_equal(web["pid"], pid, "its pid")
-    expect(
-        {"reloaded", "reload_failed"} <= {event["type"] for event in cluster.events()},
-        "events tell of both",
-    )
+    assert web.diary() == ["main", "slow", "HUP"], "what ran"
+    assert cluster.run("reload", "web").stdout == "web: reloaded\n", "brood reload"
+    assert web["pid"] == pid
+    assert {"reloaded", "reload_failed"} <= {
+        event["type"] for event in cluster.events()
+    }, "events tell of both"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -309,22 +303,21 @@ def test_a_rollout_reloads_one_replica_at_a_time_and_ends_at_a_reload_that_fails
             "commands": [hook("echo $BROOD_NAME >>diary; cat config")],
         }
         spec = {"name": "web", "count": 2, "cwd": str(web.home), "command": SLEEP, "reload": reload}
-        path = "/v1/deployments/" + cluster.apply([spec], update={"stable_ms": 0})["deployment"]
+        path = "/v1/rollouts/" + cluster.apply([spec], update={"stable_ms": 0})["rollout"]
         wait_until("the rollout ends", lambda: cluster.api("GET", path)["state"] != "running")
         return cluster.api("GET", path)
 
     roll("1")
     pids = [child["pid"] for child in cluster.wait_all_running(2)]
     broken = roll("2")
-    expect(
+    assert (
         broken["state"] == "rolled_back"
-        and "config: No such file" in broken["failing"][0]["reason"],
-        broken,
-    )
-    expect_equal(len(set(web.diary())), 1, "replicas that were reloaded")
+        and "config: No such file" in broken["failing"][0]["reason"]
+    ), broken
+    assert len(set(web.diary())) == 1, "replicas that were reloaded"
     web.allow("config")
-    expect_equal((roll("2")["state"], len(set(web.diary()))), ("succeeded", 2), "the second try")
-    expect_equal([child["pid"] for child in cluster.children()], pids, "their pids")
+    assert (roll("2")["state"], len(set(web.diary()))) == ("succeeded", 2), "the second try"
+    assert [child["pid"] for child in cluster.children()] == pids
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -342,7 +335,7 @@ def test_a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
     )
     if cluster.node("n1")["containment"] == "weak":
         named.becomes("failed", "requires cgroups")
-        return
+        pytest.skip("a forking child needs cgroups")
     twice = forking(
         "twice", f"setsid sh -c '{gate('fork')}; sleep 1000 & echo $! >pid' &", pid_file=False
     )
@@ -357,10 +350,10 @@ def test_a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
         "failed", "exited with code 2: no port"
     )
     named.notes("write")
-    expect_equal(named["state"], "starting", "its state without a pid file")
+    assert named["state"] == "starting", "its state without a pid file"
     named.allow("write")
     pid = named.becomes("running")["pid"]
-    expect_equal(pid, int((named.home / "pid").read_text()), "its pid")
+    assert pid == int((named.home / "pid").read_text())
     os.kill(pid, signal.SIGKILL)
     wait_until("it runs again", lambda: named["restarts"] == 1 and named["ready"])
     twice.becomes("running")
@@ -369,15 +362,14 @@ def test_a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
         "the second fork is followed",
         lambda: f"{twice['pid']}\n" == (twice.home / "pid").read_text(),
     )
-    expect_equal(twice["restarts"], 0, "its restarts")
+    assert twice["restarts"] == 0
     forged.becomes("failed", "pid_file does not name a process")
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_forking_child_without_a_main_process_runs_until_its_last_worker_exits(cluster):
     if cluster.node("n1")["containment"] == "weak":
-        remark("not tried: a forking child needs cgroups")
-        return
+        pytest.skip("a forking child needs cgroups")
     pool = Child(cluster, "pool")
     start = "for n in 1 2; do setsid sleep 1000 & echo $! >$n.pid; done"
     replace = "kill $(cat ?.pid); while kill -0 $(cat 1.pid) || kill -0 $(cat 2.pid); do :; done"
@@ -389,7 +381,7 @@ def test_a_forking_child_without_a_main_process_runs_until_its_last_worker_exits
         reload={"commands": [hook(f"{replace}; {start}")]},
     )
     done = cluster.run("reload", "pool")
-    expect_equal(done.returncode, 0, done.stderr)
+    assert done.returncode == 0, done.stderr
     for pid in (int((pool.home / f"{n}.pid").read_text()) for n in (1, 2)):
         wait_until(f"{pid} is shown", lambda pid=pid: pool["pid"] == pid)
         os.kill(pid, signal.SIGKILL)
@@ -418,7 +410,7 @@ def test_a_launcher_hands_over_with_mainpid_but_not_to_a_foreign_process(cluster
     )
     server = int((box.home / "pid").read_text())
     wait_until("its status is shown", lambda: box["status_text"] == "up")
-    expect_equal((box["state"], box["pid"]), ("running", server), "its state and pid")
+    assert (box["state"], box["pid"]) == ("running", server)
     cluster.run("signal", "box", "USR1")
     box.becomes("failed", "SIGUSR1")
 
@@ -441,13 +433,12 @@ def test_a_launcher_hands_over_with_mainpid_while_the_agent_does_not_respond(clu
     finally:
         os.kill(agent, signal.SIGCONT)
     box.becomes("running")
-    expect_equal(box["pid"], int((box.home / "pid").read_text()), "its pid")
+    assert box["pid"] == int((box.home / "pid").read_text())
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_private_tmp_is_on_the_disk_of_the_node_and_is_removed_even_after_a_kill(cluster):
-    if not works("unshare", "-m" if os.geteuid() == 0 else "-rm"):
-        return
+    require_wrapper("unshare", "-m" if os.geteuid() == 0 else "-rm")
     child = Child(cluster, f"tmp{os.getpid()}")
 
     def found(pattern=""):
@@ -466,10 +457,10 @@ def test_a_private_tmp_is_on_the_disk_of_the_node_and_is_removed_even_after_a_ki
         child.put(shutdown_ms=shutdown_ms)
         child.ask("start")
         wait_until("it has written", lambda: len(found("/tmp/mark")) == 2)
-        expect_equal([path.stat().st_mode & 0o777 for path in found()], [0o700] * 2, "the modes")
+        assert [path.stat().st_mode & 0o777 for path in found()] == [0o700] * 2
         child.ask("stop")
         child.becomes("stopped")
-        expect_equal(found(), [], "what is left")
+        assert found() == [], "what is left"
 
     # Another user could have put these there: a link, and a directory that is open to all.
     victim = child.home / "victim"
@@ -484,8 +475,8 @@ def test_a_private_tmp_is_on_the_disk_of_the_node_and_is_removed_even_after_a_ki
         wait_until("it has written", lambda: len(found("/tmp/mark")) == 2)
         child.ask("stop")
         child.becomes("stopped")
-        expect_equal(sorted(found()), [link, moved], "what is left of others")
-        expect_equal((victim / "kept").exists(), True, "the file behind the link")
+        assert sorted(found()) == [link, moved], "what is left of others"
+        assert (victim / "kept").exists() is True, "the file behind the link"
     finally:
         link.unlink(missing_ok=True)
         if moved.exists():
@@ -514,17 +505,15 @@ def test_the_fence_kills_hooks_of_every_kind(cluster):
         children[name].becomes("running")
         children[name].ask(action)
     pids = [wait_until(f"{name} runs", lambda n=name: cluster.starts(n))[0][2] for name in children]
-    expect(all(map(process_alive, pids)), "the hooks live while there is a lease")
+    assert all(map(process_alive, pids)), "the hooks live while there is a lease"
     for child in children.values():
         cluster.api("DELETE", f"/v1/children/{child.name}", status=(202,))
     agent = cluster.kill("agent-n1", signal.SIGSTOP)
     try:
         wait_until("the node is lost", lambda: cluster.node("n1")["state"] == "lost")
-        expect_equal(
-            [pid for pid in pids if process_alive(pid)],
-            [],
-            "hooks that live when their names are free",
-        )
+        assert [
+            pid for pid in pids if process_alive(pid)
+        ] == [], "hooks that live when their names are free"
     finally:
         os.kill(agent, signal.SIGCONT)
 
@@ -595,29 +584,28 @@ def confined_spec(**process):
 
 
 def expect_confined(seen):
-    expect_equal(
-        [seen[key] for key in ("nice", "score", "no_new", "tmp", "read_only")],
-        [19, 900, "1", ["mark"], ["/usr/lib", "/run"]],
-        "its setting",
-    )
-    expect(
+    assert [seen[key] for key in ("nice", "score", "no_new", "tmp", "read_only")] == [
+        19,
+        900,
+        "1",
+        ["mark"],
+        ["/usr/lib", "/run"],
+    ], "its setting"
+    assert (
         seen["nofile"][0] == 100
-        and seen["nofile"][1] >= resource.getrlimit(resource.RLIMIT_NOFILE)[1],
-        seen["nofile"],
-    )
+        and seen["nofile"][1] >= resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    ), seen["nofile"]
 
 
-def works(*command):
-    good = subprocess.run([*command, "true"], capture_output=True, check=False).returncode == 0
-    if not good:
-        remark(f"not tried: '{' '.join(command)}' is not allowed here")
-    return good
+def require_wrapper(*command):
+    """Skips the test unless `command` can run a program."""
+    if subprocess.run([*command, "true"], capture_output=True, check=False).returncode != 0:
+        pytest.skip(f"'{' '.join(command)}' is not allowed here")
 
 
 @pytest.mark.cluster(servers=1, agents=0)
 def test_the_runner_applies_process_settings_to_program_hooks_and_checks(cluster):
-    if not works("unshare", "-m"):
-        return
+    require_wrapper("unshare", "-m")
     mounts = (
         'for at in /run /var/cache; do mount -t tmpfs -o mode=755 none $at || exit; done; exec "$@"'
     )
@@ -650,46 +638,42 @@ def test_the_runner_applies_process_settings_to_program_hooks_and_checks(cluster
         main, check, root, full = (
             json.loads((data / name).read_text()) for name in ("main", "check", "root", "full")
         )
-        expect_equal(main["words"], ["-a", "b c", "<-a 'b c'>", "web"], "its arguments")
+        assert main["words"] == ["-a", "b c", "<-a 'b c'>", "web"], "its arguments"
         for seen in (main, check):
             expect_confined(seen)
-            expect_equal(
-                (seen["uid"], seen["groups"], seen["capabilities"]),
-                (1, [1, 4, 4242], 1 << 10),
-                "who it is",
-            )
-            expect_equal(
-                [
-                    seen["env"].get(name)
-                    for name in ("MODE", "CACHE_DIRECTORY", "BROOD_RUNNER_ORDER")
-                ],
-                ["file", "/var/cache/web", None],
-                "its variables",
-            )
+            assert (seen["uid"], seen["groups"], seen["capabilities"]) == (
+                1,
+                [1, 4, 4242],
+                1 << 10,
+            ), "who it is"
+            assert [
+                seen["env"].get(name) for name in ("MODE", "CACHE_DIRECTORY", "BROOD_RUNNER_ORDER")
+            ] == ["file", "/var/cache/web", None], "its variables"
         expect_confined(root)
-        expect_equal(
-            (root["uid"], full["uid"], full["no_new"], "/run" in full["read_only"]),
-            (0, 0, "0", False),
-            "privileged hooks",
-        )
+        assert (root["uid"], full["uid"], full["no_new"], "/run" in full["read_only"]) == (
+            0,
+            0,
+            "0",
+            False,
+        ), "privileged hooks"
         runner = pathlib.Path(f"/proc/{main_pid}/stat").read_text().split()[3]
-        expect(
-            "MODE=" not in pathlib.Path(f"/proc/{runner}/environ").read_text(),
-            "the runner has none of the child's variables",
-        )
+        assert (
+            "MODE=" not in pathlib.Path(f"/proc/{runner}/environ").read_text()
+        ), "the runner has none of the child's variables"
         made = (run / "web/one").stat()
-        expect_equal(
-            (made.st_uid, made.st_mode & 0o7777, (run / "web").stat().st_uid),
-            (1, 0o750, 0),
-            "owners and mode",
-        )
+        assert (made.st_uid, made.st_mode & 0o7777, (run / "web").stat().st_uid) == (
+            1,
+            0o750,
+            0,
+        ), "owners and mode"
 
         (cache / "web/kept").touch()
         (run / "web/one/link").symlink_to("/var/cache/web")
         cluster.api("POST", "/v1/children/web/stop?wait=stopped")
-        expect_equal(
-            (os.listdir(run / "web"), os.listdir(cache / "web")), ([], ["kept"]), "what is left"
-        )
+        assert (os.listdir(run / "web"), os.listdir(cache / "web")) == (
+            [],
+            ["kept"],
+        ), "what is left"
         (cache / "web/link").symlink_to("/run/web")
         cluster.put(
             {
@@ -700,19 +684,16 @@ def test_the_runner_applies_process_settings_to_program_hooks_and_checks(cluster
             },
             wait=None,
         )
-        expect_equal(
-            cluster.wait_state("led", "failed")["failure"],
-            "bad_directory",
-            "a link that the user could have made",
-        )
-        expect_equal((run / "web").stat().st_uid, 0, "the owner of its target")
+        assert (
+            cluster.wait_state("led", "failed")["failure"] == "bad_directory"
+        ), "a link that the user could have made"
+        assert (run / "web").stat().st_uid == 0, "the owner of its target"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.root
 def test_the_files_of_a_child_follow_a_change_of_its_user(cluster):
     """In BROOD_DATA_DIR and in `directories`: from root to a user, to another, and back."""
-    if os.geteuid() != 0:
-        return
     top = pathlib.Path("/run", os.path.basename(cluster.directory))
     os.chmod(cluster.directory, 0o711)
     script = (
@@ -728,16 +709,15 @@ def test_the_files_of_a_child_follow_a_change_of_its_user(cluster):
     try:
         for user in (None, "daemon", "nobody", "root"):
             cluster.put({**spec, "user": user}, wait="completed")
-        expect_equal(len((top / "sub/users").read_text().split()), 4, "the users that wrote")
+        assert len((top / "sub/users").read_text().split()) == 4, "the users that wrote"
     finally:
         shutil.rmtree(top, ignore_errors=True)
 
 
 @pytest.mark.cluster(servers=1, agents=2)
+@pytest.mark.root
 def test_the_last_child_that_uses_a_runtime_directory_removes_it(cluster):
     """Also one that is below it, and across the agents of one machine."""
-    if os.geteuid() != 0:
-        return
     top = pathlib.Path("/run", os.path.basename(cluster.directory))
     paths = {"first": top.name, "below": f"{top.name}/below", "last": top.name}
     for name, path in paths.items():
@@ -751,25 +731,22 @@ def test_the_last_child_that_uses_a_runtime_directory_removes_it(cluster):
         for name, action in requests:
             wait = "stopped" if action == "stop" else "running&stable_ms=0"
             cluster.api("POST", f"/v1/children/{name}/{action}?wait={wait}")
-        expect_equal([path for path in (top, top / "below") if path.exists()], left, requests)
+        assert [path for path in (top, top / "below") if path.exists()] == left, requests
 
 
 @pytest.mark.cluster(servers=1, agents=0, installed=True)
 def test_the_runner_of_an_unprivileged_agent_has_a_sandbox_too(cluster):
     wrapper = ["setpriv", "--reuid=1", "--regid=1", "--clear-groups"] if os.geteuid() == 0 else []
-    if not works(*wrapper, "unshare", "-rm"):
-        return
+    require_wrapper(*wrapper, "unshare", "-rm")
     with node_in(cluster, wrapper) as (_, data):
         cluster.put(confined_spec())
         seen = json.loads((data / "check").read_text())
         expect_confined(seen)
-        expect_equal(
-            seen["env"]["RUNTIME_DIRECTORY"], f"{data}/run/web/one", "its runtime directory"
-        )
+        assert seen["env"]["RUNTIME_DIRECTORY"] == f"{data}/run/web/one"
         cluster.api("POST", "/v1/children/web/stop?wait=stopped")
-        expect_equal(os.listdir(data / "run/web"), [], "what is left")
+        assert os.listdir(data / "run/web") == [], "what is left"
         private = pathlib.Path("/tmp").glob("brood-private-web-*")
-        expect_equal([path for path in private if wrapper and path.owner() == "daemon"], [], "/tmp")
+        assert [path for path in private if wrapper and path.owner() == "daemon"] == [], "/tmp"
         if cluster.node("own")["containment"] == "weak":
             Child(cluster, "forking").put(process={"forking": True}).becomes(
                 "failed", "requires cgroups"
@@ -778,8 +755,7 @@ def test_the_runner_of_an_unprivileged_agent_has_a_sandbox_too(cluster):
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_artifacts_secrets_and_the_channel_pass_through_a_runner_whose_death_is_a_crash(cluster):
-    if not works("unshare", "-rm"):
-        return
+    require_wrapper("unshare", "-rm")
     web = Child(cluster, "web")
     (web.home / "run").write_text(
         "sleep 1000 & echo $! $KEY $MODE >>diary; exec cat <&$BROOD_CHANNEL_FD >>diary\n"
@@ -803,20 +779,19 @@ def test_artifacts_secrets_and_the_channel_pass_through_a_runner_whose_death_is_
         },
     )
     worker, *values = web.diary()[0].split()
-    expect_equal(values, ["open-sesame", "file"], "a secret wins over an environment file")
+    assert values == ["open-sesame", "file"], "a secret wins over an environment file"
     cluster.run("send", "web", "[1]")
     web.notes('{"type":"message","body":[1]}')
 
     pid = web["pid"]
     os.kill(int(pathlib.Path(f"/proc/{pid}/stat").read_text().split()[3]), signal.SIGKILL)
     wait_until("it runs again", lambda: web["restarts"] == 1 and web["ready"])
-    expect(
-        not process_alive(pid) and not process_alive(int(worker)),
-        "a process has outlived its runner",
-    )
+    assert not process_alive(pid) and not process_alive(
+        int(worker)
+    ), "a process has outlived its runner"
     web.ask("stop")
     web.becomes("stopped", "*** is wrong")
-    expect("open-sesame" not in json.dumps(cluster.events()), "an event has the secret")
+    assert "open-sesame" not in json.dumps(cluster.events()), "an event has the secret"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -833,4 +808,4 @@ def test_a_runner_explains_a_missing_interpreter_and_does_not_show_its_own_pid(c
     web = Child(cluster, "web").put("running", hooks={"after_stop": [hook("true")]})
     local = cluster.run("-o", "json", "agent", "status", "--data-dir", f"{cluster.data}/agent-n1")
     pids = {child["name"]: child.get("pid") for child in json.loads(local.stdout)["children"]}
-    expect_equal(pids["web"], web["pid"], "the pid in the agent's status")
+    assert pids["web"] == web["pid"], "the pid in the agent's status"

@@ -4,12 +4,12 @@ import pathlib
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 
 
 def brood(cluster, *arguments, exits=0):
     done = cluster.run(*arguments)
-    expect_equal(done.returncode, exits, f"brood {' '.join(arguments)}: {done.stderr}")
+    assert done.returncode == exits, f"brood {' '.join(arguments)}: {done.stderr}"
     return done.stdout + done.stderr
 
 
@@ -34,24 +34,24 @@ def test_a_schedule_repeats_no_due_time_when_the_leader_dies(cluster):
     brood(cluster, "pause", "tick")
     schedule = wait_until("a due time is skipped", is_idle)["schedule"]
     due_times = record.read_text().split()
-    expect_equal(due_times, sorted(set(due_times)), "the due times that ran")
-    expect_equal(schedule["started"], len(due_times), "runs that were started")
+    assert due_times == sorted(set(due_times)), "the due times that ran"
+    assert schedule["started"] == len(due_times), "runs that were started"
     metrics = cluster.get("/metrics", server=cluster.wait_leader()).text
     labels = '{name="tick",supervisor="default"}'
-    expect(f"brood_job_suspended{labels} 1" in metrics, metrics)
-    expect(f"brood_job_last_success_timestamp_seconds{labels} 0" not in metrics, metrics)
+    assert f"brood_job_suspended{labels} 1" in metrics, metrics
+    assert f"brood_job_last_success_timestamp_seconds{labels} 0" not in metrics, metrics
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_scheduled_job_runs_only_when_it_is_due_or_triggered(cluster):
     yearly = ["run", "report", "--schedule", "17 4 29 2 *", "--time-zone"]
     command = ["--", "/bin/sh", "-c", "echo made; exit 3"]
-    expect("Mars/Base" in brood(cluster, *yearly, "Mars/Base", *command, exits=1), "the zone")
+    assert "Mars/Base" in brood(cluster, *yearly, "Mars/Base", *command, exits=1), "the zone"
     for _ in range(2):
-        expect("scheduled" in brood(cluster, *yearly, "UTC", *command), "its state")
+        assert "scheduled" in brood(cluster, *yearly, "UTC", *command), "its state"
     wait_until("it is planned", lambda: "-02-29T04:17" in brood(cluster, "show", "report"))
-    expect_equal(cluster.child("report")["run"], None, "its run")
-    expect("made" in brood(cluster, "trigger", "report", "--attach", exits=3), "its output")
+    assert cluster.child("report")["run"] is None
+    assert "made" in brood(cluster, "trigger", "report", "--attach", exits=3), "its output"
     brood(cluster, "stop", "report")
-    expect("scheduled" in brood(cluster, "start", "report"), "its state after a start")
-    expect_equal(cluster.child("report")["run"]["number"], 1, "its runs")
+    assert "scheduled" in brood(cluster, "start", "report"), "its state after a start"
+    assert cluster.child("report")["run"]["number"] == 1

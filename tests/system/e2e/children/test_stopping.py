@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import assert_stays, process_alive, wait_until
 
 # A worker that needs `seconds` to save its work, and leaves a note of it.
 WORKER = (
@@ -45,24 +45,24 @@ def test_a_worker_behind_a_start_script_has_time_to_save_its_work(cluster):
             stop_mode=name,
         )
         cluster.api("POST", f"/v1/children/{name}/stop?wait=stopped", {})
-        expect(os.path.exists(note), f"{name}: the work was not saved")
-        expect_equal(cluster.child(name)["reason"], "stop requested", "reason")
+        assert os.path.exists(note), f"{name}: the work was not saved"
+        assert cluster.child(name)["reason"] == "stop requested"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 @pytest.mark.parametrize("fields", [{}, {"hooks": {"stop": [{"command": ["true"]}]}}])
 def test_subprocesses_that_a_stop_has_to_signal_are_reported(cluster, fields):
     put_working(cluster, "alone", "echo working; exec sleep 1000", **fields)
-    expect_equal(cluster.run("stop", "alone").returncode, 0, "exit code")
+    assert cluster.run("stop", "alone").returncode == 0
     commands = ["stop", "restart", "rm"]
     for name in commands:
         put_working(cluster, name, "sh -c 'echo working; exec sleep 1000' & wait", **fields)
-        expect_equal(cluster.run(name, name).returncode, 0, f"exit code of brood {name}")
+        assert cluster.run(name, name).returncode == 0, f"exit code of brood {name}"
     events = [event for event in cluster.events() if event["type"] == "leftovers_stopped"]
-    expect_equal([event["name"] for event in events], commands, "children with the event")
-    expect(all("(pid " in event["reason"] for event in events), events)
+    assert [event["name"] for event in events] == commands, "children with the event"
+    assert all("(pid " in event["reason"] for event in events), events
     shown = cluster.run("show", "stop").stdout
-    expect("outlived the main process" in shown, shown)
+    assert "outlived the main process" in shown, shown
 
 
 @pytest.mark.timeout(90)
@@ -73,26 +73,21 @@ def test_a_stop_that_needs_sigkill_is_reported_as_a_failure(cluster):
     for command in ("stop", "restart", "rm"):
         put_working(cluster, f"slow-{command}", script, shutdown_ms=300)
         done = cluster.run(command, f"slow-{command}")
-        expect_equal(done.returncode, 11, f"exit code of brood {command}")
-        expect(
-            "did not exit within 300 ms after SIGTERM" in done.stderr,
-            f"brood {command} says: {done.stderr}",
-        )
+        assert done.returncode == 11, f"exit code of brood {command}"
+        assert (
+            "did not exit within 300 ms after SIGTERM" in done.stderr
+        ), f"brood {command} says: {done.stderr}"
         if command == "stop":
             child = cluster.child("slow-stop")
-            expect_equal(
-                (child["state"], child["failure"]),
-                ("stopped", "stop_timeout"),
-                "what is shown of it",
-            )
-            expect("had to be killed" in child["reason"], child["reason"])
-    expect_equal(
-        len([event for event in cluster.events() if event["type"] == "killed"]), 3, "events"
-    )
-    expect(
-        "brood_stops_killed_total 3" in cluster.get("/metrics").text,
-        "the metric does not count them",
-    )
+            assert (child["state"], child["failure"]) == (
+                "stopped",
+                "stop_timeout",
+            ), "what is shown of it"
+            assert "had to be killed" in child["reason"], child["reason"]
+    assert len([event for event in cluster.events() if event["type"] == "killed"]) == 3
+    assert (
+        "brood_stops_killed_total 3" in cluster.get("/metrics").text
+    ), "the metric does not count them"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -132,20 +127,20 @@ def test_a_program_that_daemonizes_is_killed_with_an_explanation(cluster):
         {"name": "daemon", "command": ["/bin/sh", "-c", script], "restart": "transient"}, wait=None
     )
     child = cluster.wait_state("daemon", "completed")
-    expect(
-        "must stay in the foreground" in child["reason"] and "sleep (pid " in child["reason"],
-        child["reason"],
-    )
+    assert (
+        "must stay in the foreground" in child["reason"] and "sleep (pid " in child["reason"]
+    ), child["reason"]
     pid = int(
         wait_until(
             "its output is read", lambda: cluster.get("/v1/children/daemon/logs").text.split()
         )[-1]
     )
-    expect(not process_alive(pid), "it lives on")
+    assert not process_alive(pid), "it lives on"
 
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.slow
 def test_default_wait_timeouts_include_the_stop_and_readiness_timeouts(cluster):
     """Longer than the 30 s that commands and ?wait have of their own; and not for ever."""
     script, note = worker(cluster, "old", 33)
@@ -192,11 +187,11 @@ def test_default_wait_timeouts_include_the_stop_and_readiness_timeouts(cluster):
         ("restart", restarted.result()),
         ("stop", stopped.result()),
     ):
-        expect_equal(done.returncode, 0, f"exit code of {command}: {done.stdout}{done.stderr}")
-    expect(os.path.exists(stopped_note), "the stopped child was killed")
-    expect(os.path.exists(note), "the old one was killed")
-    expect_equal((answer.status, answer.json["state"]), (201, "running"), "the answer to PUT ?wait")
-    expect_equal(in_vain.result().status, 504, "the answer about one that is never ready")
+        assert done.returncode == 0, f"exit code of {command}: {done.stdout}{done.stderr}"
+    assert os.path.exists(stopped_note), "the stopped child was killed"
+    assert os.path.exists(note), "the old one was killed"
+    assert (answer.status, answer.json["state"]) == (201, "running"), "the answer to PUT ?wait"
+    assert in_vain.result().status == 504, "the answer about one that is never ready"
 
 
 @pytest.mark.timeout(120)
@@ -211,9 +206,9 @@ def test_node_shutdown_waits_for_long_stops_and_stop_delays(cluster):
     began = time.monotonic()
     cluster.kill("warden-n1", 15)
     wait_until("the child has ended", lambda: not process_alive(pid))
-    expect(os.path.exists(left_note), f"it was killed after {time.monotonic() - began:.0f} s")
+    assert os.path.exists(left_note), f"it was killed after {time.monotonic() - began:.0f} s"
     wait_until("the delayed child is signalled", lambda: os.path.exists(delayed_note))
-    expect(time.monotonic() - began >= 16, "its delay was cut short")
+    assert time.monotonic() - began >= 16, "its delay was cut short"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -224,7 +219,7 @@ def test_a_stop_delay_comes_before_hooks_and_signal_and_outlives_the_agent(clust
     pid = cluster.wait_state("web", "running")["pid"]
     put_working(cluster, "web", script, stop_delay_ms=600000, **fields)
     cluster.api("POST", "/v1/children/web/stop", {}, status=(200, 202))
-    expect_equal(cluster.child("web")["state"], "stopping", "its state")
+    assert cluster.child("web")["state"] == "stopping"
     log = pathlib.Path(cluster.data, "agent-n1.log")
     wait_until("its agent knows", lambda: "stop delayed" in log.read_text())
     cluster.kill("agent-n1")
@@ -234,7 +229,7 @@ def test_a_stop_delay_comes_before_hooks_and_signal_and_outlives_the_agent(clust
     )
     cluster.api("POST", "/v1/nodes/n1/drain", {"deadline_ms": 4000}, status=(200, 202))
     cluster.wait_state("web", "stopped")
-    expect(os.path.exists(note) and os.path.exists(f"{note}.hook"), "the deadline left it no time")
+    assert os.path.exists(note) and os.path.exists(f"{note}.hook"), "the deadline left it no time"
 
 
 EXTENDER = """
@@ -262,8 +257,7 @@ def test_a_daemon_that_asks_for_more_time_to_stop_is_not_killed(cluster):
         }
     )
     done = cluster.run("stop", "db")
-    expect_equal(
-        (done.returncode, cluster.child("db")["last_exit"]["code"]),
-        (0, 0),
-        "exit codes of brood stop and of the child",
-    )
+    assert (done.returncode, cluster.child("db")["last_exit"]["code"]) == (
+        0,
+        0,
+    ), "exit codes of brood stop and of the child"

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import assert_stays, expect, expect_equal, remark, wait_until
+from tests.lib.harness import assert_stays, remark, wait_until
 
 # 60 shows more, and takes as long
 LOOPER_SECONDS = float(os.environ.get("BROOD_LOOPER_SECONDS", "12"))
@@ -28,10 +28,9 @@ def restart_of(cluster, names, since_ns):
     words = words_since(cluster, names, since_ns)
     ends = [name for _, word, name in words if word == "end"]
     starts = [name for _, word, name in words if word == "start"]
-    expect(
-        all(word == "end" for _, word, _ in words[: len(ends)]),
-        f"something started before all had ended: {words}",
-    )
+    assert all(
+        word == "end" for _, word, _ in words[: len(ends)]
+    ), f"something started before all had ended: {words}"
     return ends, starts
 
 
@@ -63,7 +62,7 @@ def put_three(cluster, strategy, web_stop_ms=600, **limits):
                 },
             )
         )
-    expect_equal(len({cluster.child(name)["node"] for name in names}), 3, "nodes that they run on")
+    assert len({cluster.child(name)["node"] for name in names}) == 3, "nodes that they run on"
     return names
 
 
@@ -98,10 +97,9 @@ def test_one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the
         every=0.005,
     )
     shown = cluster.api("GET", "/v1/supervisors/shop", server=other)["plan"]
-    expect(
-        shown and shown["step"] == "stopping" and "'db' has terminated" in shown["reason"],
-        f"the plan is not shown: {shown}",
-    )
+    assert (
+        shown and shown["step"] == "stopping" and "'db' has terminated" in shown["reason"]
+    ), f"the plan is not shown: {shown}"
     cluster.kill(f"server-{leader}")
     wait_until(
         "there is another leader",
@@ -109,11 +107,9 @@ def test_one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the
     )
     children = all_run_again(cluster, names, fences)
     ends, starts = restart_of(cluster, names, since)
-    expect_equal(ends, ["web", "cache"], "order of their ends (db was killed)")
-    expect_equal(starts, list(names), "order of their starts")
-    expect_equal(
-        [child["restarts"] for child in children], [1, 0, 0], "restarts: db alone has crashed"
-    )
+    assert ends == ["web", "cache"], "order of their ends (db was killed)"
+    assert starts == list(names), "order of their starts"
+    assert [child["restarts"] for child in children] == [1, 0, 0], "restarts: db alone has crashed"
     wait_until(
         "the supervisor's events tell it",
         lambda: [
@@ -134,20 +130,16 @@ def test_rest_for_one_restarts_those_that_were_created_later(cluster):
     os.kill(cluster.child("cache")["pid"], signal.SIGKILL)
     all_run_again(cluster, ("cache", "web"), before)
     ends, starts = restart_of(cluster, names, since)
-    expect_equal(
-        (ends, starts), (["web"], ["cache", "web"]), "ends and starts after the end of 'cache'"
-    )
-    expect_equal(cluster.child("db")["fence"], before["db"], "the fence of 'db', which was first")
+    assert (ends, starts) == (["web"], ["cache", "web"]), "ends and starts after the end of 'cache'"
+    assert cluster.child("db")["fence"] == before["db"], "the fence of 'db', which was first"
 
     # What is asked of one child leaves its siblings alone.
     before = fences_of(cluster, names)
     cluster.api("POST", "/v1/children/db/restart?wait=running")
     cluster.api("POST", "/v1/children/cache/stop?wait=stopped")
-    expect_equal(
-        cluster.child("web")["fence"],
-        before["web"],
-        "the fence of 'web' after its siblings were asked to restart and stop",
-    )
+    assert (
+        cluster.child("web")["fence"] == before["web"]
+    ), "the fence of 'web' after its siblings were asked to restart and stop"
     cluster.api("POST", "/v1/children/cache/start?wait=running")
     before["db"] = cluster.child("db")["fence"]
     # A supervisor may change its mind.
@@ -159,9 +151,7 @@ def test_rest_for_one_restarts_those_that_were_created_later(cluster):
         lambda: cluster.child("db")["state"] == "running"
         and cluster.child("db")["fence"] > before["db"],
     )
-    expect_equal(
-        cluster.child("web")["fence"], before["web"], "the fence of 'web' under one_for_one"
-    )
+    assert cluster.child("web")["fence"] == before["web"], "the fence of 'web' under one_for_one"
 
 
 @pytest.mark.timeout(120)
@@ -192,39 +182,36 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
         return cluster.wait_state(f"{name}-bad", "failed")
 
     bad = supervisor("one", "stop_child")
-    expect(
+    assert (
         "max_restarts allows (3 within 60 s)" in bad["reason"]
-        and "exited with code 3" in bad["reason"],
-        f"its reason is '{bad['reason']}'",
-    )
-    expect_equal(cluster.child("one-good")["state"], "running", "its sibling")
+        and "exited with code 3" in bad["reason"]
+    ), f"its reason is '{bad['reason']}'"
+    assert cluster.child("one-good")["state"] == "running", "its sibling"
     bad = supervisor("all", "stop_all")
     good = cluster.wait_state("all-good", "failed")
-    expect(
-        "'all-bad': exited with code 3" in good["reason"],
-        f"the sibling's reason is '{good['reason']}'",
-    )
+    assert (
+        "'all-bad': exited with code 3" in good["reason"]
+    ), f"the sibling's reason is '{good['reason']}'"
     shown = cluster.api("GET", "/v1/supervisors/all")
-    expect_equal(
-        (shown["counts"]["failed"], shown["counts"]["by_state"], shown["counts"]["by_node"]),
-        (2, {"failed": 2}, {}),
-        "its counts",
+    assert (shown["counts"]["failed"], shown["counts"]["by_state"], shown["counts"]["by_node"]) == (
+        2,
+        {"failed": 2},
+        {},
     )
-    expect(shown["reason"], "the supervisor says no reason")
+    assert shown["reason"], "the supervisor says no reason"
     table = cluster.run("supervisors").stdout
-    expect(
-        "3 in 60 s, stop_all" in table and "3 in 60 s, stop_child" in table,
-        f"brood ls supervisors says:\n{table}",
-    )
+    assert (
+        "3 in 60 s, stop_all" in table and "3 in 60 s, stop_child" in table
+    ), f"brood ls supervisors says:\n{table}"
 
     assert_stays(
         "the sibling's state", lambda: cluster.child("all-good")["state"], 1, equal_to="failed"
     )
     # By hand all of it begins anew, with another count.
     cluster.api("POST", "/v1/children/all-good/start?wait=running")
-    expect_equal(
-        cluster.api("GET", "/v1/supervisors/all")["reason"], "", "its reason after a start by hand"
-    )
+    assert (
+        cluster.api("GET", "/v1/supervisors/all")["reason"] == ""
+    ), "its reason after a start by hand"
     before = cluster.child("one-bad")["restarts"]
     cluster.api("POST", "/v1/children/one-bad/start")
     wait_until("it was tried again", lambda: cluster.child("one-bad")["restarts"] >= before + 3)
@@ -252,43 +239,39 @@ def test_a_crash_loop_does_not_affect_99_siblings(cluster):
     until = time.monotonic() + LOOPER_SECONDS
     while time.monotonic() < until:
         for child in cluster.children("supervisor=crowd&prefix=good"):
-            expect_equal(
-                child["pid"], pids[child["spec"]["name"]], f"pid of {child['spec']['name']}"
-            )
+            assert child["pid"] == pids[child["spec"]["name"]], f"pid of {child['spec']['name']}"
         time.sleep(0.5)
     wait_until("it has been started five times", lambda: len(cluster.starts("endless")) > 4)
     limited = cluster.wait_state("limited", "failed")
-    expect(
+    assert (
         "max_restarts allows (6 within 600 s)" in limited["reason"]
-        and "exited with code 3" in limited["reason"],
-        f"its reason is '{limited['reason']}'",
-    )
+        and "exited with code 3" in limited["reason"]
+    ), f"its reason is '{limited['reason']}'"
     endless = cluster.child("endless")
-    expect(
-        endless["state"] in ("backoff", "starting", "running"),
-        f"'endless' is {endless['state']}: {endless['reason']}",
-    )
+    assert endless["state"] in (
+        "backoff",
+        "starting",
+        "running",
+    ), f"'endless' is {endless['state']}: {endless['reason']}"
     starts = [start[3] / 1e6 for start in cluster.starts("endless")]
     waits = [after - before for before, after in zip(starts, starts[1:])]
     for number, wait in enumerate(waits):
         least = 0 if number == 0 else min(1600, 200 * 2 ** (number - 1))
-        expect(
-            wait >= least - 1,
-            f"start {number + 2} came {wait:.0f} ms after the one before it, not {least} ms",
-        )
+        assert (
+            wait >= least - 1
+        ), f"start {number + 2} came {wait:.0f} ms after the one before it, not {least} ms"
     remark(
         f"{len(cluster.starts('limited'))} starts of the one with a limit; the other's waits: "
         + ", ".join(f"{wait:.0f}" for wait in waits[:8])
         + " ms"
     )
-    expect(
-        len(cluster.starts("limited")) <= 8, "it was started more often than its supervisor allows"
-    )
+    assert (
+        len(cluster.starts("limited")) <= 8
+    ), "it was started more often than its supervisor allows"
     counts = cluster.api("GET", "/v1/supervisors/crowd")["counts"]
-    expect_equal(
-        (counts["by_state"], sum(counts["by_node"].values())),
-        ({"failed": 1, "running": 99}, 99),
-        "counts",
+    assert (counts["by_state"], sum(counts["by_node"].values())) == (
+        {"failed": 1, "running": 99},
+        99,
     )
 
 
@@ -303,7 +286,7 @@ def test_neither_a_surge_replica_nor_a_dead_warden_counts_against_a_supervisor(c
             {"name": "web", "command": command, **fields},
         ]
         applied = cluster.apply(children, supervisor="shop", update={"stable_ms": stable_ms})
-        return lambda: cluster.api("GET", "/v1/deployments/" + applied["deployment"])["state"]
+        return lambda: cluster.api("GET", "/v1/rollouts/" + applied["rollout"])["state"]
 
     def pids():
         return {child["pid"] for child in cluster.wait_all_running(2)}
@@ -313,14 +296,14 @@ def test_neither_a_surge_replica_nor_a_dead_warden_counts_against_a_supervisor(c
     before = pids()
     state = release("false", start_first=True)
     wait_until("the broken one is rolled back", lambda: state() == "rolled_back")
-    expect_equal(pids(), before, "the processes")
+    assert pids() == before, "the processes"
 
     state = release("sleep", "2000")
     wait_until("a good one runs", lambda: pids() != before)
     before = pids()
     cluster.kill("warden-n1")
     wait_until("both run again", lambda: not pids() & before)
-    expect_equal(state(), "running", "its deployment")
+    assert state() == "running", "its rollout"
 
 
 @pytest.mark.cluster(servers=1, agents=0)

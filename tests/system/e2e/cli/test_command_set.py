@@ -1,4 +1,4 @@
-"""The command set is regular (decision 78), so that a first guess works or names the right form."""
+"""The command set is regular, so that a first guess works or names the right form."""
 
 import collections
 import json
@@ -28,7 +28,7 @@ def all_help(cluster, *words):
 def test_nouns_share_their_verbs_and_a_flag_has_one_meaning(cluster):
     pages = dict(all_help(cluster))
     top = listed(pages.pop(""))
-    assert 30 <= len(top) <= 37
+    assert 30 <= len(top) <= 40
     nouns = [word for word in top if f"brood {word} COMMAND" in pages[word]]
     missing = {f"{noun} {verb}" for noun in nouns for verb in ("ls", "show", "rm")} - set(pages)
     assert missing == {"secret show", "rollout rm", "cluster ls", "cluster rm"}
@@ -106,6 +106,8 @@ scale site=2 => brood scale SERVICE COUNT
 scale site --replicas 3 => brood scale SERVICE COUNT
 rollout status site
 rollout history site
+history site
+get applications
 apply site.yaml
 rollout undo site
 apply -f site.yaml --dry-run

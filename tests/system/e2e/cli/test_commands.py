@@ -9,21 +9,19 @@ import time
 
 import pytest
 
-from tests.lib.harness import DEADLINE_S, expect, expect_equal, wait_until
+from tests.lib.harness import DEADLINE_S, wait_until
 
 DONE, FAILED, USAGE, NOT_FOUND, CONFLICT, NO_PLACE, TIMEOUT, UNREACHABLE = 0, 1, 2, 3, 4, 5, 7, 8
 
 
 def check(cluster, wanted, *arguments, **options):
     done = cluster.run(*arguments, **options)
-    expect_equal(
-        done.returncode,
-        wanted,
-        f"exit code of brood {' '.join(arguments)}\n{done.stdout}{done.stderr}",
-    )
-    expect(
-        wanted == DONE or done.stderr.strip(), f"brood {' '.join(arguments)} fails without a word"
-    )
+    assert (
+        done.returncode == wanted
+    ), f"exit code of brood {' '.join(arguments)}\n{done.stdout}{done.stderr}"
+    assert (
+        wanted == DONE or done.stderr.strip()
+    ), f"brood {' '.join(arguments)} fails without a word"
     return done.stdout
 
 
@@ -38,36 +36,29 @@ def write_json(cluster, name, value):
 def test_the_basic_commands_manage_children_and_nodes(cluster):
     check(cluster, DONE, "run", "web", "--", "/bin/sleep", "100000")
     cluster.wait_state("web", "running")
-    expect("web" in check(cluster, DONE, "ps"), "ps does not list it")
+    assert "web" in check(cluster, DONE, "ps"), "ps does not list it"
     items = json.loads(check(cluster, DONE, "-o", "json", "ps"))
     items = items["items"] if isinstance(items, dict) else items
-    expect_equal([item["spec"]["name"] for item in items], ["web"], "ps -o json")
-    expect("running" in check(cluster, DONE, "show", "web"), "show does not tell its state")
-    expect_equal(
-        json.loads(check(cluster, DONE, "-o", "json", "show", "web"))["spec"]["name"],
-        "web",
-        "show -o json",
-    )
-    place = json.loads(check(cluster, DONE, "-o", "json", "whereis", "web"))
-    expect_equal(place["pid"], cluster.child("web")["pid"], "whereis -o json")
+    assert [item["spec"]["name"] for item in items] == ["web"], "ps -o json"
+    assert "running" in check(cluster, DONE, "show", "web"), "show does not tell its state"
+    assert json.loads(check(cluster, DONE, "-o", "json", "show", "web"))["spec"]["name"] == "web"
+    place = json.loads(check(cluster, DONE, "-o", "json", "name", "show", "web"))
+    assert place["pid"] == cluster.child("web")["pid"], "name show -o json"
     for command in ("stop", "start", "restart", "move"):
         check(cluster, DONE, command, "web")
         cluster.wait_state("web", "stopped" if command == "stop" else "running")
         rows = [line.split() for line in check(cluster, DONE, "ps").splitlines()]
-        expect_equal(
-            rows[1][rows[0].index("SINCE")] == "-",
-            command == "stop",
-            f"SINCE after {command} is told of what runs alone: {rows[1]}",
-        )
+        assert (rows[1][rows[0].index("SINCE")] == "-") == (
+            command == "stop"
+        ), f"SINCE after {command} is told of what runs alone: {rows[1]}"
     check(cluster, DONE, "signal", "web", "SIGCONT")
     check(cluster, DONE, "stop", "web")
     hint = "web is stopped; run 'brood start web' to start it\n"
     done = cluster.run("run", "web", "--", "/bin/sleep", "100000")
-    expect_equal(
-        (done.returncode, done.stderr),
-        (CONFLICT, "brood: " + hint),
-        "run of a child that was stopped",
-    )
+    assert (done.returncode, done.stderr) == (
+        CONFLICT,
+        "brood: " + hint,
+    ), "run of a child that was stopped"
     said = check(
         cluster,
         DONE,
@@ -76,10 +67,9 @@ def test_the_basic_commands_manage_children_and_nodes(cluster):
         write_json(cluster, "web.json", {"name": "web", "command": ["/bin/sleep", "100000"]}),
         "--wait",
     )
-    expect(
-        "web remains stopped; run 'brood start web' to start it\n" in said,
-        f"apply --wait does not name the child that was stopped: {said}",
-    )
+    assert (
+        "web remains stopped; run 'brood start web' to start it\n" in said
+    ), f"apply --wait does not name the child that was stopped: {said}"
     check(cluster, DONE, "start", "web")
     manifest = write_json(
         cluster,
@@ -95,27 +85,23 @@ def test_the_basic_commands_manage_children_and_nodes(cluster):
         },
     )
     check(cluster, DONE, "apply", "-f", manifest, "--dry-run")
-    expect_equal(len(cluster.children()), 1, "children after apply --dry-run")
+    assert len(cluster.children()) == 1, "children after apply --dry-run"
     check(cluster, DONE, "apply", "-f", manifest, "--wait", "--timeout", "20s")
-    expect_equal(
-        len(cluster.children("state=running&prefix=shop-")), 3, "children after apply --wait"
-    )
+    assert len(cluster.children("state=running&prefix=shop-")) == 3, "children after apply --wait"
     single = write_json(cluster, "one.json", {"name": "one", "command": ["/bin/sleep", "100000"]})
     check(cluster, DONE, "apply", "-f", single, "--wait")
     wait_until(
         "logs tell its output",
         lambda: "hello from shop-1" in check(cluster, DONE, "logs", "shop-1"),
     )
-    expect(check(cluster, DONE, "nodes").count("ready") == 3, "nodes")
+    assert check(cluster, DONE, "nodes").count("ready") == 3, "nodes"
     check(cluster, DONE, "drain", "n1")
     wait_until("n1 is empty", lambda: not cluster.children("node=n1"))
     check(cluster, DONE, "uncordon", "n1")
-    expect("n1" in check(cluster, DONE, "events"), "events")
-    expect("leader" in check(cluster, DONE, "cluster").lower(), "cluster")
-    expect_equal(
-        json.loads(check(cluster, DONE, "api", "GET", "/v1/children/web"))["spec"]["name"],
-        "web",
-        "api GET",
+    assert "n1" in check(cluster, DONE, "events"), "events"
+    assert "leader" in check(cluster, DONE, "cluster").lower(), "cluster"
+    assert (
+        json.loads(check(cluster, DONE, "api", "GET", "/v1/children/web"))["spec"]["name"] == "web"
     )
     check(cluster, DONE, "rm", "web")
     wait_until("it is gone", lambda: cluster.get("/v1/children/web").status == 404)
@@ -127,7 +113,7 @@ def test_the_basic_commands_manage_children_and_nodes(cluster):
         timeout=DEADLINE_S,
         check=False,
     )
-    expect_equal(done.returncode, DONE, f"ps with one dead server in the list: {done.stderr}")
+    assert done.returncode == DONE, f"ps with one dead server in the list: {done.stderr}"
     done = subprocess.run(
         [cluster.brood, "ps"],
         env=dict(os.environ, BROOD_ADDR=cluster.url(3)),
@@ -136,7 +122,7 @@ def test_the_basic_commands_manage_children_and_nodes(cluster):
         timeout=DEADLINE_S,
         check=False,
     )
-    expect(done.returncode == DONE and "shop-0" in done.stdout, f"BROOD_ADDR: {done.stderr}")
+    assert done.returncode == DONE and "shop-0" in done.stdout, f"BROOD_ADDR: {done.stderr}"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -155,13 +141,13 @@ def test_exit_codes_say_what_went_wrong(cluster):
         done = subprocess.run(
             ["sh", "-c", command, cluster.brood, key], capture_output=True, timeout=60, check=False
         )
-        expect_equal(done.returncode, code, f"exit code of {command}: {done.stderr}")
-    expect(os.path.getsize(key) > 0, "a refusal to overwrite the key has emptied it")
+        assert done.returncode == code, f"exit code of {command}: {done.stderr}"
+    assert os.path.getsize(key) > 0, "a refusal to overwrite the key has emptied it"
     for command in (
         ("show", "nobody"),
         ("stop", "nobody"),
         ("rm", "nobody"),
-        ("whereis", "nobody"),
+        ("name", "show", "nobody"),
         ("logs", "nobody"),
         ("drain", "nobody"),
     ):
@@ -200,7 +186,7 @@ def test_exit_codes_say_what_went_wrong(cluster):
         timeout=60,
         check=False,
     )
-    expect_equal(done.returncode, UNREACHABLE, f"exit code without a server: {done.stderr}")
+    assert done.returncode == UNREACHABLE, f"exit code without a server: {done.stderr}"
     for help_of in (
         ("--help",),
         ("run", "--help"),
@@ -208,7 +194,7 @@ def test_exit_codes_say_what_went_wrong(cluster):
         ("agent", "--help"),
         ("dev", "--help"),
     ):
-        expect("usage" in check(cluster, DONE, *help_of).lower(), f"{help_of} prints no usage")
+        assert "usage" in check(cluster, DONE, *help_of).lower(), f"{help_of} prints no usage"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -238,7 +224,7 @@ def test_shell_completion_offers_commands_options_and_names(cluster):
         (("apply", "-f", ""), []),
         (("nonsense", ""), []),
     ):
-        expect_equal(sorted(offered(*words)), sorted(wanted), f"what could come next after {words}")
+        assert sorted(offered(*words)) == sorted(wanted), f"what could come next after {words}"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -251,8 +237,8 @@ def test_apply_validates_all_manifests_before_it_applies_any(cluster):
 
     def refused(wanted, path, *words):
         done = cluster.run("apply", "--no-wait", "-f", path)
-        expect_equal(done.returncode, wanted, f"exit code of apply -f {path}: {done}")
-        expect(all(word in done.stderr for word in words), f"{words} are not in: {done.stderr}")
+        assert done.returncode == wanted, f"exit code of apply -f {path}: {done}"
+        assert all(word in done.stderr for word in words), f"{words} are not in: {done.stderr}"
 
     def manifest(supervisor, *names, **more):
         return dict(
@@ -274,11 +260,10 @@ def test_apply_validates_all_manifests_before_it_applies_any(cluster):
         "field /command",
     )
     refused(FAILED, write_json(cluster, "alone.json", bad), "alone.json:1: child 'bad'")
-    expect_equal(
-        (cluster.children(), len(cluster.api("GET", "/v1/supervisors")["items"])),
-        ([], 1),
-        "what there is after manifests that were refused",
-    )
+    assert (cluster.children(), len(cluster.api("GET", "/v1/supervisors")["items"])) == (
+        [],
+        1,
+    ), "what there is after manifests that were refused"
     check(
         cluster,
         DONE,
@@ -287,22 +272,19 @@ def test_apply_validates_all_manifests_before_it_applies_any(cluster):
         folder("prune", a=manifest("one", "x"), b=manifest("one", "y", prune=True)),
     )
     check(cluster, DONE, "apply", "-f", os.path.join(cluster.directory, "prune"))
-    expect_equal(
-        [child["spec"]["name"] for child in cluster.children()],
-        ["x", "y"],
-        "children of a supervisor of which two files tell",
-    )
+    assert [child["spec"]["name"] for child in cluster.children()] == [
+        "x",
+        "y",
+    ], "children of a supervisor of which two files tell"
     later = folder(
         "later",
         a=dict(manifest("", "z")["children"][0], supervisor="late"),
         b=manifest("late", "w"),
     )
     check(cluster, DONE, "apply", "-f", later, "--wait")
-    expect_equal(
-        len(cluster.children("supervisor=late&state=running")),
-        2,
-        "children of a supervisor that comes with them",
-    )
+    assert (
+        len(cluster.children("supervisor=late&state=running")) == 2
+    ), "children of a supervisor that comes with them"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -330,8 +312,8 @@ def test_logs_and_events_follow_until_interrupted(cluster):
     logs, events = begin("logs", "talker", "-f", "--tail", "1"), begin("events", "-f")
     try:
         lines = [logs.stdout.readline() for _ in range(4)]
-        expect(all(line.startswith("line ") for line in lines), f"logs -f: {lines}")
-        expect(events.stdout.readline(), "events -f does not print the earlier events")
+        assert all(line.startswith("line ") for line in lines), f"logs -f: {lines}"
+        assert events.stdout.readline(), "events -f does not print the earlier events"
         cluster.put({"name": "fresh", "command": ["/bin/sleep", "100000"]}, wait=None)
         for _ in range(200):
             if "fresh" in events.stdout.readline():
@@ -363,9 +345,9 @@ def test_run_waits_for_a_name_that_is_being_removed_only_until_its_timeout(clust
         refused = cluster.run(*run, "--timeout", "1s", "--", "/bin/sleep", "100000", timeout=45)
         took = time.monotonic() - began
         os.kill(pid, signal.SIGKILL)
-        expect_equal(refused.returncode, code, refused.stderr)
-        expect(words in refused.stderr, refused.stderr)
-        expect(1 <= took < 30, f"it gave up after {took:.1f} s; the default is 30 s")
+        assert refused.returncode == code, refused.stderr
+        assert words in refused.stderr, refused.stderr
+        assert 1 <= took < 30, f"it gave up after {took:.1f} s; the default is 30 s"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -378,14 +360,15 @@ def test_a_lower_count_removes_replicas_and_an_omitted_service_is_named(cluster)
         path = write_json(cluster, "counted.json", {"supervisor": "shop", "children": children})
         return check(cluster, DONE, "apply", "-f", path, "--wait", "--stable", "0")
 
-    expect("--prune" not in apply(("web", 4), ("mail", 2)), "a first manifest omits something")
+    assert "--prune" not in apply(("web", 4), ("mail", 2)), "a first manifest omits something"
     said = apply(("web", 2))
-    expect("4 -> 2" in said and "is kept: mail (" in said, f"the plan: {said}")
-    expect_equal(
-        [child["name"] for child in cluster.children()],
-        ["mail-0", "mail-1", "web-0", "web-1"],
-        "what is left",
-    )
+    assert "4 -> 2" in said and "is kept: mail (" in said, f"the plan: {said}"
+    assert [child["name"] for child in cluster.children()] == [
+        "mail-0",
+        "mail-1",
+        "web-0",
+        "web-1",
+    ], "what is left"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -419,9 +402,7 @@ def test_a_wait_fails_if_another_client_replaces_the_child(cluster):
                 cluster.api(
                     "PUT", path, {"command": ["/bin/sleep", "200000"]}, (200, 201), timeout=60
                 )
-                expect(
-                    waiter.result() in refusals, f"{name}: the wait ended with {waiter.result()}"
-                )
+                assert waiter.result() in refusals, f"{name}: the wait ended with {waiter.result()}"
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -434,11 +415,9 @@ def test_a_drain_names_the_child_that_fits_nowhere_else(cluster):
         }
     )
     done = cluster.run("drain", "n1")
-    expect(
-        done.returncode != DONE
-        and all(word in done.stdout + done.stderr for word in ("bound", "zone")),
-        f"the drain: {done}",
-    )
+    assert done.returncode != DONE and all(
+        word in done.stdout + done.stderr for word in ("bound", "zone")
+    ), f"the drain: {done}"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -459,7 +438,7 @@ def test_apply_wait_reports_unchecked_and_stopped_children(cluster):
         write_json(cluster, "both.json", {"children": children}),
     )
     notes = " ".join(json.loads(said)["notes"])
-    expect("off remains stopped" in notes and "readiness is unknown): 1" in notes, notes)
+    assert "off remains stopped" in notes and "readiness is unknown): 1" in notes, notes
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -470,16 +449,17 @@ def test_next_prints_the_due_times_of_expressions_and_jobs(cluster):
 
     nightly = ["30 2 * * *", "--time-zone", "Europe/Berlin"]
     around_the_gap = ["2027-03-28T01:00:00.000Z", "2027-03-29T00:30:00.000Z"]
-    expect_equal(due_times(*nightly), around_the_gap, "an expression")
-    expect(" 02:30:00 CE" in check(cluster, DONE, "next", *nightly), "no local time is shown")
+    assert due_times(*nightly) == around_the_gap, "an expression"
+    assert " 02:30:00 CE" in check(cluster, DONE, "next", *nightly), "no local time is shown"
     check(cluster, DONE, "run", "nightly", "--schedule", *nightly, "--", "/bin/true")
-    expect_equal(due_times("nightly"), around_the_gap, "a job")
+    assert due_times("nightly") == around_the_gap, "a job"
     check(cluster, DONE, "run", "poll", "--every", "8h", "--", "/bin/true")
-    expect_equal(
-        due_times("poll"), ["2027-03-27T16:00:00.000Z", "2027-03-28T00:00:00.000Z"], "an interval"
-    )
+    assert due_times("poll") == [
+        "2027-03-27T16:00:00.000Z",
+        "2027-03-28T00:00:00.000Z",
+    ], "an interval"
     check(cluster, DONE, "pause", "poll")
-    expect("paused" in cluster.run("next", "poll").stderr, "a paused job is not pointed out")
+    assert "paused" in cluster.run("next", "poll").stderr, "a paused job is not pointed out"
     check(cluster, DONE, "run", "web", "--", "/bin/sleep", "100000")
     check(cluster, FAILED, "next", "web")
     check(cluster, NOT_FOUND, "next", "nobody")
@@ -488,3 +468,39 @@ def test_next_prints_the_due_times_of_expressions_and_jobs(cluster):
     check(cluster, USAGE, "next", "@daily", "--after", "tomorrow")
     check(cluster, USAGE, "next", "@daily", "--count", "0")
     check(cluster, USAGE, "next", "nightly", "--time-zone", "UTC")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_no_command_succeeds_if_its_output_cannot_be_written(cluster):
+    check(cluster, DONE, "run", "web", "--", "sh", "-c", "echo hello; exec sleep 1000")
+    wait_until("it has output", lambda: cluster.run("logs", "web").stdout)
+    commands = ["--version", "help", "export", "ps", "ps -o json", "ls", "status", "events"]
+    commands += ["history web", "show web", "logs web", "node ls", "cluster api GET /v1/cluster"]
+    for command in commands:
+        with open("/dev/full", "wb") as full:
+            done = subprocess.run(
+                [cluster.brood, *command.split()],
+                env=os.environ | {"BROOD_ADDR": cluster.url()},
+                stdout=full,
+                stderr=subprocess.PIPE,
+                text=True,
+                check=False,
+            )
+        assert done.returncode == FAILED and "cannot write" in done.stderr, done
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_the_history_shows_a_release_as_failed_if_its_rollback_has_failed(cluster):
+    broken = f"{cluster.directory}/broken"
+
+    def apply(seconds):
+        script = f"test -e {broken} && exit 3; exec sleep {seconds}"
+        service = {"name": "web", "count": 2, "command": ["sh", "-c", script]}
+        service["update"] = {"stable_ms": int(2000 * cluster.slow)}
+        return cluster.run("apply", "-f", "-", stdin=json.dumps({"children": [service]}))
+
+    assert apply(1000).returncode == DONE
+    os.mkdir(broken)
+    assert "the rollback has stopped" in apply(1001).stderr
+    history = cluster.run("history", "web").stdout
+    assert "failed" in history and "rolled_back" not in history

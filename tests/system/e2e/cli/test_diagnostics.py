@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 
 DONE, FAILED, NOT_FOUND, CONFLICT, UNREACHABLE = 0, 1, 3, 4, 8
 
@@ -32,56 +32,54 @@ def test_status_says_what_is_wrong_and_what_to_do(cluster):
     cluster.put(cluster.witness_spec("web"))
     done = cluster.run("status")
     due_to_load = r"warning: .*(flush|renewals take).*\n.*\n"
-    expect_equal(
-        (done.returncode, re.sub(due_to_load, "", done.stdout).replace("no errors", "all is well")),
-        (
-            DONE,
-            "all is well: 1 server, 2 ready nodes, 1 child\n"
-            "The cluster cannot lose any server. "
-            "Children would survive an outage of the servers.\n"
-            f"cluster id: {cluster.api('GET', '/v1/cluster')['cluster_id']}\n",
-        ),
-        "status",
-    )
+    assert (
+        done.returncode,
+        re.sub(due_to_load, "", done.stdout).replace("no errors", "all is well"),
+    ) == (
+        DONE,
+        "all is well: 1 server, 2 ready nodes, 1 child\n"
+        "The cluster cannot lose any server. "
+        "Children would survive an outage of the servers.\n"
+        f"cluster id: {cluster.api('GET', '/v1/cluster')['cluster_id']}\n",
+    ), "status"
     code, status = status_of(cluster, "-s", cluster.url(1) + "/wrong")
-    expect_equal(code, 8, "status with a wrong path")
-    expect("check the URL" in status["problems"][0]["advice"], f"its advice: {status}")
+    assert code == 8, "status with a wrong path"
+    assert "check the URL" in status["problems"][0]["advice"], f"its advice: {status}"
     cluster.put({"name": "crash", "command": ["/bin/false"]}, wait=None)
     code, status = wait_until(
         "status tells of the crashes",
         lambda: (lambda told: told if told[0] else None)(status_of(cluster)),
     )
-    expect_equal(
-        (code, status["ok"], subjects(status)),
-        (FAILED, False, ["child/crash"]),
-        "status beside a child that crashes",
-    )
-    expect("brood logs crash" in status["problems"][0]["advice"], f"its advice: {status}")
+    assert (code, status["ok"], subjects(status)) == (
+        FAILED,
+        False,
+        ["child/crash"],
+    ), "status beside a child that crashes"
+    assert "brood logs crash" in status["problems"][0]["advice"], f"its advice: {status}"
     cluster.api("DELETE", "/v1/children/crash?wait=stopped", status=200)
 
     refused = cluster.run("nodes", "rm", "n2")
-    expect_equal(refused.returncode, CONFLICT, f"removing a node that lives: {refused.stderr}")
+    assert refused.returncode == CONFLICT, f"removing a node that lives: {refused.stderr}"
     cluster.kill("warden-n2", signal.SIGTERM)
     wait_until("n2 has left", lambda: cluster.node("n2")["state"] == "left")
     code, status = status_of(cluster)
-    expect_equal((code, subjects(status)), (DONE, []), "what somebody has ordered is well")
-    expect(
-        any(each["id"] == "node/n2/node_left" for each in status["problems"]),
-        f"no note tells of the node that has left: {status}",
-    )
+    assert (code, subjects(status)) == (DONE, []), "what somebody has ordered is well"
+    assert any(
+        each["id"] == "node/n2/node_left" for each in status["problems"]
+    ), f"no note tells of the node that has left: {status}"
     removed = cluster.run("nodes", "rm", "n2", "-o", "json")
-    expect_equal(removed.returncode, DONE, "exit code of nodes rm")
-    expect_equal(json.loads(removed.stdout), {"name": "n2", "action": "delete"}, "its output")
-    expect_equal([node["name"] for node in cluster.nodes()], ["n1"], "nodes after one was removed")
+    assert removed.returncode == DONE, "exit code of nodes rm"
+    assert json.loads(removed.stdout) == {"name": "n2", "action": "delete"}, "its output"
+    assert [node["name"] for node in cluster.nodes()] == ["n1"], "nodes after one was removed"
 
     os.kill(cluster.pid("server-1"), signal.SIGSTOP)
     began = time.monotonic()
     code, status = status_of(cluster, "--timeout", "2s")
     took = time.monotonic() - began
     os.kill(cluster.pid("server-1"), signal.SIGCONT)
-    expect_equal((code, status["ok"]), (UNREACHABLE, False), "status while the server does not run")
-    expect("brood agent status" in status["summary"], f"no pointer to the nodes: {status}")
-    expect(took < 2 + 8 * cluster.slow, f"it was given 2 s and took {took:.1f} s")
+    assert (code, status["ok"]) == (UNREACHABLE, False), "status while the server does not run"
+    assert "brood agent status" in status["summary"], f"no pointer to the nodes: {status}"
+    assert took < 2 + 8 * cluster.slow, f"it was given 2 s and took {took:.1f} s"
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -94,7 +92,7 @@ def test_status_groups_replicas_and_shortens_a_long_list(cluster):
     def is_summarized():
         said = cluster.run("status").stdout
         parts = ("service web: web-0: pending", "; and 17 more", "and 3 more of this kind")
-        expect(all(part in said for part in parts), said)
+        assert all(part in said for part in parts), said
         return True
 
     wait_until("status summarizes the children that wait", is_summarized, every=0.2)
@@ -115,13 +113,10 @@ def test_cli_errors_suggest_the_correct_command_or_field(cluster):
                 env=environment,
             )
         )
-        expect_equal(
-            done.returncode, code, f"exit code of brood {' '.join(arguments)}: {done.stderr}"
-        )
-        expect(
-            words in done.stdout + done.stderr,
+        assert done.returncode == code, f"exit code of brood {' '.join(arguments)}: {done.stderr}"
+        assert words in done.stdout + done.stderr, (
             f"'{words}' is not in what brood {' '.join(arguments)} says: "
-            f"{done.stdout}{done.stderr}",
+            f"{done.stdout}{done.stderr}"
         )
 
     says(2, "did you mean 'brood status'?", "alerts")
@@ -199,15 +194,13 @@ def test_output_of_show_ps_and_export_can_be_applied_unchanged(cluster):
         (cluster.run("export"), ".yaml"),
         (cluster.run("export", "web"), ".yaml"),
     ):
-        expect_equal(printed.returncode, DONE, f"exit code: {printed.stderr}")
-        expect_equal(
-            {step["action"] for step in apply(printed.stdout, suffix)},
-            {"none"},
-            f"what applying {printed.args[3:]} does",
-        )
-    expect_equal(
-        {child["spec"]["name"]: child["pid"] for child in cluster.children()}, pids, "processes"
-    )
+        assert printed.returncode == DONE, f"exit code: {printed.stderr}"
+        assert {step["action"] for step in apply(printed.stdout, suffix)} == {
+            "none"
+        }, f"what applying {printed.args[3:]} does"
+    assert {
+        child["spec"]["name"]: child["pid"] for child in cluster.children()
+    } == pids, "processes"
 
     whole = cluster.run("export").stdout
     settings = cluster.api("GET", "/v1/supervisors/shop")
@@ -215,11 +208,9 @@ def test_output_of_show_ps_and_export_can_be_applied_unchanged(cluster):
     wait_until("the supervisor is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
     apply(whole, ".yaml")
     made = cluster.api("GET", "/v1/supervisors/shop")
-    expect_equal(
-        [made[key] for key in ("strategy", "max_restarts")],
-        [settings[key] for key in ("strategy", "max_restarts")],
-        "its settings",
-    )
+    assert [made[key] for key in ("strategy", "max_restarts")] == [
+        settings[key] for key in ("strategy", "max_restarts")
+    ]
     cluster.wait_all_running(3)
 
 
@@ -232,13 +223,11 @@ def test_logs_of_a_moved_child_point_to_its_earlier_epoch(cluster):
         }
     )
     wait_until("it has written", lambda: "hello" in cluster.get("/v1/children/web/logs").text)
-    expect_equal(
-        cluster.run("logs", "web").stderr, "", "what is said of one that has always been here"
-    )
+    assert cluster.run("logs", "web").stderr == "", "what is said of one that has always been here"
     cluster.api("POST", "/v1/children/web/move?wait=running")
     said = cluster.run("logs", "web").stderr
     hint = f"brood logs web --epoch {before['epoch']}"
-    expect(f"is on node {before['node']}; run '{hint}'\n" in said, f"'{hint}' is not in: {said}")
+    assert f"is on node {before['node']}; run '{hint}'\n" in said, f"'{hint}' is not in: {said}"
     wait_until(
         "that shows it",
         lambda: f"hello from {before['node']}" in cluster.run(*hint.split()[1:]).stdout,
@@ -266,11 +255,11 @@ def test_each_process_shows_its_trace_when_asked_and_when_it_crashes(cluster):
     )["pid"]
     with open(f"/proc/{pid}/status", encoding="ascii") as file:
         masks = re.findall(r"Sig(?:Blk|Ign|Cgt):\s+(\w+)", file.read())
-    expect_equal(
-        [int(mask, 16) for mask in masks],
-        [0, 0, 0],
-        "signals that the child blocks, ignores and catches",
-    )
+    assert [int(mask, 16) for mask in masks] == [
+        0,
+        0,
+        0,
+    ], "signals that the child blocks, ignores and catches"
     leader = cluster.leader()
     server = f"server-{leader}"
     units = [
@@ -281,10 +270,9 @@ def test_each_process_shows_its_trace_when_asked_and_when_it_crashes(cluster):
     pids = {unit: cluster.pid(unit) for unit, _, _ in units}
 
     def expect_trace(text, *parts):
-        expect(
-            all(part in text for part in (" child web running ", *parts)) and "hunter2" not in text,
-            f"{parts} in: {text}",
-        )
+        assert (
+            all(part in text for part in (" child web running ", *parts)) and "hunter2" not in text
+        ), f"{parts} in: {text}"
 
     for unit, log, lease in units:
         expect_trace(trace_on(cluster, unit, signal.SIGUSR2, log), lease)
@@ -296,11 +284,10 @@ def test_each_process_shows_its_trace_when_asked_and_when_it_crashes(cluster):
     )
     text = cluster.get("/v1/cluster/trace", server=leader).text
     expect_trace(text, " server leader term=")
-    expect(
-        " server follower " in text.rpartition(" server leader ")[2],
-        f"the end of its leadership in: {text}",
-    )
-    expect_equal({unit: cluster.pid(unit) for unit in pids}, pids, "the processes after SIGUSR2")
+    assert (
+        " server follower " in text.rpartition(" server leader ")[2]
+    ), f"the end of its leadership in: {text}"
+    assert {unit: cluster.pid(unit) for unit in pids} == pids, "the processes after SIGUSR2"
     for unit, log, lease in units:
         expect_trace(trace_on(cluster, unit, signal.SIGABRT, log), lease)
         wait_until(f"{unit} has ended", lambda unit=unit: cluster.pid(unit) != pids[unit])

@@ -14,7 +14,7 @@ import time
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import call, expect, expect_equal, wait_until
+from tests.lib.harness import call, wait_until
 from tests.lib.programs import Program
 
 MANY = 30  # their SRV records do not fit 512 bytes
@@ -22,7 +22,7 @@ MANY = 30  # their SRV records do not fit 512 bytes
 
 def read_token(cluster, scope):
     done = cluster.run("token", "create", f"reader-{len(cluster.programs)}", "--read", scope)
-    expect_equal(done.returncode, 0, done.stderr)
+    assert done.returncode == 0, done.stderr
     return done.stdout.strip()
 
 
@@ -64,7 +64,7 @@ class Resolver:
             "+time=20",
             *question.split(),
         )
-        expect("malformed" not in said and "bad packet" not in said, said)
+        assert "malformed" not in said and "bad packet" not in said, said
         return said
 
     def records(self, question):
@@ -72,7 +72,7 @@ class Resolver:
 
     def expect(self, question, pattern):
         said = self.dig(question)
-        expect(re.search(pattern, said, re.S), f"{question}: no /{pattern}/ in {said}")
+        assert re.search(pattern, said, re.S), f"{question}: no /{pattern}/ in {said}"
 
 
 def query(number, name, flags=0x0100):  # recursion desired
@@ -97,16 +97,15 @@ def check_transport(resolver):
             stream.read(int.from_bytes(length, "big"))[1]
             for length in iter(lambda: stream.read(2), b"")
         ]
-        expect_equal(
-            sorted(answered),
-            [1, 3],
-            "pipelined queries are answered after the client's end, and nothing else is",
-        )
+        assert sorted(answered) == [
+            1,
+            3,
+        ], "pipelined queries are answered after the client's end, and nothing else is"
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
         udp.settimeout(20)
         for number in range(180):  # three watches each, and it has room for 512
             udp.sendto(query(number, f"x{number}.name.brood"), resolver.address)
-            expect_equal(udp.recv(512)[3] & 15, 3, "NXDOMAIN for more names than it can follow")
+            assert udp.recv(512)[3] & 15 == 3, "NXDOMAIN for more names than it can follow"
 
 
 @pytest.mark.timeout(90)
@@ -153,7 +152,7 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
         ("outside.brood SRV", ["1 1 5432 outside.7f000001.addr.brood."]),
         ("six.brood SRV", ["1 1 5432 six.20010db8000000000000000000000001.addr.brood."]),
     ):
-        expect_equal(resolver.records(question), wanted, question)
+        assert resolver.records(question) == wanted, question
     empty = r"NOERROR.*ANSWER: 0.*\s1\s+IN\s+SOA"
     for question, pattern in (
         ("WeB.bRood", r"flags: qr aa.*\nWeB.bRood.\s+15\s+IN\s+A"),
@@ -175,9 +174,9 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
     ):
         resolver.expect(question, pattern)
     narrow = Resolver(cluster, cluster.port + 54, "group:web")
-    expect_equal(
-        narrow.records("web.brood SRV"), services("web-0", "web-1"), "with a token for one group"
-    )
+    assert narrow.records("web.brood SRV") == services(
+        "web-0", "web-1"
+    ), "with a token for one group"
     narrow.expect("web-0.name.brood", "ANSWER: 1")
     narrow.expect("many-0.brood", "REFUSED")
     narrow.expect("many.name.brood", "REFUSED")
@@ -196,15 +195,17 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
     cluster.server(2).end()
     cluster.server(3).end()
     resolver.expect("never-asked.brood", "SERVFAIL")
-    expect_equal(resolver.records("web.brood SRV"), left, "without servers")
+    assert resolver.records("web.brood SRV") == left, "without servers"
     cluster.start()
     cluster.api("POST", "/v1/children/web-1/start")
     wait_until("DNS follows again", lambda: len(resolver.records("web.brood SRV")) == 2, every=0.1)
-    expect_equal(resolver.program.stop(), 0, "its exit code")
+    assert resolver.program.stop() == 0, "its exit code"
 
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+@pytest.mark.sanitized
+@pytest.mark.slow
 def test_the_dns_cache_expires_by_max_stale_and_survives_a_query_flood(cluster):
     cluster.apply([replicas("front", 1, groups=["web"])])
     cluster.wait_all_running(1)
@@ -237,11 +238,11 @@ def test_dns_and_templates_keep_their_view_through_an_outage(cluster):
     reader(cluster, "template", "template", source, file)
     wait_until("it is written", lambda: file.read_text() == "web-0 web-1 ")
     services, written = resolver.records("web.brood SRV"), file.stat().st_mtime_ns
-    expect_equal(len(services), 2, "services")
+    assert len(services) == 2
 
     def unchanged():
-        expect_equal(resolver.records("web.brood SRV"), services, "services")
-        expect_equal(file.stat().st_mtime_ns, written, "the time of the file")
+        assert resolver.records("web.brood SRV") == services
+        assert file.stat().st_mtime_ns == written
 
     cluster.server(1).end()
     end = time.monotonic() + 1.5 * cluster.lease_ms / 1000
@@ -263,7 +264,7 @@ def test_dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start
         entries = [child, replicas("web", 1, **fields)]
         made = cluster.apply(entries, update={"stable_ms": 0, "max_parallel": 0})
         return lambda: (
-            cluster.api("GET", f"/v1/deployments/{made['deployment']}")["state"] == "succeeded"
+            cluster.api("GET", f"/v1/rollouts/{made['rollout']}")["state"] == "succeeded"
         )
 
     def resolve_both():
@@ -274,7 +275,7 @@ def test_dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start
     resolver, gaps = Resolver(cluster, cluster.port + 53), []
     succeeded = release("2")
     wait_until("the second one has too", lambda: resolve_both() and succeeded())
-    expect_equal(gaps, [], "names that had no address for a moment")
+    assert gaps == [], "names that had no address for a moment"
 
 
 @pytest.mark.timeout(90)
@@ -291,7 +292,7 @@ def test_a_child_has_its_name_without_being_ready_and_in_an_outage(cluster):
 
     def check(resolver):
         for name in ("db", "peer-0", "web", "front", "user.name"):
-            expect_equal(resolver.records(f"{name}.brood"), ["127.0.0.1"], name)
+            assert resolver.records(f"{name}.brood") == ["127.0.0.1"], name
         resolver.expect("peer.brood", "NOERROR.*ANSWER: 0")
 
     check(asked)
@@ -318,12 +319,12 @@ def test_a_child_that_announces_its_stop_leaves_its_service_and_keeps_its_own_na
     cluster.apply([replicas("web", 1, command=command, ready={"type": "notify"})])
     pid = cluster.wait_all_running(1)[0]["pid"]
     resolver = Resolver(cluster, cluster.port + 53)
-    expect_equal(resolver.records("web.brood"), ["127.0.0.1"], "while it runs")
+    assert resolver.records("web.brood") == ["127.0.0.1"], "while it runs"
     os.kill(pid, signal.SIGUSR1)
     wait_until("it has left", lambda: not resolver.records("web.brood"))
-    expect("STOPPING=1" in cluster.wait_state("web-0", "stopping")["reason"], "its reason")
-    expect_equal(resolver.records("web-0.brood"), ["127.0.0.1"], "its own name")
-    expect_equal(resolver.records("web-0.name.brood"), ["127.0.0.1"], "with the suffix")
+    assert "STOPPING=1" in cluster.wait_state("web-0", "stopping")["reason"], "its reason"
+    assert resolver.records("web-0.brood") == ["127.0.0.1"], "its own name"
+    assert resolver.records("web-0.name.brood") == ["127.0.0.1"], "with the suffix"
     os.kill(pid, signal.SIGUSR1)
     wait_until("its successor is there", lambda: resolver.records("web.brood"))
 
@@ -385,7 +386,7 @@ def test_a_template_is_rewritten_when_members_change_and_its_reader_is_told(clus
     ):
         source.write_text(text)
         done = cluster.run("template", str(source))
-        expect(done.returncode == 2 and sentence in done.stderr, f"{text}: {done.stderr}")
+        assert done.returncode == 2 and sentence in done.stderr, f"{text}: {done.stderr}"
     source.write_text(TEMPLATE)
     cluster.api(
         "PUT",
@@ -400,7 +401,7 @@ def test_a_template_is_rewritten_when_members_change_and_its_reader_is_told(clus
     def told(*lines):
         wait_until(f"the command has seen {lines}", lambda: copy.read_text() == text_with(*lines))
 
-    expect_equal(cluster.run("template", str(source)).stdout, text_with("nobody"), "printed once")
+    assert cluster.run("template", str(source)).stdout == text_with("nobody"), "printed once"
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as proxy:
         pid.write_text(f"{proxy.pid}\n")
         cluster.run(
@@ -413,7 +414,7 @@ def test_a_template_is_rewritten_when_members_change_and_its_reader_is_told(clus
             "--signal",
             "SIGTERM",
         )
-        expect_equal(proxy.wait(10), -15, "the signal")
+        assert proxy.wait(10) == -15, "the signal"
     file.chmod(0o640)
     writer = reader(
         cluster,
@@ -439,26 +440,23 @@ def test_a_template_is_rewritten_when_members_change_and_its_reader_is_told(clus
             ]
         )
         told("web-0@n1 5", "web-1@n1 5")
-        expect_equal(
-            opened.read(), text_with("nobody"), "who had the old file open reads all of it"
-        )
+        assert opened.read() == text_with("nobody"), "who had the old file open reads all of it"
     wait_until("the odd member is named", lambda: "'odd-0' is omitted" in writer.log_text())
-    expect_equal(file.stat().st_mode & 0o777, 0o640, "the mode")
+    assert file.stat().st_mode & 0o777 == 0o640
 
     writes = writer.log_text().count("wrote")
     cluster.server(1).end()
-    expect_equal(
-        cluster.run("template", str(source), str(file), "--once", "--timeout", "300ms").returncode,
-        8,
-        "--once without servers",
-    )
+    assert (
+        cluster.run("template", str(source), str(file), "--once", "--timeout", "300ms").returncode
+        == 8
+    ), "--once without servers"
     cluster.start()
     cluster.api("POST", "/v1/children/web-0/stop")
     told("web-1@n1 5")
-    expect_equal(writer.log_text().count("wrote"), writes + 1, "the outage itself changed nothing")
+    assert writer.log_text().count("wrote") == writes + 1, "the outage itself changed nothing"
     cluster.api("DELETE", "/v1/services/web", status=202)
     told("nobody")
-    expect_equal(writer.stop(), 0, "its exit code")
+    assert writer.stop() == 0, "its exit code"
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
@@ -474,12 +472,12 @@ def test_a_template_is_checked_written_through_a_link_and_read_again_on_sighup(c
         return cluster.run("template", str(source), str(link), "--once", *options)
 
     done = once("good{{#group wbe}}{{/group}}", *check)
-    expect(done.returncode == 0 and "group 'wbe' not found" in done.stderr, done.stderr)
+    assert done.returncode == 0 and "group 'wbe' not found" in done.stderr, done.stderr
     done = once("refused", *check, "--", "touch", str(runs))
-    expect_equal((done.returncode, file.read_text(), runs.exists()), (1, "good", False), "refused")
-    expect_equal(once("good", "--", "false").returncode, 1, "the command runs without a change")
-    expect_equal(once("good", "--check", "false").returncode, 1, "and so does the check")
-    expect_equal(cluster.run("template", str(file), str(link)).returncode, 2, "its own template")
+    assert (done.returncode, file.read_text(), runs.exists()) == (1, "good", False), "refused"
+    assert once("good", "--", "false").returncode == 1, "the command runs without a change"
+    assert once("good", "--check", "false").returncode == 1, "and so does the check"
+    assert cluster.run("template", str(file), str(link)).returncode == 2, "its own template"
 
     def written(text):
         wait_until(f"it writes {text}", lambda: file.read_text() == text)
@@ -496,10 +494,10 @@ def test_a_template_is_checked_written_through_a_link_and_read_again_on_sighup(c
     cluster.apply([replicas("api", 1), replicas("web", 1)])
     written("api-0,web-0.")
     hang_up("refused", "is unchanged")
-    expect_equal(file.read_text(), "api-0,web-0.", "the file after a failed check")
+    assert file.read_text() == "api-0,web-0.", "the file after a failed check"
     hang_up("{{#services}}{{service}} {{/services}}", "reloaded")
     cluster.api("DELETE", "/v1/services/api", status=202)
     written("web ")
-    expect_equal(writer.stop(), 0, "its exit code")
-    expect(link.is_symlink(), "the link is kept")
-    expect_equal(list(file.parent.glob("*.part-*")), [], "temporary files")
+    assert writer.stop() == 0, "its exit code"
+    assert link.is_symlink(), "the link is kept"
+    assert list(file.parent.glob("*.part-*")) == [], "temporary files"

@@ -10,8 +10,6 @@ import urllib.parse
 
 import pytest
 
-from tests.lib.harness import Failure, expect, expect_equal
-
 
 class CuttingProxy(http.server.BaseHTTPRequestHandler):
     """Forwards event streams, but ends each stream five lines later than the previous one. It
@@ -22,16 +20,18 @@ class CuttingProxy(http.server.BaseHTTPRequestHandler):
         if url.path != "/v1/events":
             self.send_error(404)
             return
-        self.server.limit += 5
         path = self.path.replace("follow=true", "follow=false")
         response = self.server.cluster.get(path, headers={"Accept": self.headers["Accept"]})
-        lines = response.text.splitlines(keepends=True)
         self.send_response(200)
         for name, value in response.headers.items():
             if name.lower().startswith(("x-", "content-type")):
                 self.send_header(name, value)
         self.end_headers()
-        self.wfile.write("".join(lines[: self.server.limit]).encode())
+        self.wfile.write(self.damage(response.text).encode())
+
+    def damage(self, text):
+        self.server.limit += 5
+        return "".join(text.splitlines(keepends=True)[: self.server.limit])
 
     def log_message(self, *_):
         pass
@@ -44,7 +44,7 @@ def test_followed_events_are_complete_if_the_stream_is_cut_within_a_command(clus
     command = ("events", "--topic", "child", "-o", "json")
     wanted = cluster.run(*command).stdout.splitlines(keepends=True)
     indexes = [json.loads(line)["index"] for line in wanted]
-    expect(indexes[0] == indexes[5], f"the first cut is not within a command: {indexes}")
+    assert indexes[0] == indexes[5], f"the first cut is not within a command: {indexes}"
 
     with http.server.HTTPServer(("127.0.0.1", 0), CuttingProxy) as proxy:
         proxy.cluster, proxy.limit = cluster, 0
@@ -52,17 +52,34 @@ def test_followed_events_are_complete_if_the_stream_is_cut_within_a_command(clus
         url = f"http://127.0.0.1:{proxy.server_port}"
         through_proxy = [cluster.brood, "--server", url, *command]
         cut = subprocess.run(through_proxy, capture_output=True, text=True, check=False)
-        expect(cut.returncode != 0 and "incomplete" in cut.stderr, f"without --follow: {cut}")
+        assert cut.returncode != 0 and "incomplete" in cut.stderr, f"without --follow: {cut}"
 
         proxy.limit = 0
         follow = [*through_proxy, "--follow"]
         with subprocess.Popen(follow, stdout=subprocess.PIPE, text=True) as follower:
             try:
                 for line in wanted:
-                    expect_equal(follower.stdout.readline(), line, "the next event")
+                    assert follower.stdout.readline() == line, "the next event"
             finally:
                 follower.kill()
         proxy.shutdown()
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_a_list_of_events_fails_if_an_event_cannot_be_decoded(cluster):
+    class DamagingProxy(CuttingProxy):
+        def damage(self, text):
+            return "data: []\n\n" + text
+
+    cluster.apply([{"name": "web", "command": ["/bin/true"]}])
+    with http.server.HTTPServer(("127.0.0.1", 0), DamagingProxy) as proxy:
+        proxy.cluster = cluster
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        command = [cluster.brood, "--server", f"http://127.0.0.1:{proxy.server_port}", "events"]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        proxy.shutdown()
+    assert done.returncode == 1 and "cannot be decoded" in done.stderr, done
+    assert "web" in done.stdout, "the other events are printed"
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -81,10 +98,10 @@ def test_a_list_of_events_fails_if_its_reader_falls_behind_the_stored_events(clu
         slow.sendall(b"GET /v1/events?follow=false HTTP/1.1\r\nHost: localhost\r\n\r\n")
         response = http.client.HTTPResponse(slow)
         response.begin()
-        expect_equal(response.status, 200, "the status")
+        assert response.status == 200
         fill_the_ring("b")
         try:
             count = response.read().count(b"\n")
         except http.client.IncompleteRead:
             return
-    raise Failure(f"the list ended normally after {count} events")
+    raise AssertionError(f"the list ended normally after {count} events")

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 
 
 def write_unit(cluster, name, lines):
@@ -48,49 +48,41 @@ def test_an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
         for line in done.stderr.splitlines()
         if not line.startswith("note")
     ]
-    expect_equal(
-        (done.returncode, verdicts),
-        (
-            1,
-            [
-                "checked: good",
-                "failed: broken",
-                "failed: deaf",
-                "not checked: job",
-                "not checked: live",
-            ],
-        ),
-        done.stderr,
-    )
-    expect(
-        "exited with code 3" in done.stderr and "had to be killed" in done.stderr,
-        f"the reasons are missing: {done.stderr}",
-    )
-    expect("no 'ready' check; stayed alive" in done.stderr, f"it claims too much: {done.stderr}")
-    expect_equal(
-        sorted(line.split("-")[0] for line in marks.read_text().splitlines()),
-        ["broken", "good.check"],
-        "what was started",
-    )
-    expect_equal(cluster.children(), [], "children after the check")
+    assert (done.returncode, verdicts) == (
+        1,
+        [
+            "checked: good",
+            "failed: broken",
+            "failed: deaf",
+            "not checked: job",
+            "not checked: live",
+        ],
+    ), done.stderr
+    assert (
+        "exited with code 3" in done.stderr and "had to be killed" in done.stderr
+    ), f"the reasons are missing: {done.stderr}"
+    assert "no 'ready' check; stayed alive" in done.stderr, f"it claims too much: {done.stderr}"
+    assert sorted(line.split("-")[0] for line in marks.read_text().splitlines()) == [
+        "broken",
+        "good.check",
+    ], "what was started"
+    assert cluster.children() == [], "children after the check"
 
     done = cluster.run(
         "apply", "--no-wait", "-f", "-", stdin=cluster.run("import", "--strict", good).stdout
     )
-    expect_equal(done.returncode, 0, done.stderr)
+    assert done.returncode == 0, done.stderr
     wait_until(
         "its shell has replaced the variable", lambda: marks.read_text().endswith("\ngood a b\n")
     )
-    expect(
-        "not checked: good: a child with this name"
-        in cluster.run("import", "--check", good).stderr,
-        "a second one was started",
-    )
+    assert (
+        "not checked: good: a child with this name" in cluster.run("import", "--check", good).stderr
+    ), "a second one was started"
 
     unit = write_unit(cluster, "transient", "Restart=on-failure\nExecStart=/bin/sleep 1000")
     done = cluster.run("apply", "-f", "-", "--wait", stdin=cluster.run("import", unit).stdout)
-    expect_equal(done.returncode, 0, done.stderr)
-    expect("running jobs" not in done.stdout, f"a daemon is called a job: {done.stdout}")
+    assert done.returncode == 0, done.stderr
+    assert "running jobs" not in done.stdout, f"a daemon is called a job: {done.stdout}"
 
     # supervisord would run this job four times; `run` must be found in its directory.
     folder = pathlib.Path(cluster.directory, "more")
@@ -105,7 +97,7 @@ def test_an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
     cluster.run("apply", "--no-wait", "-f", "-", stdin=manifest)
     cluster.wait_state("sv", "running")
     cluster.wait_state("once", "completed")
-    expect_equal(marks.read_text().count("once"), 1, "runs of the job")
+    assert marks.read_text().count("once") == 1, "runs of the job"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -118,13 +110,11 @@ def test_apply_warns_about_a_daemon_that_was_imported_as_temporary(cluster):
     db = write_unit(cluster, "db", "ExecStart=/bin/sleep 1000")
     web = write_unit(cluster, "web", "ExecStart=/bin/sleep 1000\n[Unit]\nAfter=db.service")
     done = apply(db, more=f"update: {{deadline_ms: {int(1500 * cluster.slow)}}}\n")
-    expect(done.returncode != 0 and "waiting for it to complete" in done.stderr, done)
+    assert done.returncode != 0 and "waiting for it to complete" in done.stderr, done
     done = apply(db)
-    expect(done.returncode == 0 and "not be restarted or moved" in done.stdout, done)
+    assert done.returncode == 0 and "not be restarted or moved" in done.stdout, done
     done = apply("--strict", "--permanent", web, db, more="update: {stable_ms: 0}\n")
-    expect(done.returncode == 0 and "not be restarted" not in done.stdout, done)
-    expect_equal(
-        [child["spec"]["restart"] for child in cluster.children("state=running")],
-        ["permanent"] * 2,
-        "what runs",
-    )
+    assert done.returncode == 0 and "not be restarted" not in done.stdout, done
+    assert [child["spec"]["restart"] for child in cluster.children("state=running")] == [
+        "permanent"
+    ] * 2, "what runs"

@@ -9,7 +9,7 @@ import threading
 import pytest
 import yaml
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.lib.programs import Program
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[4] / "examples"
@@ -64,7 +64,7 @@ def start_example(cluster, kind, options, **secrets):
     done = cluster.run(
         "apply", "--no-wait", "-f", "-", stdin=example_manifest(cluster, kind, options, **secrets)
     )
-    expect_equal(done.returncode, 0, done.stderr)
+    assert done.returncode == 0, done.stderr
     cluster.wait_state(f"notify-{kind}", "running")
 
 
@@ -104,13 +104,13 @@ def test_a_crash_loop_is_reported_once_although_the_notifier_moves(cluster):
     start_example(cluster, "mail", options)
     receiver.wait("child/web", "problem")
     texts = {each["id"]: each["text"] for each in receiver.messages}
-    expect(receiver.refused[0]["id"] in texts, f"the refused message is not among {texts}")
-    expect(any("child web (child_down)" in text for text in texts.values()), texts)
+    assert receiver.refused[0]["id"] in texts, f"the refused message is not among {texts}"
+    assert any("child web (child_down)" in text for text in texts.values()), texts
     wait_until(
         "the refusal is logged", lambda: "status 500" in cluster.run("logs", "notify-chat").stdout
     )
     log = cluster.run("logs", "notify-chat").stdout
-    expect(SECRET not in log, log)
+    assert SECRET not in log, log
     subject = "Subject: [brood] Problem: child web"
     wait_until("a mail has arrived", lambda: subject in mail.read_text())
 
@@ -119,8 +119,8 @@ def test_a_crash_loop_is_reported_once_although_the_notifier_moves(cluster):
     receiver.wait("child/other", "problem")  # by now, the successor has seen both
     cluster.api("DELETE", "/v1/children/web", status=(202,))
     receiver.wait("child/web", "resolved")
-    expect_equal(receiver.statuses("child/web"), ["problem", "resolved"], "messages about web")
-    expect("authorization" not in receiver.headers, "the webhook was sent the cluster's token")
+    assert receiver.statuses("child/web") == ["problem", "resolved"], "messages about web"
+    assert "authorization" not in receiver.headers, "the webhook was sent the cluster's token"
 
 
 @pytest.mark.timeout(90)
@@ -134,8 +134,8 @@ def test_an_outage_is_reported_to_a_program_even_after_it_has_hung(cluster):
         (("--state", "s", "--", "/no/such"), "/no/such"),
     ):
         done = cluster.run("notify", *arguments)
-        expect(done.returncode == 2 and cluster.token not in done.stderr, done)
-        expect(complaint in done.stderr, done)
+        assert done.returncode == 2 and cluster.token not in done.stderr, done
+        assert complaint in done.stderr, done
     record = pathlib.Path(cluster.directory, "messages")
     script = f"[ -e {record} ] || {{ : >{record}; exec sleep 600; }}; cat >>{record}"
     options = f"--report-after 0s --resolve-after 0s --timeout {int(1000 * cluster.slow)}ms".split()
@@ -150,15 +150,14 @@ def test_an_outage_is_reported_to_a_program_even_after_it_has_hung(cluster):
     cluster.server(1).stop()
     notifier.start()
     wait_until("the outage is reported", received)
-    expect("timed out and was killed" in notifier.log_text(), notifier.log_text())
+    assert "timed out and was killed" in notifier.log_text(), notifier.log_text()
     cluster.server(1).start()
     wait_until("its end is reported", lambda: len(received()) > 1)
-    expect_equal(
-        [(each["code"], each["status"]) for each in received()[:2]],
-        [("cluster_unavailable", "problem"), ("cluster_unavailable", "resolved")],
-        "the messages",
-    )
-    expect_equal(notifier.stop(), 0, "the exit code after SIGTERM")
+    assert [(each["code"], each["status"]) for each in received()[:2]] == [
+        ("cluster_unavailable", "problem"),
+        ("cluster_unavailable", "resolved"),
+    ], "the messages"
+    assert notifier.stop() == 0, "the exit code after SIGTERM"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -166,7 +165,7 @@ def test_a_notifier_that_cannot_deliver_an_overdue_job_is_a_problem(cluster):
     receiver = Receiver(cluster, refusals=float("inf"))
     cluster.environment["WEBHOOK_URL"] = receiver.url
     done = cluster.run("notify", "--test")
-    expect(done.returncode == 1 and "status 500" in done.stderr, done)
+    assert done.returncode == 1 and "status 500" in done.stderr, done
     hung = {"name": "hung", "command": ["/bin/sleep", "1000"], "schedule": {"every_ms": 1000}}
     cluster.put(hung, wait=None)
     arguments = [cluster.brood, "-s", cluster.url(), "notify", "--state=chat", "--report-after=1s"]
@@ -174,9 +173,9 @@ def test_a_notifier_that_cannot_deliver_an_overdue_job_is_a_problem(cluster):
     notifier.environment = cluster.environment
     notifier.start()
     detail = wait_until("it is a problem", lambda: cluster.problems().get("notifier_failing"))
-    expect("status 500" in detail and SECRET not in detail, detail)
+    assert "status 500" in detail and SECRET not in detail, detail
     receiver.refusals = 0
     receiver.wait("child/hung/job_overdue", "problem")
     wait_until("the problem has ended", lambda: "notifier_failing" not in cluster.problems())
-    expect_equal(cluster.run("notify", "--test").returncode, 0, "the exit code of --test")
-    expect("test" in [each["status"] for each in receiver.messages], receiver.messages)
+    assert cluster.run("notify", "--test").returncode == 0
+    assert "test" in [each["status"] for each in receiver.messages], receiver.messages

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.system.e2e.cli.test_commands import CONFLICT, DONE, FAILED, NOT_FOUND, USAGE
 from tests.system.e2e.cli.test_commands import check, write_json
 from tests.system.e2e.deploy.test_pipeline import begun, read_until
@@ -19,7 +19,7 @@ def deploy(cluster, supervisor, *children):
     """Returns the manifest's file and the rollout's id."""
     manifest = {"supervisor": supervisor, "update": {"stable_ms": 0}, "children": children}
     file = write_json(cluster, f"{supervisor}.json", manifest)
-    return file, json.loads(check(cluster, DONE, "apply", file, "-o", "json"))["deployment"]
+    return file, json.loads(check(cluster, DONE, "apply", file, "-o", "json"))["rollout"]
 
 
 def names(cluster, *command):
@@ -46,27 +46,27 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
         rollout: web | {"db"},
         "n1": web | {"db", "web-ui"},
     }.items():
-        expect_equal(names(cluster, "ps", name), wanted, f"ps {name}")
-        expect_equal(names(cluster, "top", name, "--timeout", "10s"), wanted, f"top {name}")
+        assert names(cluster, "ps", name) == wanted, f"ps {name}"
+        assert names(cluster, "top", name, "--timeout", "10s") == wanted, f"top {name}"
         subjects = {event["name"] for event in events(cluster, name, "--topic", "child")}
-        expect_equal(subjects, wanted, f"events {name}")
+        assert subjects == wanted, f"events {name}"
         pids = {int(line.split()[-1]) for line in check(cluster, DONE, "logs", name).splitlines()}
-        expect_equal(pids, {cluster.child(child)["pid"] for child in wanted}, f"logs {name}")
+        assert pids == {cluster.child(child)["pid"] for child in wanted}, f"logs {name}"
         shown = check(cluster, DONE, "show", name)
-        expect(all(child in shown for child in wanted), shown)
-    expect_equal(names(cluster, "whereis", "web"), web, "the addresses of a service")
+        assert all(child in shown for child in wanted), shown
+    assert names(cluster, "name", "show", "web") == web, "the addresses of a service"
     for name in ("web", "shop"):
-        expect_equal(names(cluster, "deployments", "watch", name), {rollout}, name)
-        check(cluster, CONFLICT, "deployments", "abort", name)
-    for verb, *rest in (
-        ["scale", "2"],
-        ["export"],
-        ["secret"],
-        ["history", "1"],
-        ["diff", "1", "1"],
-    ):
+        assert names(cluster, "rollouts", "watch", name) == {rollout}, name
+        check(cluster, CONFLICT, "rollouts", "abort", name)
+    for verb, *rest in (["scale", "2"], ["export"]):
         check(cluster, DONE, verb, "service/web", *rest)
         check(cluster, NOT_FOUND, verb, "supervisor/db", *rest)
+    assert "web-ui" in check(cluster, DONE, "history", "supervisor/db", "1")
+    check(cluster, DONE, "diff", "service/web", "1", "1")
+    for name in ("service/web", "supervisor/db"):
+        check(cluster, DONE, "secret", name)
+    check(cluster, CONFLICT, "history", "child/db")
+    check(cluster, NOT_FOUND, "history", "node/n1")
     for command in ("ps", "top", "logs", "show", "status", "stop", "promote"):
         for name in ("nothing", "node/web"):
             check(cluster, NOT_FOUND, command, name)
@@ -81,7 +81,7 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
     for code, subjects in ((FAILED, "bad shop n1"), (DONE, f"web supervisor/db {rollout}")):
         for name in subjects.split():
             done = cluster.run("status", name)
-            expect_equal(done.returncode, code, f"status {name}: {done}")
+            assert done.returncode == code, f"status {name}: {done}"
 
 
 def test_operations_on_a_supervisor_or_file_affect_nothing_else(cluster):
@@ -100,26 +100,26 @@ def test_operations_on_a_supervisor_or_file_affect_nothing_else(cluster):
     deploy(cluster, "cron", {"name": "yearly", "command": ["/bin/true"], "schedule": "0 0 1 1 *"})
     check(cluster, DONE, "job", "rm", "yearly")
     check(cluster, DONE, "stop", "supervisor/shop")
-    expect_equal(names(cluster, "ps", "--state", "stopped"), {"shop-0", "db"}, "stopped")
+    assert names(cluster, "ps", "--state", "stopped") == {"shop-0", "db"}
     for command in ("start", "restart"):
         before = epochs("shop-0", "db")
         check(cluster, DONE, command, "supervisor/shop")
-        expect(not set(before) & set(epochs("shop-0", "db")), f"{command} left a child out")
-    expect_equal(epochs("migrate", "vault-0"), others, "the job and the other supervisor")
+        assert not set(before) & set(epochs("shop-0", "db")), f"{command} left a child out"
+    assert epochs("migrate", "vault-0") == others, "the job and the other supervisor"
 
     check(cluster, DONE, "rm", "shop")
     check(cluster, NOT_FOUND, "rm", "shop")  # the name now means the supervisor
     check(cluster, DONE, "rollback", "shop")
     deploy(cluster, "bank", dict(TALKS, name="vault", count=1, env={"A": "1"}))
     check(cluster, DONE, "rollback", "bank")
-    expect(not cluster.child("vault-0")["spec"]["env"], "the release was not rolled back")
+    assert not cluster.child("vault-0")["spec"]["env"], "the release was not rolled back"
     foreign = write_json(cluster, "foreign.json", dict(TALKS, name="db"))
     check(cluster, CONFLICT, "rm", "-f", file, "-f", foreign)
     check(cluster, DONE, "rm", "-f", file)
-    expect_equal(names(cluster, "ps"), {"shop-0", "db", "migrate"}, "after rm -f")
-    expect("vault-0" in {event["name"] for event in events(cluster, "vault")}, "removed replica")
+    assert names(cluster, "ps") == {"shop-0", "db", "migrate"}, "after rm -f"
+    assert "vault-0" in {event["name"] for event in events(cluster, "vault")}, "removed replica"
     check(cluster, DONE, "rm", "supervisor/shop")
-    expect_equal(names(cluster, "ps"), set(), "after the removal of the supervisor's workloads")
+    assert names(cluster, "ps") == set(), "after the removal of the supervisor's workloads"
 
 
 def test_previous_and_since_select_a_part_of_the_history(cluster):
@@ -139,17 +139,17 @@ def test_previous_and_since_select_a_part_of_the_history(cluster):
     for count in (2, 3):
         os.kill(int(line.split()[1]), signal.SIGKILL)
         crashed, line = line, next_line(count)
-        expect_equal(logs("--previous"), crashed, "the process that crashed")
-    expect_equal(check(cluster, DONE, "logs", "web", "--previous"), f"web-0 | {crashed}", "merged")
-    expect_equal(logs("--since", logs("--timestamps").split()[-3]), line, "since a time")
-    expect_equal(logs("--since", "1h"), logs(), "since an hour ago")
+        assert logs("--previous") == crashed, "the process that crashed"
+    assert check(cluster, DONE, "logs", "web", "--previous") == f"web-0 | {crashed}", "merged"
+    assert logs("--since", logs("--timestamps").split()[-3]) == line
+    assert logs("--since", "1h") == logs(), "since an hour ago"
     check(cluster, DONE, "stop", "web")
-    expect_equal(logs("--previous"), line, "without a current process")
+    assert logs("--previous") == line, "without a current process"
 
     history = events(cluster, "web", "--since", "1h")
     time = history[len(history) // 2]["at"]
     later = [event for event in history if event["at"] >= time]
-    expect_equal(events(cluster, "web", "--since", time), later, "events since a time")
+    assert events(cluster, "web", "--since", time) == later
     for command in ("logs", "events"):
         check(cluster, USAGE, command, "web", "--since", "soon")
 
@@ -157,8 +157,8 @@ def test_previous_and_since_select_a_part_of_the_history(cluster):
 def test_a_large_rollout_prints_few_lines(cluster):
     file = write_json(cluster, "web.json", dict(TALKS, name="web", count=25))
     output = check(cluster, DONE, "apply", file, "--stable", "0")
-    expect(output.count("\n") < 25 and "succeeded" in output, output)
-    expect_equal(check(cluster, DONE, "stop", "web").count("\n"), 1, "the lines of stop")
+    assert output.count("\n") < 25 and "succeeded" in output, output
+    assert check(cluster, DONE, "stop", "web").count("\n") == 1, "the lines of stop"
 
 
 def test_an_error_leads_to_the_right_form(cluster, tmp_path):
@@ -172,13 +172,13 @@ def test_an_error_leads_to_the_right_form(cluster, tmp_path):
     }.items():
         file.write_text(text)
         done = cluster.run("apply", str(file))
-        expect(done.returncode != DONE and advice in done.stderr, done)
+        assert done.returncode != DONE and advice in done.stderr, done
     for line, advice in {
         "rollout restart web": "'brood restart'",
         "job plan web.yaml": "'brood diff -f FILE'",
         "server members": "Commands:",
     }.items():
         done = cluster.run(*line.split())
-        expect(done.returncode == USAGE and advice in done.stderr, done)
+        assert done.returncode == USAGE and advice in done.stderr, done
     problem = cluster.api("GET", "/v1/events?newer=5m", None, 400)
-    expect("since_time" in problem["detail"], problem)
+    assert "since_time" in problem["detail"], problem

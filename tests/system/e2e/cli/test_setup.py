@@ -65,7 +65,7 @@ def test_concurrent_and_repeated_inits_make_one_cluster_and_keep_the_users_setti
         assert is_public or path.stat().st_mode & 0o077 == 0, path
 
     blank.start()
-    assert blank.token not in "".join(outputs)
+    assert blank.root_token(1) not in "".join(outputs)
     assert blank.on(1, "nodes", "-o", "name").stdout == "n1\n"
     assert "already the node 'n1'" in refused(blank, 1, "init", "--name", "x", status=CONFLICT)
     assert "created as 'test'" in refused(blank, 1, "init", "--cluster", "x", status=CONFLICT)
@@ -73,7 +73,8 @@ def test_concurrent_and_repeated_inits_make_one_cluster_and_keep_the_users_setti
     assert "context 'test'" in blank.set_up(1, "init", *other, status=CONFLICT)
     assert not files(blank.home(2))
     assert blank.on(1, "context", "rm", "test").returncode == 0
-    assert "recover-token" in blank.set_up(1, "init")
+    blank.set_up(1, "init")
+    assert blank.on(1, "nodes", "-o", "name").stdout == "n1\n"
     (home / "secrets.key").unlink()
     assert "secrets.key" in refused(blank, 1, "init", status=FAILED)
 
@@ -91,7 +92,7 @@ def test_the_installed_settings_start_nothing_before_init(blank, kind):
 @pytest.mark.cluster(kind=ManagedCluster, servers=2, agents=3)
 def test_no_data_directory_holds_a_secret_or_a_token_in_clear(cluster):
     secret = "only-an-example"
-    hidden = [secret.encode(), cluster.token.encode()]
+    hidden = [secret.encode(), cluster.token.encode(), cluster.root_token(1).encode()]
     for number in (1, 2, 3):  # set up by init, join --server and join
         spec = {
             "name": f"app{number}",
@@ -191,7 +192,7 @@ def test_a_node_that_starts_together_with_a_new_cluster_owns_its_name(blank):
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_the_first_machine_loses_its_servers_data_and_joins_again(cluster):
     cluster.server(1).stop()
-    assert cluster.run("cluster", "remove", "1", server=cluster.wait_leader()).returncode == 0
+    assert cluster.run("server", "rm", "1", server=cluster.wait_leader()).returncode == 0
     (cluster.home(1) / "server").rename(cluster.home(1) / "lost")
     assert "as server 4" in cluster.join(1, "--server")
     cluster.start_server(1)
@@ -293,9 +294,6 @@ def test_one_server_becomes_three_while_the_children_run(cluster):
     cluster.start_agent(3)
     cluster.wait_ready()
     assert "already joined" in cluster.set_up(2, "join", "--server", token=token)
-    known = cluster.home(1) / "server/server.json"
-    wait_until("server 1 has noted the others", lambda: cluster.address(3) in known.read_text())
-    assert "sole server" in refused(cluster, 1, "init", "--address", "127.0.0.2", status=CONFLICT)
 
     cluster.server(1).end()
     cluster.join(4)  # another server can sign
@@ -322,6 +320,7 @@ def test_init_secures_and_moves_an_open_server_while_its_child_runs(blank):
     other = blank.address(2)
     for step in ("secured", "moved"):
         blank.init()
+        blank.token = blank.environment["BROOD_TOKEN"] = blank.root_token(1)
         blank.server(1).stop()
         blank.start_server(1)
         call(
@@ -365,7 +364,7 @@ def test_machines_that_were_off_beyond_their_expiry_return_with_their_data(clust
     def all_expire_within(seconds):
         return all(
             os.system(f"openssl x509 -checkend {seconds} -in {path} >/dev/null") != 0
-            for path in pathlib.Path(cluster.data).glob("*/*/tls/cert.pem")
+            for path in pathlib.Path(cluster.data).glob("*/agent/tls/cert.pem")
         )
 
     def identities():

@@ -17,7 +17,7 @@ import zipfile
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.lib.programs import Agent, connect
 from tests.lib.writer import Load
 from tests.system.e2e.security.test_authorization import USER, as_node, holder
@@ -149,25 +149,19 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     first = cluster.put(good)
     folder = folder_of(first)
     for kind in ("xz", "zstd", "zip"):
-        expect_equal((folder / "a" / kind / "größe").read_text(), kind, "an unpacked file")
-    expect_equal(
-        {
-            (path.stat().st_uid, path.stat().st_mode & 0o7666)
-            for path in [folder, *folder.rglob("*")]
-        },
-        {(os.geteuid(), 0o644)},
-        "owners and modes, but for x",
-    )
-    expect_equal(
-        origin.asked("cut"),
-        [None, *(f"bytes={at}000-" for at in (1, 2, 3, 4))],
-        "a download that is cut is resumed",
-    )
-    expect_equal(origin.asked("rangeless"), [None, "bytes=1000-", None], "or begun again")
-    expect_equal(
-        folder_of(cluster.put(dict(good, name="twin"))), folder, "the folder of the same artifacts"
-    )
-    expect_equal(len(origin.asked("moved")), 1, "downloads for both")
+        assert (folder / "a" / kind / "größe").read_text() == kind, "an unpacked file"
+    assert {
+        (path.stat().st_uid, path.stat().st_mode & 0o7666) for path in [folder, *folder.rglob("*")]
+    } == {(os.geteuid(), 0o644)}, "owners and modes, but for x"
+    assert origin.asked("cut") == [
+        None,
+        *(f"bytes={at}000-" for at in (1, 2, 3, 4)),
+    ], "a download that is cut is resumed"
+    assert origin.asked("rangeless") == [None, "bytes=1000-", None], "or begun again"
+    assert (
+        folder_of(cluster.put(dict(good, name="twin"))) == folder
+    ), "the folder of the same artifacts"
+    assert len(origin.asked("moved")) == 1, "downloads for both"
 
     def packed(*entries):
         return origin.offer(tar(*entries), unpack=True)
@@ -195,33 +189,31 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         (packed(("zeros", bytes(16 * MIB))), "unpacked size exceeds"),
     ):
         child = cluster.put(spec_of(artifact), status=409)["child"]
-        expect(
-            words in child["reason"] and "hidden" not in child["reason"],
-            f"'{words}' in the reason: {child['reason']}",
-        )
-        expect_equal(
-            [child[field] for field in ("state", "pid", "running_revision", "failure")],
-            ["running", first["pid"], 1, "bad_artifact"],
-            words,
-        )
-    expect_equal(list(outside.iterdir()), [], "files outside")
+        assert (
+            words in child["reason"] and "hidden" not in child["reason"]
+        ), f"'{words}' in the reason: {child['reason']}"
+        assert [child[field] for field in ("state", "pid", "running_revision", "failure")] == [
+            "running",
+            first["pid"],
+            1,
+            "bad_artifact",
+        ], words
+    assert list(outside.iterdir()) == [], "files outside"
     status = cluster.run("status")
-    expect(
+    assert (
         status.returncode == 1
         and "cannot be fetched" in status.stdout
-        and "twin" not in status.stdout,
-        f"brood status: {status}",
-    )
+        and "twin" not in status.stdout
+    ), f"brood status: {status}"
     back = cluster.put(good)
-    expect_equal(
-        [back[field] for field in ("pid", "running_revision", "failure", "reason")],
-        [first["pid"], None, None, ""],
-        "after the return",
-    )
+    assert [back[field] for field in ("pid", "running_revision", "failure", "reason")] == [
+        first["pid"],
+        None,
+        None,
+        "",
+    ], "after the return"
     new = cluster.put(spec_of(wrong, name="new"), status=409)["child"]
-    expect_equal(
-        (new["state"], new["failure"]), ("failed", "bad_artifact"), "a child that never ran"
-    )
+    assert (new["state"], new["failure"]) == ("failed", "bad_artifact"), "a child that never ran"
     cluster.put(spec_of(origin.offer(program(3), "held"), name="new"), wait=None)
     wait_until(
         "it waits",
@@ -240,19 +232,17 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     }
     os.chmod(cluster.directory, 0o711)
     paused = cluster.api("POST", "/v1/apply?wait=running", manifest, status=409)["result"]
-    expect(
-        paused["state"] == "paused" and "HTTP status 404" in paused["failing"][0]["reason"],
-        f"a rollout: {paused}",
-    )
-    expect(
-        f"brood rollout resume {paused['id']}" in cluster.run("status").stdout,
-        "brood status names it",
-    )
+    assert (
+        paused["state"] == "paused" and "HTTP status 404" in paused["failing"][0]["reason"]
+    ), f"a rollout: {paused}"
+    assert (
+        f"brood rollout resume {paused['id']}" in cluster.run("status").stdout
+    ), "brood status names it"
     origin.files = files
-    cluster.api("POST", f"/v1/deployments/{paused['id']}/resume")
+    cluster.api("POST", f"/v1/rollouts/{paused['id']}/resume")
     wait_until(
         "it succeeds",
-        lambda: cluster.api("GET", f"/v1/deployments/{paused['id']}")["state"] == "succeeded",
+        lambda: cluster.api("GET", f"/v1/rollouts/{paused['id']}")["state"] == "succeeded",
     )
 
     for artifacts, field in (
@@ -267,14 +257,13 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         ([{"blob": "0" * 64}], "/to"),
         ([wrong, dict(wrong, to="run/a")], "/to"),
     ):
-        expect_equal(
-            cluster.put(spec_of(*artifacts), status=400)["field"],
-            f"/artifacts/{len(artifacts) - 1}{field}",
-            f"{artifacts}",
-        )
-    expect_equal(
-        cluster.put(spec_of(), status=400)["field"], "/cwd", "BROOD_ARTIFACTS without artifacts"
-    )
+        assert (
+            cluster.put(spec_of(*artifacts), status=400)["field"]
+            == f"/artifacts/{len(artifacts) - 1}{field}"
+        ), f"{artifacts}"
+    assert (
+        cluster.put(spec_of(), status=400)["field"] == "/cwd"
+    ), "BROOD_ARTIFACTS without artifacts"
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0)
@@ -306,22 +295,22 @@ def test_artifacts_are_prefetched_cached_and_requested_without_credentials(clust
     cluster.kill("agent-n1")
     wait_until("the next agent fetches", lambda: len(origin.asked("held")) == 2)
     waiting = cluster.child("web")
-    expect_equal(
-        (waiting["pid"], waiting["revision"], waiting["running_revision"]),
-        (first["pid"], 2, 1),
-        "during the download",
-    )
+    assert (waiting["pid"], waiting["revision"], waiting["running_revision"]) == (
+        first["pid"],
+        2,
+        1,
+    ), "during the download"
     os.kill(first["pid"], 9)
     again = wait_until(
         "it is restarted",
         lambda: (child := cluster.child("web"))["pid"] not in (None, first["pid"]) and child,
     )
-    expect_equal(folder_of(again), folders[0], "what a crash restarts meanwhile")
+    assert folder_of(again) == folders[0], "what a crash restarts meanwhile"
     environ = wait_until(
         "its environment is there, after an exec",
         pathlib.Path(f"/proc/{again['pid']}/environ").read_bytes,
     )
-    expect(b"KEY=secret-0" in environ, "with the secrets of its own generation")
+    assert b"KEY=secret-0" in environ, "with the secrets of its own generation"
     origin.released.set()
 
     def expect_folders(kept):
@@ -337,12 +326,10 @@ def test_artifacts_are_prefetched_cached_and_requested_without_credentials(clust
     expect_folders(folders[-4:])
     files, origin.files = origin.files, {}
     kept = cluster.put(specs[4])
-    expect_equal(folder_of(kept), folders[4], "a return that needs no download")
-    expect_equal(
-        cluster.put(specs[0], status=409)["child"]["pid"],
-        kept["pid"],
-        "after a return to files that are gone",
-    )
+    assert folder_of(kept) == folders[4], "a return that needs no download"
+    assert (
+        cluster.put(specs[0], status=409)["child"]["pid"] == kept["pid"]
+    ), "after a return to files that are gone"
     origin.files = files
     wait_until("the fetch is tried again", lambda: folder_of(cluster.child("web")) == folders[0])
 
@@ -354,18 +341,17 @@ def test_artifacts_are_prefetched_cached_and_requested_without_credentials(clust
         )
     )
     as_node(cluster, "n2")("GET", f"/v1/agents/n2/blobs/{sum_of(program(8))}", status=404)
-    expect_equal(
-        {name for _, headers in origin.requests for name in headers},
-        {"Host", "User-Agent", "Accept"},
-        "the headers sent",
-    )
+    assert {name for _, headers in origin.requests for name in headers} == {
+        "Host",
+        "User-Agent",
+        "Accept",
+    }, "the headers sent"
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(*cluster.authority.files("server", 1))
     child = cluster.put(spec_of(Origin(context).offer(program(9))), status=409)["child"]
-    expect(
-        "certificate" in child["reason"],
-        f"the cluster's TLS settings do not apply to a URL: {child['reason']}",
-    )
+    assert (
+        "certificate" in child["reason"]
+    ), f"the cluster's TLS settings do not apply to a URL: {child['reason']}"
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -402,11 +388,10 @@ def push(cluster, content, *options, server=1):
     if not path.exists():
         path.write_bytes(content)
     done = cluster.run("push", str(path), *options, server=server)
-    expect_equal(
-        (done.returncode, done.stdout),
-        (0, sum_of(content) + "\n"),
-        f"brood artifact push: {done.stderr}",
-    )
+    assert (done.returncode, done.stdout) == (
+        0,
+        sum_of(content) + "\n",
+    ), f"brood artifact push: {done.stderr}"
     return done.stderr
 
 
@@ -425,17 +410,13 @@ def test_blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
     follower, third = 1 + leader % 3, 1 + (leader + 1) % 3
     one, two = program(1, 3 * MIB), program(2, MIB)
     path, spec = f"/v1/blobs/{sum_of(one)}", spec_of({"blob": sum_of(one), "to": "run"})
-    expect_equal(
-        cluster.put(spec, status=404)["field"], "/artifacts/0/blob", "a blob that was not pushed"
-    )
-    expect_equal(
-        cluster.api("PUT", path, two, status=400, server=follower)["field"],
-        "/sha256",
-        "another content",
-    )
-    expect_equal(
-        cluster.api("PUT", path + "?dry_run", one, server=follower)["action"], "create", "a dry run"
-    )
+    assert (
+        cluster.put(spec, status=404)["field"] == "/artifacts/0/blob"
+    ), "a blob that was not pushed"
+    assert (
+        cluster.api("PUT", path, two, status=400, server=follower)["field"] == "/sha256"
+    ), "another content"
+    assert cluster.api("PUT", path + "?dry_run", one, server=follower)["action"] == "create"
     cluster.api("PUT", path, b"", status=413, headers={"Content-Length": str(5 << 30)})
 
     def push_half():
@@ -463,7 +444,7 @@ def test_blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
         "PUT", path, one, status=403, server=follower, headers=holder(cluster, "reader", "read all")
     )
     connection = push_half()
-    expect_equal(cluster.server(follower).stop(), 0, "a server that is stopped during a push")
+    assert cluster.server(follower).stop() == 0, "a server that is stopped during a push"
     connection.close()
     cluster.start()
     connection = push_half()
@@ -471,26 +452,20 @@ def test_blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
     connection.close()
     cluster.start()
     empty = cluster.get("/v1/blobs")
-    expect_equal(
-        (list(blob_file(cluster, follower).iterdir()), empty.json["items"]),
-        ([], []),
-        "after a crash during a push",
-    )
+    assert (list(blob_file(cluster, follower).iterdir()), empty.json["items"]) == (
+        [],
+        [],
+    ), "after a crash during a push"
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         watched = pool.submit(cluster.api, "GET", f"/v1/blobs?index={empty.index}&wait_ms=600000")
         push(cluster, one, server=follower)
-        expect(
-            all(
-                blob_file(cluster, number, sum_of(one)).read_bytes() == one for number in (1, 2, 3)
-            ),
-            "all have it when it is acknowledged",
-        )
-        expect_equal(
-            [blob["size_bytes"] for blob in watched.result()["items"]],
-            [len(one)],
-            "a blocking query",
-        )
+        assert all(
+            blob_file(cluster, number, sum_of(one)).read_bytes() == one for number in (1, 2, 3)
+        ), "all have it when it is acknowledged"
+        assert [blob["size_bytes"] for blob in watched.result()["items"]] == [
+            len(one)
+        ], "a blocking query"
         same, ci = program(3, MIB), holder(cluster, "ci", "deploy supervisor:shop")
         answers = pool.map(
             lambda i: cluster.request(
@@ -498,25 +473,24 @@ def test_blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
             ).status,
             range(6),
         )
-        expect_equal(sorted(answers), [200] * 5 + [201], "the same push from many")
-    expect("already" in push(cluster, one), "a second push sends nothing")
+        assert sorted(answers) == [200] * 5 + [201], "the same push from many"
+    assert "already" in push(cluster, one), "a second push sends nothing"
     rest = cluster.get(path + "/content", headers={"Range": "bytes=100-"})
-    expect(rest.status == 206 and rest.body == one[100:], "the rest of a blob")
+    assert rest.status == 206 and rest.body == one[100:], "the rest of a blob"
 
     for number in (leader, third):
         blob_file(cluster, number, sum_of(one)).write_bytes(bytes(len(one)))
     with open(blob_file(cluster, follower, sum_of(one)), "rb") as file:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-    expect(
-        (folder_of(cluster.put(spec)) / "run").read_bytes() == one,
-        "the node finds the one good copy",
-    )
+    assert (
+        folder_of(cluster.put(spec)) / "run"
+    ).read_bytes() == one, "the node finds the one good copy"
     blob_file(cluster, leader, sum_of(one)).unlink()
     wait_copy(cluster, leader, one)
 
     cluster.server(third).freeze()
     refusal = cluster.api("PUT", f"/v1/blobs/{sum_of(two)}", two, status=503, server=follower)
-    expect(f"server {third} " in refusal["detail"], f"a server that is away: {refusal}")
+    assert f"server {third} " in refusal["detail"], f"a server that is away: {refusal}"
     cluster.api("GET", f"/v1/blobs/{sum_of(two)}", status=404, server=follower)
     cluster.server(third).end()
     push(cluster, two, "--majority", server=follower)
@@ -537,18 +511,15 @@ def test_blobs_are_pushed_although_the_leader_is_killed_meanwhile(cluster):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             pushing = pool.submit(push, cluster, content, "--server", servers)
             wait_copy(cluster, leader, content)
-            expect(not pushing.done(), "the push waits for the third server")
+            assert not pushing.done(), "the push waits for the third server"
             cluster.server(leader).end()
             cluster.server(third).thaw()
             cluster.start()
             pushing.result()
-        expect(
-            all(
-                blob_file(cluster, number, sum_of(content)).read_bytes() == content
-                for number in (1, 2, 3)
-            ),
-            "all have it",
-        )
+        assert all(
+            blob_file(cluster, number, sum_of(content)).read_bytes() == content
+            for number in (1, 2, 3)
+        ), "all have it"
         cluster.api("GET", f"/v1/blobs/{sum_of(content)}")
 
 
@@ -559,12 +530,10 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
     push(cluster, lost)
     blob_file(cluster, 1, sum_of(lost)).unlink()  # what nobody has must not hold the replacement up
     new = cluster.programs["server-2"] = cluster.new_server(2).start()
-    expect_equal(
-        cluster.run("cluster", "add", "2", "--http", new.http, "--raft", new.raft).returncode,
-        0,
-        "brood server add",
-    )
-    expect(blob_file(cluster, 2, sum_of(kept)).exists(), "that has waited for the copy")
+    assert (
+        cluster.run("server", "add", "2", "--http", new.http, "--raft", new.raft).returncode == 0
+    ), "brood server add"
+    assert blob_file(cluster, 2, sum_of(kept)).exists(), "that has waited for the copy"
     outcome = "/v1/cluster/servers/2/outcome"
     wait_until("it has joined", lambda: cluster.api("GET", outcome)["outcome"] == "succeeded")
 
@@ -575,25 +544,22 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
     cluster.server_count = 2
     cluster.start()
     refusal = cluster.api("DELETE", "/v1/cluster/servers/1", status=409)
-    expect(
-        refusal["retryable"] and "server 2 has not copied" in refusal["detail"],
-        f"the removal of the last copy: {refusal}",
-    )
+    assert (
+        refusal["retryable"] and "server 2 has not copied" in refusal["detail"]
+    ), f"the removal of the last copy: {refusal}"
     for server in 1, 2:
         verdict = cluster.api("GET", f"{outcome}?stale", server=server)
-        expect(verdict["outcome"] == "pending" and "blobs" in verdict["detail"], f"{verdict}")
+        assert verdict["outcome"] == "pending" and "blobs" in verdict["detail"], f"{verdict}"
     new.stop()
     blob_file(cluster, 2).unlink()
     cluster.start()
-    done = cluster.run("cluster", "replace", "1", "2", "-o", "json", server=2)
-    expect_equal(done.returncode, 0, f"brood server replace: {done.stderr}")
-    expect_equal([each["id"] for each in json.loads(done.stdout)["servers"]], [2], "its output")
-    expect(cluster.get(f"/v1/blobs/{sum_of(kept)}/content", server=2).body == kept, "the blob")
-    expect_equal(
-        cluster.programs.pop("server-1").process.wait(30 * cluster.slow),
-        78,
-        "the exit code of the removed server",
-    )
+    done = cluster.run("server", "replace", "1", "2", "-o", "json", server=2)
+    assert done.returncode == 0, f"brood server replace: {done.stderr}"
+    assert [each["id"] for each in json.loads(done.stdout)["servers"]] == [2], "its output"
+    assert cluster.get(f"/v1/blobs/{sum_of(kept)}/content", server=2).body == kept, "the blob"
+    assert (
+        cluster.programs.pop("server-1").process.wait(30 * cluster.slow) == 78
+    ), "the exit code of the removed server"
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1)
@@ -627,11 +593,10 @@ def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(clu
     loop.symlink_to(file.name)
     loop.rename(file)  # stat and open fail, also for root
     wait_until("an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text)
-    expect(file.is_symlink(), "what cannot be read is not deleted")
-    expect(
-        "pushed" in push(cluster, content) and cluster.get(path + "/content").body == content,
-        "a push replaces it",
-    )
+    assert file.is_symlink(), "what cannot be read is not deleted"
+    assert (
+        "pushed" in push(cluster, content) and cluster.get(path + "/content").body == content
+    ), "a push replaces it"
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -645,12 +610,12 @@ def test_blob_transfers_are_throttled_while_the_raft_log_is_busy(cluster):
     began = time.monotonic()
     cluster.api("PUT", path, content, status=201)
     pushed = time.monotonic()
-    expect(cluster.get(path + "/content").body == content, "the bytes")
+    assert cluster.get(path + "/content").body == content, "the bytes"
     seconds = (pushed - began, time.monotonic() - pushed)
     writers.finish(end=True)
-    expect(
-        min(seconds) > 0.2, f"each way takes a second, or a quarter if the writers stall: {seconds}"
-    )
+    assert (
+        min(seconds) > 0.2
+    ), f"each way takes a second, or a quarter if the writers stall: {seconds}"
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1)
@@ -660,27 +625,26 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
     old, new, spare, extra = map(sum_of, contents)
     for content in contents[:3]:
         push(cluster, content)
-    expect_equal(
-        cluster.api("PUT", f"/v1/blobs/{extra}", contents[3], status=409)["code"],
-        "limit",
-        "beyond the bound",
-    )
+    assert (
+        cluster.api("PUT", f"/v1/blobs/{extra}", contents[3], status=409)["code"] == "limit"
+    ), "beyond the bound"
     for blob in (old, new):
         cluster.put(spec_of({"blob": blob, "to": "run"}))
-    expect_equal(
-        [cluster.run("blobs", "rm", blob).returncode for blob in (old, new, spare, spare)],
-        [4, 4, 0, 3],
-        "brood artifact rm",
-    )
+    assert [cluster.run("blobs", "rm", blob).returncode for blob in (old, new, spare, spare)] == [
+        4,
+        4,
+        0,
+        3,
+    ], "brood artifact rm"
 
     def expect_blobs(*kept):
         wait_until(
             f"{len(kept)} files are left",
             lambda: sorted(os.listdir(blob_file(cluster, 1))) == sorted(kept),
         )
-        expect_equal(
-            cluster.run("blobs", "-o", "name").stdout.split(), sorted(kept), "brood artifact ls"
-        )
+        assert cluster.run("blobs", "-o", "name").stdout.split() == sorted(
+            kept
+        ), "brood artifact ls"
 
     expect_blobs(old, new)
     push(cluster, contents[3])
@@ -689,16 +653,15 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
 
     blob_file(cluster, 1, new).unlink()
     wait_until("an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text)
-    expect("pushed" in push(cluster, contents[1]), "a blob whose files are lost is sent again")
+    assert "pushed" in push(cluster, contents[1]), "a blob whose files are lost is sent again"
     for number in range(21):
         cluster.put(spec_of({"blob": new, "to": "run"}, description=str(number)), wait=None)
     expect_blobs(new)
-    expect("blobs_missing" not in cluster.get("/v1/cluster").text, "the alarm has ended")
-    expect_equal(
-        [event["type"] for event in cluster.events(query=f"topic=blob&name={old}")],
-        ["created", "removed"],
-        "events",
-    )
+    assert "blobs_missing" not in cluster.get("/v1/cluster").text, "the alarm has ended"
+    assert [event["type"] for event in cluster.events(query=f"topic=blob&name={old}")] == [
+        "created",
+        "removed",
+    ]
 
     other = {"name": "other", "command": ["sleep", "100000"]}
     pruning = cluster.api(
@@ -706,10 +669,10 @@ def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster)
         "/v1/apply?wait=running&stable_ms=0",
         {"supervisor": "default", "prune": True, "children": [other]},
     )
+    # The history of the pruned workload keeps its blob, so that the pruning can be undone.
+    done = cluster.run("rollback", pruning["rollout"])
+    assert done.returncode == 0, done
+    expect_blobs(new)
+    done = cluster.run("rm", "--purge", "web")
+    assert done.returncode == 0, done
     expect_blobs()
-    done = cluster.run("rollback", pruning["deployment"])
-    expect(
-        done.returncode == 3 and "the file with 'brood artifact push'" in done.stdout + done.stderr,
-        f"a rollback to a blob that is gone: {done}",
-    )
-    expect_equal(cluster.child("other")["state"], "running", "what ran before that rollback")

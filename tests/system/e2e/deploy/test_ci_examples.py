@@ -12,7 +12,7 @@ import tarfile
 
 import pytest
 
-from tests.lib.harness import ROOT, expect, expect_equal
+from tests.lib.harness import ROOT
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import fetch
 
@@ -38,7 +38,7 @@ def shell(cluster, folder, script, code=0, **variables):
         timeout=90 * cluster.slow,
         check=False,
     )
-    expect_equal(done.returncode, code, f"exit code of\n{script}\nwhich printed\n{done.stdout}")
+    assert done.returncode == code, f"exit code of\n{script}\nwhich printed\n{done.stdout}"
     return done.stdout
 
 
@@ -109,20 +109,20 @@ grep "No module named 'payments'" response.json
 versions  # prints 1.1 1.1 1.1
 
 api services | jq -r '.items[].state'  # prints ready
-api deployments | jq -r '.items[].outcome'  # prints rolled_back succeeded succeeded
-api services/web/revisions | jq '.items[].revision'  # prints 4 3 2 1
+api rollouts | jq -r '.items[].outcome'  # prints rolled_back succeeded succeeded
+api applications/web/releases | jq '.items[].number'  # prints 3 2 1
 api services/web/logs | grep -o '^web-[0-9]' | sort -u  # prints web-0 web-1 web-2
 
 sed 's/"1.1"/"1.2"/' shop.py >shop.next
 push shop.next
 post apply "$(manifest Canary 1)"  # prints awaits_promotion
 versions  # prints 1.2 1.1 1.1
-post "deployments/$(api services/web | jq -r .deployment)/promote"  # prints succeeded
+post "rollouts/$(api services/web | jq -r .rollout)/promote"  # prints succeeded
 versions  # prints 1.2 1.2 1.2
 
-post services/web/rollback  # prints succeeded
+post applications/shop/rollback  # prints succeeded
 versions  # prints 1.1 1.1 1.1
-post services/web/rollback '{"revision": 1, "pace": {"max_parallel": 2}}'  # prints succeeded
+post applications/shop/rollback '{"to": 1, "pace": {"max_parallel": 2}}'  # prints succeeded
 versions  # prints 1.0 1.0 1.0
 post services/web/restart  # prints succeeded
 post services/web/scale '{"count": 2}'  # prints succeeded
@@ -138,23 +138,25 @@ versions  # prints 1.0 1.0
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1)
-def test_the_deployment_tutorial_works_with_curl_instead_of_brood(cluster):
+@pytest.mark.slow
+def test_the_rollout_tutorial_works_with_curl_instead_of_brood(cluster):
     create_program = tutorial_blocks()[0]
     shell(cluster, cluster.directory, create_program + checked(TUTORIAL_WITH_CURL))
 
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1)
-def test_the_commands_of_the_deployment_tutorial_work(cluster):
+@pytest.mark.slow
+def test_the_commands_of_the_rollout_tutorial_work(cluster):
     said = shell(cluster, cluster.directory, hurried(checked("".join(tutorial_blocks()))))
-    expect(
-        "  | ModuleNotFoundError: No module named 'payments'" in said and "your migration" in said,
-        said,
-    )
+    assert (
+        "  | ModuleNotFoundError: No module named 'payments'" in said and "your migration" in said
+    ), said
 
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+@pytest.mark.slow
 def test_the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
     import yaml  # only this scenario needs it
 
@@ -177,7 +179,7 @@ def test_the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
         1,
         **{**archive, "BROOD_ARCHIVE_SHA256": "0" * 64},
     )
-    expect("does not match" in said and not (folder / "wrong").exists(), said)
+    assert "does not match" in said and not (folder / "wrong").exists(), said
     scripts = {
         "a"
         * 40: [
@@ -224,19 +226,18 @@ def test_the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
 
     for commit in scripts:
         run(commit, 0)
-        expect_equal(served(), [commit] * 3, "what the replicas serve")
-        expect(
-            f"migrated to {commit}" in cluster.run("logs", "migrate").stdout,
-            "the migration has not run",
-        )
-    expect("**2 to create" in (folder / "summary.md").read_text(), "the pull request has no plan")
+        assert served() == [commit] * 3, "what the replicas serve"
+        assert (
+            f"migrated to {commit}" in cluster.run("logs", "migrate").stdout
+        ), "the migration has not run"
+    assert "**2 to create" in (folder / "summary.md").read_text(), "the pull request has no plan"
     (folder / "shop.py").write_text(
         (folder / "shop.py").read_text().replace("ThreadingHTTPServer", "Misspelt")
     )
     for commit in scripts:
         said = run(commit, 10)
-        expect("has no attribute 'Misspelt'" in said, f"the job's log does not say why: {said}")
-        expect_equal(served(), ["c" * 40] * 3, "what the replicas serve after a bad build")
+        assert "has no attribute 'Misspelt'" in said, f"the job's log does not say why: {said}"
+        assert served() == ["c" * 40] * 3, "what the replicas serve after a bad build"
     said = shell(
         cluster,
         folder,
@@ -244,4 +245,4 @@ def test_the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
         4,
         **dict(cluster.environment, BROOD_TOKEN=token),
     )
-    expect("already been rolled back" in said, said)
+    assert "already been rolled back" in said, said

@@ -6,7 +6,7 @@ import random
 import pytest
 import yaml
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.system.e2e.cli.test_commands import DONE, USAGE, check
 
 
@@ -44,28 +44,27 @@ def test_applying_an_export_revives_nothing(cluster, client):
             cluster.api("POST", "/v1/apply?wait=running", exported)
 
     apply()
-    expect_equal(ran.read_text(), "", "what ran in the same cluster")
+    assert ran.read_text() == "", "what ran in the same cluster"
     cluster.api("DELETE", "/v1/supervisors/shop?force", status=(202, 204))
     wait_until("all is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
     apply()
     apply()
-    expect_equal(wait_until("web-0 has run", ran.read_text), "web-0\n", "what ran")
-    expect_equal(
-        {child["name"]: child["state"] for child in cluster.children()},
-        {"web-0": "running", "nightly": "scheduled"}
-        | dict.fromkeys(("web-1", "off-0", "single", "failed"), "stopped")
-        | dict.fromkeys(("batch-0", "batch-1", "done", "quit"), "completed"),
-        "the states",
+    assert wait_until("web-0 has run", ran.read_text) == "web-0\n", "what ran"
+    assert {child["name"]: child["state"] for child in cluster.children()} == {
+        "web-0": "running",
+        "nightly": "scheduled",
+    } | dict.fromkeys(("web-1", "off-0", "single", "failed"), "stopped") | dict.fromkeys(
+        ("batch-0", "batch-1", "done", "quit"), "completed"
     )
-    expect(cluster.child("nightly")["schedule"]["paused"], "the schedule was resumed")
+    assert cluster.child("nightly")["schedule"]["paused"], "the schedule was resumed"
     policy = cluster.api("GET", "/v1/services/single")["update"]
-    expect_equal(policy["on_failure"], "pause", "the policy of a workload without count")
+    assert policy["on_failure"] == "pause", "the policy of a workload without count"
     check(cluster, DONE, "run", "--like", "web", "--", "/bin/true")
-    expect_equal(cluster.api("GET", "/v1/export"), exported, "the second export")
+    assert cluster.api("GET", "/v1/export") == exported, "the second export"
 
     check(cluster, DONE, "start", "off")
     apply()
-    expect_equal(cluster.child("off-0")["state"], "running", "a workload that was started since")
+    assert cluster.child("off-0")["state"] == "running", "a workload that was started since"
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -78,13 +77,13 @@ def test_a_service_is_written_with_one_put(cluster):
         ({"initial_state": "completed"}, "/initial_state"),
         ({"initial_state": {"web-2": "stopped"}}, "/initial_state/web-2"),
     ):
-        expect_equal(cluster.api("PUT", path, web | fields, (400,))["field"], field, str(fields))
+        assert cluster.api("PUT", path, web | fields, (400,))["field"] == field, str(fields)
     for status in (200, 412):
         cluster.api("PUT", path, web, (status,), headers={"If-None-Match": "*"})
-    expect(not cluster.api("POST", "/v1/apply", web | {"name": "web"})["changed"], "as an apply")
+    assert not cluster.api("POST", "/v1/apply", web | {"name": "web"})["changed"], "as an apply"
     cluster.api("PUT", path, web | {"owner": "b"}, (409,))
     cluster.api("PUT", path + "?adopt", web | {"owner": "b", "count": 3})
-    expect_equal(cluster.api("GET", path)["count"], 3, "its count")
+    assert cluster.api("GET", path)["count"] == 3
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -93,7 +92,7 @@ def test_the_export_of_a_large_supervisor_stays_within_the_limit_of_a_manifest(c
         entry = {"name": name, "count": 501, "command": ["/bin/true"], "initial_state": "stopped"}
         cluster.apply([entry], supervisor="shop", max_children=2000)
     plan = cluster.api("POST", "/v1/apply?dry_run", cluster.api("GET", "/v1/export"))
-    expect_equal([step["action"] for step in plan["plan"]], ["none"] * 2, "the plan")
+    assert [step["action"] for step in plan["plan"]] == ["none"] * 2
     check(cluster, DONE, "diff", "-f", "-", stdin=check(cluster, DONE, "export"))
 
 
@@ -121,14 +120,14 @@ def test_the_yaml_of_an_export_means_the_same_as_its_json(cluster):
     choose = random.Random(1)
     cluster.apply([random_entry(f"w{i}", choose) for i in range(30)], supervisor="shop")
     exported, text = cluster.api("GET", "/v1/export"), check(cluster, DONE, "export")
-    expect_equal(cluster.get("/v1/export?format=yaml").text, text, "the server's YAML")
+    assert cluster.get("/v1/export?format=yaml").text == text, "the server's YAML"
     cluster.api("GET", "/v1/export?format=xml", status=(400,))
-    expect("timeout_ms" not in text and "deadline_ms" not in text, text)
+    assert "timeout_ms" not in text and "deadline_ms" not in text, text
     check(cluster, DONE, "diff", "-f", "-", stdin=text)
     cluster.api("DELETE", "/v1/supervisors/shop?force", status=(202, 204))
     wait_until("all is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
     cluster.api("POST", "/v1/apply", text.encode(), headers={"Content-Type": "application/yaml"})
-    expect_equal(cluster.api("GET", "/v1/export"), exported, "the second export")
+    assert cluster.api("GET", "/v1/export") == exported, "the second export"
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -151,4 +150,4 @@ def test_an_export_shows_what_was_written_with_variables_from_files(cluster):
     second.write_text('{"b": "second"}')
     check(cluster, DONE, *apply, stdin=text)
     entry["command"][1] = "1.10 second option default"
-    expect_equal(yaml.safe_load(check(cluster, DONE, "export", "a")), {"children": [entry]}, "it")
+    assert yaml.safe_load(check(cluster, DONE, "export", "a")) == {"children": [entry]}, "it"

@@ -93,4 +93,4 @@ def test_a_release_to_sleepers_is_rolled_back_only_if_it_is_at_fault(cluster, tm
 
     cluster.api("POST", "/v1/services/room/stop?wait")
     untried = apply("4", counter)
-    assert untried.returncode == 4 and "stopped" in untried.stderr
+    assert untried.returncode == 0 and "stopped" in untried.stderr

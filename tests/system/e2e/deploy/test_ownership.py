@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal
 from tests.system.e2e.cli.test_commands import CONFLICT, DONE, NOT_FOUND, check
 from tests.system.e2e.deploy.test_pipeline import SLEEP, says
 
@@ -20,12 +19,15 @@ def test_every_write_of_a_spec_respects_its_owner(cluster):
             ("POST", "/v1/apply", {"children": [job]}),
         ):
             problem = cluster.api(method, path, body, (409,))
-            expect(holder in problem["detail"], f"{method} {path}: {problem}")
+            assert holder in problem["detail"], f"{method} {path}: {problem}"
         says(cluster, CONFLICT, holder, "run", name, "--replace", "--", "/bin/true")
-    expect_equal([child["spec"]["command"] for child in cluster.children()], [SLEEP] * 2, "specs")
+    assert [child["spec"]["command"] for child in cluster.children()] == [SLEEP] * 2
     cluster.api("PUT", "/v1/children/db", {"command": ["/bin/cat"], "owner": "git:shop"}, 409)
-    check(cluster, DONE, "run", "db", "--adopt", "--no-wait", "--", *SLEEP)
-    expect_equal(cluster.child("db")["spec"]["owner"], None, "the owner after --adopt")
+    adopt = ("run", "db", "--adopt", "--no-wait", "--", *SLEEP)
+    says(cluster, CONFLICT, "would abort the release", *adopt)
+    check(cluster, DONE, "rollout", "abort", "db")
+    check(cluster, DONE, *adopt)
+    assert cluster.child("db")["spec"]["owner"] is None, "the owner after --adopt"
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -36,12 +38,10 @@ def test_run_changes_a_spec_only_with_replace(cluster):
     says(cluster, CONFLICT, "--replace", *run, "--", "/bin/cat")
     says(cluster, CONFLICT, "--replace", "run", "web", "--attach", "--", "/bin/true")
     job = {"command": ["/bin/true"], "restart": "temporary"}
-    expect_equal(
-        cluster.api("POST", "/v1/children/web/runs", job, (409,))["code"], "exists", "code"
-    )
-    expect_equal(cluster.child("web")["spec"]["command"], SLEEP, "the command after refusals")
+    assert cluster.api("POST", "/v1/children/web/runs", job, (409,))["code"] == "exists"
+    assert cluster.child("web")["spec"]["command"] == SLEEP, "the command after refusals"
     done = cluster.run(*run, "--replace", "--", "/bin/cat")
-    expect_equal((done.returncode, done.stdout, done.stderr), (DONE, "web: changed\n", ""), "run")
+    assert (done.returncode, done.stdout, done.stderr) == (DONE, "web: changed\n", ""), "run"
 
 
 @pytest.mark.parametrize("count", [{}, {"count": 1}], ids=["single", "service"])
@@ -67,19 +67,21 @@ def test_a_one_off_job_runs_in_the_environment_of_a_workload(cluster, count):
     (before,) = cluster.wait_all_running(1)
     task = ["/bin/sh", "${BROOD_ARTIFACTS}/task"]
     done = cluster.run("run", "--like", "web", "--env", "B=own", "--", *task)
-    expect_equal((done.returncode, done.stdout), (42, "inherited own\n"), done.stderr)
+    assert (done.returncode, done.stdout) == (42, "inherited own\n"), done.stderr
 
     path = "/v1/children/task/runs?like=web"
     bad = cluster.api("POST", path, {"command": task, "umask": "9"}, (400,))
-    expect_equal(bad["field"], "/umask", "the invalid field")
+    assert bad["field"] == "/umask", "the invalid field"
     response = cluster.request("POST", path, {"command": task, "placement": {"require": ["!a"]}})
-    expect(response.status == 201 and "open-sesame" not in response.text, str(response))
+    assert response.status == 201 and "open-sesame" not in response.text, str(response)
     spec = response.json["spec"]
-    expect_equal(
-        [spec[key] for key in ("restart", "supervisor", "owner", "groups", "ports")],
-        ["temporary", "shop", None, [], {"http": 0}],
-        "the job's spec",
-    )
-    expect_equal(spec["placement"]["require"], ["node == n1", "!a"], "its constraints")
+    assert [spec[key] for key in ("restart", "supervisor", "owner", "groups", "ports")] == [
+        "temporary",
+        "shop",
+        None,
+        [],
+        {"http": 0},
+    ], "the job's spec"
+    assert spec["placement"]["require"] == ["node == n1", "!a"], "its constraints"
     check(cluster, NOT_FOUND, "run", "--like", "wbe", "--", "/bin/true")
-    expect_equal(cluster.child(before["name"])["pid"], before["pid"], "the workload's process")
+    assert cluster.child(before["name"])["pid"] == before["pid"], "the workload's process"

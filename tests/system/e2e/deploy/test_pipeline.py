@@ -18,7 +18,7 @@ import threading
 
 import pytest
 
-from tests.lib.harness import ROOT, expect, expect_equal, remark, wait_until
+from tests.lib.harness import ROOT, remark, wait_until
 from tests.system.e2e.cli.test_commands import (
     CONFLICT,
     DONE,
@@ -38,10 +38,9 @@ def says(cluster, code, words, *arguments, **options):
     """Expects the exit code, and `words` on either stream. Returns both streams."""
     done = cluster.run(*arguments, **options)
     said = done.stdout + done.stderr
-    expect(
-        done.returncode == code and words in said,
-        f"brood {' '.join(arguments)}: not {code} and {words!r}, but {done.returncode} and\n{said}",
-    )
+    assert (
+        done.returncode == code and words in said
+    ), f"brood {' '.join(arguments)}: not {code} and {words!r}, but {done.returncode} and\n{said}"
     return said
 
 
@@ -85,37 +84,32 @@ def test_applying_a_manifest_again_or_from_20_pipelines_restarts_only_what_diffe
                 ),
                 range(20),
             )
-            expect_equal(
-                len({json.loads(report)["deployment"] for report in reports}),
-                1,
-                "deployments of 20 pipelines",
-            )
+            assert (
+                len({json.loads(report)["rollout"] for report in reports}) == 1
+            ), "rollouts of 20 pipelines"
 
     says(cluster, DONE, "50 created", "apply", "-f", written(), "--wait")
     before = pids(cluster, "state=running")
-    expect_equal(len(before), 50, "children that run when the command returns")
+    assert len(before) == 50, "children that run when the command returns"
     wait_until("all have recorded their first start", lambda: all(starts()))
     says(cluster, DONE, "50 unchanged", "diff", "-f", written())
     says(cluster, DONE, "50 unchanged", "apply", "-f", written(), "--wait")
-    expect_equal(pids(cluster), before, "processes after the same manifest")
+    assert pids(cluster) == before, "processes after the same manifest"
     children[17]["env"] = {"MODE": "fast"}
     says(cluster, DONE, "1 updated", "apply", "-f", written(), "--wait")
-    expect_equal(
-        [name for name, pid in pids(cluster).items() if pid != before[name]],
-        ["c17"],
-        "children with a new process",
-    )
+    assert [name for name, pid in pids(cluster).items() if pid != before[name]] == [
+        "c17"
+    ], "children with a new process"
 
     children[18]["env"] = children[19]["env"] = {"MODE": "fast"}
     children += [cluster.witness_spec(f"new{number}", "beat=0") for number in range(10)]
     apply_20_times(written())
     wanted = [1] * 17 + [2] * 3 + [1] * 40
     wait_until("all have recorded their start", lambda: sum(starts()) >= sum(wanted))
-    expect_equal(
-        (starts(), len(pids(cluster, "state=running"))),
-        (wanted, 60),
-        "starts of each name, and children that run",
-    )
+    assert (starts(), len(pids(cluster, "state=running"))) == (
+        wanted,
+        60,
+    ), "starts of each name, and children that run"
 
 
 class Balancer(http.server.BaseHTTPRequestHandler):
@@ -238,12 +232,11 @@ def test_under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(c
         said = release(
             3, ROLLED_BACK, "  | opening the database\n  | version 3: no such column: price\n"
         )
-        expect("web-1 failed on n" in said and "exited with code 1" in said, said)
-        expect_equal(
-            (running(), pids(cluster)["web-2"]),
-            (good, untouched),
-            "specs after the rollback, and the third process",
-        )
+        assert "web-1 failed on n" in said and "exited with code 1" in said, said
+        assert (running(), pids(cluster)["web-2"]) == (
+            good,
+            untouched,
+        ), "specs after the rollback, and the third process"
         says(cluster, DONE, "no such column", "logs", "web-1", "--previous")
         said = release(3, ROLLOUT_FAILED, "no such column", "--on-failure", "pause")
         fault.unlink()
@@ -255,21 +248,18 @@ def test_under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(c
             "succeeded",
             *re.search(r"brood (rollout resume d-\d+)", said)[1].split(),
         )
-        expect_equal(
-            [spec["command"][4] for spec in running().values()],
-            ["3"] * 3,
-            "versions after the resume",
-        )
-    expect_equal(
-        (load["lost"], load["versions"]),
-        (0, {"1", "2", "3"}),
-        "lost requests, and the versions that answered",
-    )
+        assert [spec["command"][4] for spec in running().values()] == [
+            "3"
+        ] * 3, "versions after the resume"
+    assert (load["lost"], load["versions"]) == (
+        0,
+        {"1", "2", "3"},
+    ), "lost requests, and the versions that answered"
     with under_wrk(cluster, ports) as outage:
         check(cluster, DONE, "stop", *good)
         wait_until("a request finds no replica", lambda: "" in outage["versions"])
         check(cluster, DONE, "start", *good)
-    expect(outage["lost"] > 0, "the measurement does not notice when all replicas are stopped")
+    assert outage["lost"] > 0, "the measurement does not notice when all replicas are stopped"
     remark(f"0 of {load['requests']} requests lost")
 
 
@@ -294,7 +284,7 @@ def begun(cluster, *arguments, server=1, stdout=subprocess.PIPE):
 
 def read_until(process, pattern):
     match = next(filter(None, (re.search(pattern, line) for line in process.stdout)), None)
-    expect(match, f"{process.args[3:]} has ended without {pattern!r}")
+    assert match, f"{process.args[3:]} has ended without {pattern!r}"
     return match
 
 
@@ -328,16 +318,14 @@ def test_apply_wait_handles_supersession_sigint_and_server_loss(cluster):
         with begun(cluster, *apply, "v=b", "--wait") as second:
             read_until(second, r"supersedes d-\d+")
             newer = read_until(first, r"superseded by (d-\d+)")[1]
-            expect_equal(first.wait(), CONFLICT, "exit code of the pipeline that was superseded")
+            assert first.wait() == CONFLICT, "exit code of the pipeline that was superseded"
             second.send_signal(signal.SIGINT)
             read_until(second, f"brood rollout watch {newer}")
-            expect_equal(second.wait(), -signal.SIGINT, "the end after ctrl-C")
-    expect_equal(
-        check(cluster, DONE, *apply, "v=b", "--detach"), newer + "\n", "what --detach prints"
-    )
+            assert second.wait() == -signal.SIGINT, "the end after ctrl-C"
+    assert check(cluster, DONE, *apply, "v=b", "--detach") == newer + "\n", "what --detach prints"
 
     screen, terminal = pty.openpty()
-    with begun(cluster, "deployments", "watch", newer, stdout=terminal):
+    with begun(cluster, "rollouts", "watch", newer, stdout=terminal):
         os.close(terminal)
         shown = b""
         while f"{newer} [{'-' * 20}] 0/1 web".encode() not in shown:
@@ -345,16 +333,16 @@ def test_apply_wait_handles_supersession_sigint_and_server_loss(cluster):
 
     with begun(cluster, *apply, "v=b", "--wait", server=leader) as watcher:
         read_until(watcher, "not ready yet: .*exit")
-        check(cluster, DONE, "deployments", "pause", newer)
+        check(cluster, DONE, "rollouts", "pause", newer)
         read_until(watcher, "paused")
-        check(cluster, DONE, "deployments", "resume", newer, "--no-wait")
+        check(cluster, DONE, "rollouts", "resume", newer, "--no-wait")
         cluster.kill(f"server-{leader}")
         other = leader % 3 + 1
         says(
             cluster,
             TIMEOUT,
             "  | I am b",
-            "deployments",
+            "rollouts",
             "watch",
             newer,
             "--timeout",
@@ -362,12 +350,10 @@ def test_apply_wait_handles_supersession_sigint_and_server_loss(cluster):
             server=other,
         )
         pathlib.Path(cluster.directory, "b").touch()
-        expect_equal(
-            watcher.wait(), DONE, "exit code after the loss of the only server that was named"
-        )
+        assert watcher.wait() == DONE, "exit code after the loss of the only server that was named"
     third = check(cluster, DONE, *apply, "v=c", "--detach", server=other).strip()
-    check(cluster, DONE, "deployments", "abort", third, server=other)
-    says(cluster, ROLLOUT_FAILED, "aborted", "deployments", "watch", third, server=other)
+    check(cluster, DONE, "rollouts", "abort", third, server=other)
+    says(cluster, ROLLOUT_FAILED, "aborted", "rollouts", "watch", third, server=other)
 
 
 def check_without_a_cluster(cluster):
@@ -403,11 +389,11 @@ def check_without_a_cluster(cluster):
         problem = json.loads(
             check(cluster, code, command, "-o", "json", "-f", "-", stdin="name: a\ncommand: []")
         )
-        expect_equal(
-            [problem["code"], problem["errors"][0]["file"], problem["exit_code"]],
-            ["invalid", "standard input", code],
-            "the error as JSON",
-        )
+        assert [problem["code"], problem["errors"][0]["file"], problem["exit_code"]] == [
+            "invalid",
+            "standard input",
+            code,
+        ], "the error as JSON"
     says(cluster, DONE, "10  The rollout was rolled back", "--help")
 
 
@@ -489,9 +475,10 @@ def check_jobs(cluster):
         "-c",
         f"echo >>{cluster.directory}/runs; wc -l <{cluster.directory}/runs",
     )
-    expect_equal(
-        [check(cluster, DONE, *counted) for _ in range(2)], ["1\n", "2\n"], "the same job twice"
-    )
+    assert [check(cluster, DONE, *counted) for _ in range(2)] == [
+        "1\n",
+        "2\n",
+    ], "the same job twice"
     late = {
         "name": "late",
         "restart": "temporary",
@@ -553,7 +540,7 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
             "json",
             *options,
         )
-        expect_equal(done.returncode, code, f"exit code of {done}")
+        assert done.returncode == code, f"exit code of {done}"
         return json.loads(done.stdout)
 
     def with_version(version):
@@ -562,18 +549,17 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
         ).split()
 
     report = release("apply", 1, DONE, "--wait")
-    expect_equal(
-        ([step["name"] for step in report["supervisors"]], report["outcome"]),
-        (["api", "mail", "web"], "succeeded"),
-        "the report",
+    assert ([step["name"] for step in report["supervisors"]], report["outcome"]) == (
+        ["api", "mail", "web"],
+        "succeeded",
     )
     os.unlink(files[1])
     plan = release("diff", 2, FAILED, "--rolling", "1")
-    expect_equal(
-        [(step["name"], step["action"]) for step in plan["plan"]],
-        [("api", "update"), ("web", "update"), ("mail", "delete")],
-        "the plan",
-    )
+    assert [(step["name"], step["action"]) for step in plan["plan"]] == [
+        ("api", "update"),
+        ("web", "update"),
+        ("mail", "delete"),
+    ]
     check(cluster, DONE, "run", "migrate", "--supervisor", "web", "--attach", "--", "/bin/true")
     release(
         "apply",
@@ -587,16 +573,14 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
         "-m",
         "No more mail",
     )
-    expect_equal(
-        (with_version(1), with_version(2), cluster.child("migrate")["state"]),
-        ([], ["api", "web"], "completed"),
-        "what is left",
-    )
-    expect_equal(
-        release("apply", 3, CONFLICT, "--if-plan", plan["plan_id"])["code"],
-        "precondition",
-        "a plan that no longer holds",
-    )
+    assert (with_version(1), with_version(2), cluster.child("migrate")["state"]) == (
+        [],
+        ["api", "web"],
+        "completed",
+    ), "what is left"
+    assert (
+        release("apply", 3, CONFLICT, "--if-plan", plan["plan_id"])["code"] == "precondition"
+    ), "a plan that no longer holds"
     says(
         cluster,
         FAILED,
@@ -610,14 +594,13 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
     check(cluster, NOT_FOUND, "diff", "web", "9")
     check(cluster, NOT_FOUND, "ps", "--supervisor", "wbe")
     check(cluster, DONE, "rollback", "--owner", "git:shop")
-    expect_equal(with_version(1), ["api", "mail", "web"], "children of the first release")
+    assert with_version(1) == ["api", "mail", "web"], "children of the first release"
     says(cluster, CONFLICT, "is a rollback", "rollback", "--owner", "git:shop")
     check(cluster, DONE, "apply", "-f", "-", stdin=check(cluster, DONE, "history", "web", "2"))
-    expect_equal(
-        cluster.child("web")["spec"]["env"],
-        {"V": "2", "LITERAL": "${v}"},
-        "a generation that was applied again",
-    )
+    assert cluster.child("web")["spec"]["env"] == {
+        "V": "2",
+        "LITERAL": "${v}",
+    }, "a generation that was applied again"
     check(cluster, DONE, "diff", "-f", "-", stdin=check(cluster, DONE, "export"))
 
     more = json.dumps(
@@ -636,7 +619,7 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
         "-",
         stdin=more,
     )
-    expect('+     command: ["a"]' in said, said)
+    assert '+     command: ["a"]' in said, said
 
     crasher = json.dumps({"name": "crasher", "command": ["/bin/sh", "-c", "echo oops; exit 3"]})
     for _ in range(2):  # the second time nothing changes, and it still does not run
@@ -645,7 +628,6 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
                 cluster, ROLLOUT_FAILED, "apply", "--wait", "-o", "json", "-f", "-", stdin=crasher
             )
         )["result"]["failing"]
-        expect(
-            "exited with code 3" in child["reason"] and "oops" in child["log_tail"],
-            f"the crasher: {child}",
-        )
+        assert (
+            "exited with code 3" in child["reason"] and "oops" in child["log_tail"]
+        ), f"the crasher: {child}"

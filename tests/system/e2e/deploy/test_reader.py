@@ -5,7 +5,6 @@ import pathlib
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal
 
 SAMPLES = pathlib.Path(__file__).parents[3] / "fuzz/corpus/manifest"
 YAML = {"Content-Type": "application/yaml"}
@@ -97,8 +96,8 @@ def errors_of(cluster, text):
         [(error["line"], error["detail"]) for error in each.get("errors", [])]
         for each in (json.loads(done.stdout), problem)
     )
-    expect_equal(local, remote, "the errors of the command line and of the server")
-    expect_equal(bool(local), status == 400, "whether errors are listed")
+    assert local == remote, "the errors of the command line and of the server"
+    assert bool(local) == (status == 400), "whether errors are listed"
     return local
 
 
@@ -107,26 +106,26 @@ def test_one_report_is_enough_to_correct_a_manifest(cluster):
     for number, corrections in enumerate(ATTEMPTS, 1):
         text = (SAMPLES / f"attempt-{number}.yaml").read_text()
         errors = errors_of(cluster, text)
-        expect_equal([e[0] for e in errors], [c[0] for c in corrections], f"lines of {errors}")
+        assert [e[0] for e in errors] == [c[0] for c in corrections], f"lines of {errors}"
         for (_, detail), (_, advice, old, new) in zip(errors, corrections):
-            expect(advice in detail, f"{advice} is not in: {detail}")
+            assert advice in detail, f"{advice} is not in: {detail}"
             text = text.replace(old, new)
-        expect_equal(errors_of(cluster, text), [], text)
+        assert errors_of(cluster, text) == [], text
 
     errors = errors_of(cluster, MIXED)
     marked = [n for n, line in enumerate(MIXED.splitlines(), 1) if line.endswith("# wrong")]
-    expect_equal([line for line, _ in errors], marked, f"lines of {errors}")
+    assert [line for line, _ in errors] == marked, f"lines of {errors}"
     many = "name: a\n" + "".join(f"unknown{n}: 1\n" for n in range(60))
-    expect_equal(len(errors_of(cluster, many)), 50, "the number of errors")
+    assert len(errors_of(cluster, many)) == 50, "the number of errors"
 
     for text in ("secrets: {A: '${word}'}", "secret: {A: '${word}'}", "secrets: A=${word}"):
-        expect("word" not in str(errors_of(cluster, f"name: a\n{text}")), f"{text} is disclosed")
+        assert "word" not in str(errors_of(cluster, f"name: a\n{text}")), f"{text} is disclosed"
     for text, advice in (
         (f"vars: {{a: ''}}\ncommand: [x, '{'${a}' * 100001}']", "100000 references"),
         (f"command: [&a x{', *a' * 50001}]", "50000 aliases"),
     ):
         problem = cluster.api("POST", "/v1/apply", f"name: a\n{text}", 400, headers=YAML)
-        expect(advice in problem["detail"], problem["detail"])
+        assert advice in problem["detail"], problem["detail"]
     cluster.api("POST", "/v1/apply", "#" * (2**20 + 1), 413, headers=YAML)
 
     folder = pathlib.Path(cluster.directory, "manifests")
@@ -134,8 +133,8 @@ def test_one_report_is_enough_to_correct_a_manifest(cluster):
     (folder / "a.yaml").write_text("name: a\nsupervisor: s\ncommand: [x]\nshutdown: 40d\n")
     (folder / "b.json").write_text('{"supervisor": "s", "children": [],\n"prune": 1}')
     first, second = cluster.run("apply", "-f", folder).stderr.splitlines()
-    expect("a.yaml:4: child 'a'" in first and first.endswith("field /shutdown)"), first)
-    expect("b.json:2: " in second and second.endswith("field /prune)"), second)
+    assert "a.yaml:4: child 'a'" in first and first.endswith("field /shutdown)"), first
+    assert "b.json:2: " in second and second.endswith("field /prune)"), second
 
 
 @pytest.mark.cluster(servers=1, agents=0)
@@ -143,7 +142,7 @@ def test_the_readable_form_means_the_same_everywhere(cluster):
     file = SAMPLES / "readable.yaml"
     cluster.api("POST", "/v1/apply", file.read_text(), headers=YAML)
     done = cluster.run("diff", "-f", file)
-    expect_equal(done.returncode, 0, f"the exit code of {done}")
+    assert done.returncode == 0, f"the exit code of {done}"
     spec = cluster.api("GET", "/v1/children/web")["spec"]
     env = {"A": "1.10", "B": "022", "C": "False", "D": "1.10", "x-kept": "12345678901234567890"}
     for found, wanted in [
@@ -155,13 +154,13 @@ def test_the_readable_form_means_the_same_everywhere(cluster):
         (spec["hooks"]["stop"][0]["timeout_ms"], 500),
         (cluster.api("GET", "/v1/children/nightly")["spec"]["schedule"]["cron"], "0 3 * * *"),
     ]:
-        expect_equal(found, wanted, "a stored value")
+        assert found == wanted, "a stored value"
 
     cluster.api("PUT", "/v1/supervisors/other", "max_children: 1", 201, headers=YAML)
     for path in ("/v1/children/one", "/v1/services/two"):
         text = "command: [x]\ncwd: x\nsecrets: {A: {from_env: PATH}}"
         errors = cluster.api("PUT", path, text, 400, headers=YAML)["errors"]
-        expect_equal([error["field"] for error in errors], ["/cwd", "/secrets/A"], path)
+        assert [error["field"] for error in errors] == ["/cwd", "/secrets/A"], path
         cluster.api("PUT", path, '{"command": ["${X}", 1.10], "shutdown": "2s"}', (200, 201))
         spec = cluster.api("GET", path)["spec"]
-        expect_equal((spec["command"], spec["shutdown_ms"]), (["${X}", "1.10"], 2000), path)
+        assert (spec["command"], spec["shutdown_ms"]) == (["${X}", "1.10"], 2000), path

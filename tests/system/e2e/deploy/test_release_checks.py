@@ -59,12 +59,12 @@ def test_no_kind_of_rollout_passes_before_its_health_check(cluster):
     }
 
     def outcomes(**changes):
-        deployments = []
+        rollouts = []
         for name, (fields, update) in kinds.items():
             entry = {"name": name, "command": ["sleep", "1000"], "health": health}
             entry["update"] = {"stable": "0s"} | update
-            deployments.append(cluster.apply([entry | fields | changes])["deployment"])
-        return [cluster.api("GET", f"/v1/deployments/{it}/outcome?wait") for it in deployments]
+            rollouts.append(cluster.apply([entry | fields | changes])["rollout"])
+        return [cluster.api("GET", f"/v1/rollouts/{it}/outcome?wait") for it in rollouts]
 
     assert {it["outcome"] for it in outcomes(env={"V": "good"})} == {"succeeded"}
     cluster.api("PUT", "/v1/services/workers/workers/alice")

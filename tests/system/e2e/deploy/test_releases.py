@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from tests.lib.harness import expect_equal
 from tests.system.e2e.cli.test_commands import check
 
 DONE, CONFLICT, ROLLED_BACK = 0, 4, 10
@@ -28,11 +27,11 @@ def test_files_with_different_policies_are_released_and_rolled_back_together(clu
         children = cluster.api("GET", "/v1/children?specs")["items"]
         return [child["spec"]["command"][1] for child in children]
 
-    first = release(DONE, web="1001", worker="1001")["deployment"]
+    release(DONE, web="1001", worker="1001")
     release(ROLLED_BACK, web="1002", worker="broken")
-    expect_equal(versions(), ["1001", "1001"], "after a failure in the second file")
+    assert versions() == ["1001", "1001"], "after a failure in the second file"
     release(CONFLICT, web="1003")
     release(DONE, "--allow-empty", web="1003")
-    expect_equal(versions(), ["1003"], "after a confirmed prune")
-    check(cluster, DONE, "rollback", "--owner", "git:shop", "--to", first, "--stable", "0")
-    expect_equal(release(DONE, web="1001", worker="1001")["changed"], False, "after the rollback")
+    assert versions() == ["1003"], "after a confirmed prune"
+    check(cluster, DONE, "rollback", "--owner", "git:shop", "--stable", "0")
+    assert release(DONE, web="1001", worker="1001")["changed"] is False, "after the rollback"

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 
 REPLICAS = int(os.environ.get("BROOD_ROLLOUT_REPLICAS", "3"))
 # A release that is ready, and then dies on the replica that $BAD names, unless the file $CURE
@@ -42,19 +42,19 @@ def manifest(cluster, *children, **update):
 
 
 def begin(cluster, document, **options):
-    return cluster.api("POST", "/v1/apply", document, **options)["deployment"]
+    return cluster.api("POST", "/v1/apply", document, **options)["rollout"]
 
 
-def outcome(cluster, deployment, state):
+def outcome(cluster, rollout, state):
     """Follows it with blocking queries until it is not running."""
     index = 0
     while True:
         answer = cluster.get(
-            f"/v1/deployments/{deployment}?index={index}&wait_ms=600000", timeout=30 * cluster.slow
+            f"/v1/rollouts/{rollout}?index={index}&wait_ms=600000", timeout=30 * cluster.slow
         )
         index = answer.json["modify_index"]
         if answer.json["state"] != "running":
-            expect_equal(answer.json["state"], state, f"the end of {answer.json}")
+            assert answer.json["state"] == state, f"the end of {answer.json}"
             return answer.json
 
 
@@ -73,7 +73,7 @@ def wait_starts(cluster, starts, count=3):
 
 
 def fewest_ready(cluster, since):
-    """The lowest number of running replicas and surge replicas after the deployment `since` was
+    """The lowest number of running replicas and surge replicas after the rollout `since` was
     made."""
     ready, counts = set(), []
     for event in cluster.events(query="topic=child", server=cluster.wait_leader()):
@@ -92,12 +92,12 @@ def test_a_rollout_replaces_replicas_in_turn_and_rolls_back_a_broken_release(clu
     second = dict(
         manifest(cluster, web(cluster, "2")), message="faster", git_sha="0a1b2c", by="ann"
     )
-    trial = cluster.api("POST", "/v1/apply?dry_run", second)
-    expect_equal(
-        (trial["deployment"], trial["changed"], trial["plan"][0]["diff"]),
-        (None, True, [{"field": "/env/RELEASE", "from": "1", "to": "2"}]),
-        "the dry run",
-    )
+    dry_run = cluster.api("POST", "/v1/apply?dry_run", second)
+    assert (dry_run["rollout"], dry_run["changed"], dry_run["plan"][0]["diff"]) == (
+        None,
+        True,
+        [{"field": "/env/RELEASE", "from": "1", "to": "2"}],
+    ), "the dry run"
     with concurrent.futures.ThreadPoolExecutor(20) as pool:
         answers = list(
             pool.map(
@@ -105,48 +105,37 @@ def test_a_rollout_replaces_replicas_in_turn_and_rolls_back_a_broken_release(clu
                 range(20),
             )
         )
-    expect_equal(
-        len({answer["deployment"] for answer in answers}), 1, "deployments of 20 equal applies"
-    )
+    assert len({answer["rollout"] for answer in answers}) == 1, "rollouts of 20 equal applies"
     good = answers[0]["result"]
-    expect_equal(
-        [good[key] for key in ("done", "total", "message", "git_sha", "by")],
-        [3, 3, "faster", "0a1b2c", "ann"],
-        "its record",
-    )
+    assert [good[key] for key in ("done", "total", "message", "git_sha", "by")] == [
+        3,
+        3,
+        "faster",
+        "0a1b2c",
+        "ann",
+    ], "its record"
     wait_starts(cluster, 2)
-    expect_equal([len(cluster.starts(f"web-{i}")) for i in range(3)], [2, 2, 2], "starts")
-    cluster.api("POST", f"/v1/apply?if_plan={trial['plan_id']}", second, status=412)
+    assert [len(cluster.starts(f"web-{i}")) for i in range(3)] == [2, 2, 2]
+    cluster.api("POST", f"/v1/apply?if_plan={dry_run['plan_id']}", second, status=412)
 
     third = manifest(cluster, web(cluster, "3", bad="web-1"), stable_ms=BROKEN_STABLE_MS)
     broken = cluster.api("POST", "/v1/apply?wait=running", third, status=409)["result"]
     failing = broken["failing"][0]
-    expect_equal(
-        (broken["state"], failing["name"], releases(cluster)),
-        ("rolled_back", "web-1", ["2"] * 3),
-        "the broken release",
+    assert (broken["state"], failing["name"], releases(cluster)) == (
+        "rolled_back",
+        "web-1",
+        ["2"] * 3,
     )
-    expect(
+    assert (
         "exited with code 3" in failing["reason"]
         and "loading 3\n" in failing["log_tail"]
-        and "no database\n" in failing["log_tail"],
-        failing,
-    )
-    expect_equal(
-        (len(cluster.starts("web-2")), fewest_ready(cluster, good["id"])),
-        (2, 2),
-        "starts of web-2, and fewest ready",
-    )
-    kept = cluster.api("GET", "/v1/services/web/revisions")["items"]
-    expect_equal(
-        [item["spec"]["env"]["RELEASE"] for item in kept], ["2", "3", "2", "1"], "generations"
-    )
-    expect_equal(
-        cluster.api("GET", "/v1/services/web/revisions?revision=2")["deployment"],
-        good["id"],
-        "who made the second",
-    )
-    cluster.api("GET", "/v1/services/web/revisions?revision=5", status=404)
+        and "no database\n" in failing["log_tail"]
+    ), failing
+    assert (len(cluster.starts("web-2")), fewest_ready(cluster, good["id"])) == (2, 2)
+    kept = cluster.api("GET", "/v1/applications/web/releases")["items"]
+    assert [item["status"] for item in kept] == ["rolled_back", "succeeded", "succeeded"]
+    assert cluster.api("GET", "/v1/applications/web/releases/2")["rollout"] == good["id"]
+    cluster.api("GET", "/v1/applications/web/releases/4", status=404)
 
     paused = begin(
         cluster,
@@ -162,18 +151,19 @@ def test_a_rollout_replaces_replicas_in_turn_and_rolls_back_a_broken_release(clu
         and cluster.child("web-0")["pid"] == cluster.starts("web-0")[-1][2]
         and cluster.child("web-0")["ready"],
     )
-    expect_equal(releases(cluster), ["4", "2", "2"], "while it is paused")
-    cluster.api("POST", f"/v1/deployments/{paused}/resume")
+    assert releases(cluster) == ["4", "2", "2"], "while it is paused"
+    cluster.api("POST", f"/v1/rollouts/{paused}/resume")
     outcome(cluster, paused, "succeeded")
 
-    cluster.api("POST", f"/v1/deployments/{good['id']}/rollback", status=409)
-    outcome(cluster, cluster.api("POST", f"/v1/deployments/{paused}/rollback")["id"], "succeeded")
-    expect_equal(releases(cluster), ["2"] * 3, "after a rollback by hand")
-    page = cluster.api("GET", "/v1/deployments?state=rolled_back&limit=1")
-    rest = cluster.api("GET", f"/v1/deployments?state=rolled_back&cursor={page['next_cursor']}")
-    expect_equal(
-        [item["id"] for item in page["items"] + rest["items"]], [paused, broken["id"]], "the list"
-    )
+    cluster.api("POST", f"/v1/rollouts/{good['id']}/rollback", status=409)
+    outcome(cluster, cluster.api("POST", f"/v1/rollouts/{paused}/rollback")["rollout"], "succeeded")
+    assert releases(cluster) == ["2"] * 3, "after a rollback by hand"
+    page = cluster.api("GET", "/v1/rollouts?state=rolled_back&limit=1")
+    rest = cluster.api("GET", f"/v1/rollouts?state=rolled_back&cursor={page['next_cursor']}")
+    assert [item["id"] for item in page["items"] + rest["items"]] == [
+        paused,
+        broken["id"],
+    ], "the list"
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -193,15 +183,11 @@ def test_a_rollout_obeys_start_first_and_dependencies(cluster, count, name):
 
     outcome(cluster, release("1", "/bin/true"), "succeeded")
     second = release("2", "/bin/false")
-    expect_equal(
-        outcome(cluster, second, "rolled_back")["failing"][0]["name"], "smoke", "what failed"
-    )
-    expect_equal(
-        [event["name"] for event in cluster.events(int(second[2:])) if event["type"] == "assigned"],
-        ["migrate", f"{name}.next", name, "smoke", f"{name}.next", name],
-        "starts",
-    )
-    expect_equal((fewest_ready(cluster, second), releases(cluster)), (1, ["1"]), "the only replica")
+    assert outcome(cluster, second, "rolled_back")["failing"][0]["name"] == "smoke", "what failed"
+    assert [
+        event["name"] for event in cluster.events(int(second[2:])) if event["type"] == "assigned"
+    ] == ["migrate", f"{name}.next", name, "smoke", f"{name}.next", name], "starts"
+    assert (fewest_ready(cluster, second), releases(cluster)) == (1, ["1"]), "the only replica"
 
     done = cluster.run(
         "apply",
@@ -220,10 +206,9 @@ def test_a_rollout_obeys_start_first_and_dependencies(cluster, count, name):
         ),
     )
     (child,) = json.loads(done.stdout)["result"]["failing"]
-    expect(
-        done.returncode == 10 and "no database" in child["log_tail"],
-        f"a surge replica that fails: {done}",
-    )
+    assert (
+        done.returncode == 10 and "no database" in child["log_tail"]
+    ), f"a surge replica that fails: {done}"
 
     never = web(cluster, "3", count=count, ready={"type": "notify", "timeout_ms": 600000})
     late = outcome(
@@ -231,10 +216,10 @@ def test_a_rollout_obeys_start_first_and_dependencies(cluster, count, name):
         begin(cluster, manifest(cluster, never, deadline_ms=500, on_failure="pause")),
         "paused",
     )
-    expect("deadline" in late["reason"], late)
+    assert "deadline" in late["reason"], late
     newer = begin(cluster, manifest(cluster, web(cluster, "4", count=count)))
-    expect_equal(outcome(cluster, late["id"], "aborted")["superseded_by"], newer, "the older one")
-    expect_equal(outcome(cluster, newer, "succeeded")["supersedes"], late["id"], "the newer one")
+    assert outcome(cluster, late["id"], "aborted")["superseded_by"] == newer, "the older one"
+    assert outcome(cluster, newer, "succeeded")["supersedes"] == late["id"], "the newer one"
 
 
 @pytest.mark.cluster(servers=1, agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
@@ -243,7 +228,7 @@ def test_a_rollout_survives_node_loss(cluster):
     frozen = cluster.kill(f"agent-{cluster.child('web-1')['node']}", signal.SIGSTOP)
     outcome(cluster, begin(cluster, manifest(cluster, web(cluster, "5"))), "succeeded")
     os.kill(frozen, signal.SIGCONT)
-    expect_equal(releases(cluster), ["5"] * 3, "after the loss of a node")
+    assert releases(cluster) == ["5"] * 3, "after the loss of a node"
 
 
 @pytest.mark.timeout(30 + 15 * REPLICAS)
@@ -282,7 +267,7 @@ def test_a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
                 f"step {step} has begun", lambda: cluster.child(f"web-{step}")["revision"] == 2
             )
             cluster.wait_ready()
-            expect(pipeline.poll() is None, "--wait has ended before the rollout")
+            assert pipeline.poll() is None, "--wait has ended before the rollout"
             leader = f"server-{cluster.wait_leader()}"
             killed = cluster.kill(leader)
             open(os.path.join(cluster.directory, f"web-{step}"), "wb").close()
@@ -290,17 +275,17 @@ def test_a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
         output = pipeline.communicate(timeout=30 * cluster.slow)[0]
     finally:
         pipeline.kill()
-    expect_equal(pipeline.returncode, 0, f"the exit code after {output}")
+    assert pipeline.returncode == 0, f"the exit code after {output}"
     cluster.wait_ready()
-    last = cluster.api("GET", "/v1/deployments")["items"][0]
-    expect_equal(
-        (last["state"], last["done"], releases(cluster)),
-        ("succeeded", count, ["2"] * count),
-        "the rollout",
-    )
+    last = cluster.api("GET", "/v1/rollouts")["items"][0]
+    assert (last["state"], last["done"], releases(cluster)) == (
+        "succeeded",
+        count,
+        ["2"] * count,
+    ), "the rollout"
     wait_starts(cluster, 2, count)
-    expect_equal({len(cluster.starts(f"web-{i}")) for i in range(count)}, {2}, "starts of each")
-    expect_equal(fewest_ready(cluster, last["id"]), count - 1, "fewest ready")
+    assert {len(cluster.starts(f"web-{i}")) for i in range(count)} == {2}, "starts of each"
+    assert fewest_ready(cluster, last["id"]) == count - 1
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -312,15 +297,15 @@ def test_the_steps_output_and_events_of_a_rollout_say_what_it_did(cluster):
     def release(build, *entries):
         migrate = entry("migrate", build, "true", restart="temporary")
         entries = [dict(each, after={"migrate": "completed"}) for each in entries]
-        deployment = begin(cluster, manifest(cluster, migrate, *entries, stable_ms=0))
-        return outcome(cluster, deployment, "succeeded" if build == 1 else "rolled_back")
+        rollout = begin(cluster, manifest(cluster, migrate, *entries, stable_ms=0))
+        return outcome(cluster, rollout, "succeeded" if build == 1 else "rolled_back")
 
     def broken(name, build, **fields):
         return entry(name, build, "exit 3", ready={"type": "notify"}, **fields)
 
-    def wait_output(deployment, *expected):
+    def wait_output(rollout, *expected):
         def lines():
-            text = cluster.run("logs", deployment["id"]).stdout
+            text = cluster.run("logs", rollout["id"]).stdout
             return {line.split()[-1] for line in text.splitlines()}
 
         wait_until(f"the output is {expected}", lambda: lines() == set(expected))

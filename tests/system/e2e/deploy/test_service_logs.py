@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.system.e2e.cli.test_commands import DONE, check
 from tests.system.e2e.deploy.test_pipeline import begun, read_until
 
@@ -22,9 +22,9 @@ def test_more_output_than_the_buffers_hold_is_merged_by_time(cluster):
     for query in ("follow&until_end", "positions"):
         lines = cluster.get(f"/v1/services/web/logs?tail=30000&{query}").text.splitlines()
         for name in ("web-0", "web-1"):
-            expect(written_by(name, lines) == wanted, f"{query}: {name} in {len(lines)} lines")
+            assert written_by(name, lines) == wanted, f"{query}: {name} in {len(lines)} lines"
     times = [int(line.split()[0].split(".")[1]) for line in lines]
-    expect(times == sorted(times), "the lines are not ordered by time")
+    assert times == sorted(times), "the lines are not ordered by time"
     check(cluster, DONE, "logs", "web", "--follow", "--tail", "1")
 
 
@@ -34,9 +34,9 @@ def test_an_unreachable_node_is_reported_and_hides_no_other_output(cluster):
     wait_until("both wrote", lambda: cluster.get("/v1/services/web/logs").text.count("hello") == 2)
     cluster.kill_node("n1")
     done = cluster.run("logs", "web")
-    expect(done.returncode != DONE, f"incomplete output counts as success: {done}")
+    assert done.returncode != DONE, f"incomplete output counts as success: {done}"
     for line in ("web-n1 | brood: the agent cannot be reached", "web-n2 | hello"):
-        expect_equal(done.stdout.count(line), 1, f"{line!r} in {done}")
+        assert done.stdout.count(line) == 1, f"{line!r} in {done}"
 
 
 @pytest.mark.cluster(servers=3, agents=2)
@@ -50,4 +50,4 @@ def test_following_a_service_loses_and_repeats_no_line_when_its_server_dies(clus
                 cluster.kill("server-1")
     for name in ("web-0", "web-1"):
         numbers = [int(number) for number in written_by(name, lines)]
-        expect_equal(numbers, list(range(1, len(numbers) + 1)), f"the lines of {name}")
+        assert numbers == list(range(1, len(numbers) + 1)), f"the lines of {name}"

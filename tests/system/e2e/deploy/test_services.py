@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.system.e2e.cli.test_commands import (
     CONFLICT,
     DONE,
@@ -68,7 +68,7 @@ def releases(cluster):
 
 
 def latest(cluster):
-    return cluster.api("GET", "/v1/deployments")["items"][0]
+    return cluster.api("GET", "/v1/rollouts")["items"][0]
 
 
 def wait_logged(cluster, text, count):
@@ -88,59 +88,58 @@ def test_commands_on_a_workload_act_on_all_its_instances(cluster, count):
     size = count or 1
     apply(cluster, DONE, web(1, count))
     shown = cluster.api("GET", "/v1/services/web")
-    expect_equal(
-        (shown["ready"], shown["revision"], shown["update"]["stable_ms"]), (size, 1, 0), "workload"
-    )
+    assert (shown["ready"], shown["revision"], shown["update"]["stable_ms"]) == (
+        size,
+        1,
+        0,
+    ), "workload"
     wait_logged(cluster, "release 1", size)
     check(cluster, DONE, "signal", "web", "HUP")
     wait_logged(cluster, "hangup", size)
     check(cluster, DONE, "reload", "web")
     wait_logged(cluster, "reloading", size)
-    expect_equal(
-        [line.split(" | ")[-1] for line in check(cluster, DONE, "logs", "web").splitlines()],
-        ["release 1"] * size + ["hangup"] * size + ["reloading"] * size,
-        "the order of merged lines",
-    )
+    assert [line.split(" | ")[-1] for line in check(cluster, DONE, "logs", "web").splitlines()] == [
+        "release 1"
+    ] * size + ["hangup"] * size + ["reloading"] * size, "the order of merged lines"
 
     before = pids(cluster)
     check(cluster, DONE, "restart", "web")
-    expect(not set(before.values()) & set(pids(cluster).values()), "an instance was not restarted")
-    expect_equal(fewest_ready(cluster, latest(cluster)["id"]), size - 1, "fewest ready")
+    assert not set(before.values()) & set(pids(cluster).values()), "an instance was not restarted"
+    assert fewest_ready(cluster, latest(cluster)["id"]) == size - 1
     says(cluster, DONE, "ignores the availability budget", "restart", "web", "--force")
-    expect_equal(fewest_ready(cluster, latest(cluster)["id"]), 0, "fewest ready with --force")
+    assert fewest_ready(cluster, latest(cluster)["id"]) == 0, "fewest ready with --force"
     apply(cluster, DONE, web(1, count), start_first=True)
     check(cluster, DONE, "restart", "web")
-    expect_equal(fewest_ready(cluster, latest(cluster)["id"]), size, "with start_first")
+    assert fewest_ready(cluster, latest(cluster)["id"]) == size, "with start_first"
 
     check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
     says(cluster, DONE, "PASSWORD", "secret", "web")
     says(cluster, DONE, "unchanged", "secret", "set", "web", "PASSWORD", stdin="sesame")
     check(cluster, DONE, "secret", "rm", "web", "PASSWORD")
     check(cluster, NOT_FOUND, "secret", "rm", "web", "PASSWORD")
-    expect_equal({child["revision"] for child in cluster.children()}, {3}, "revisions")
+    assert {child["revision"] for child in cluster.children()} == {3}
 
     check(cluster, DONE, "stop", "web")
-    expect_equal(releases(cluster), [], "after stop")
+    assert releases(cluster) == [], "after stop"
     says(cluster, CONFLICT, "is stopped", "restart", "web")
-    apply(cluster, CONFLICT, web(2, count))
+    assert "has not run" in apply(cluster, DONE, web(2, count))
     check(cluster, DONE, "start", "web")
-    expect_equal(releases(cluster), [2] * size, "after start")
+    assert releases(cluster) == [2] * size, "after start"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 @each_count
-def test_a_wrong_secret_and_a_removal_are_rolled_back(cluster, count):
+def test_a_wrong_secret_is_corrected_and_a_removal_is_rolled_back(cluster, count):
     command = ["/bin/sh", "-c", 'test "$PASSWORD" = sesame && exec sleep 1000']
     entry = web(1, count, command=command, secrets={"PASSWORD": "sesame"})
     apply(cluster, DONE, entry, stable_ms=2500, max_parallel=3)
-    check(cluster, ROLLED_BACK, "secret", "set", "web", "PASSWORD", stdin="mistyped")
-    history = json.loads(check(cluster, DONE, "-o", "json", "history", "web"))["items"]
-    expect_equal([item["ran_well"] for item in history], [True, False, True], "ran well")
+    check(cluster, ROLLOUT_FAILED, "secret", "set", "web", "PASSWORD", stdin="mistyped")
+    check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
 
     says(cluster, DONE, "web: removed", "rm", "web")
-    expect_equal(cluster.children(), [], "after rm")
+    assert cluster.children() == [], "after rm"
     check(cluster, DONE, "rollback", "web")
-    expect_equal(releases(cluster), [1] * (count or 1), "after the rollback")
+    assert releases(cluster) == [1] * (count or 1), "after the rollback"
     check(cluster, DONE, "rm", "web", "--purge")
     check(cluster, NOT_FOUND, "rollback", "web")
     says(cluster, DONE, "stores no secrets", "secret", "reseal", "--dry-run")
@@ -152,7 +151,7 @@ def test_undoing_a_removal_does_not_promote_a_canary(cluster):
     apply(cluster, AWAITS_PROMOTION, web(2), canary=1)
     check(cluster, DONE, "rm", "web")
     check(cluster, DONE, "rollback", "web")
-    expect_equal(releases(cluster), [1] * 3, "after the rollback")
+    assert releases(cluster) == [1] * 3, "after the rollback"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -160,30 +159,33 @@ def test_undoing_a_removal_does_not_promote_a_canary(cluster):
 def test_a_daemon_that_was_replaced_by_a_job_is_rolled_back(cluster, count):
     apply(cluster, DONE, web(1, count))
     apply(cluster, ROLLED_BACK, web(2, count, restart="temporary", command=["/bin/false"]))
-    expect_equal(releases(cluster), [1] * (count or 1), "after the job has failed")
+    assert releases(cluster) == [1] * (count or 1), "after the job has failed"
     apply(cluster, DONE, web(3, count, restart="temporary", command=["/bin/true"]))
     check(cluster, DONE, "rollback", "web")
-    expect_equal(releases(cluster), [1] * (count or 1), "after the job has completed")
+    assert releases(cluster) == [1] * (count or 1), "after the job has completed"
 
 
 @pytest.mark.cluster(servers=1, agents=2)
 def test_a_service_is_scaled_and_its_replicas_cannot_be_changed_individually(cluster):
     apply(cluster, DONE, web(1))
-    expect_equal(
-        check(cluster, DONE, "services").splitlines()[1].split()[:4],
-        ["web", "ready", "3/3", "1"],
-        "the list",
-    )
+    assert check(cluster, DONE, "ls").splitlines()[1].split()[:6] == [
+        "shop",
+        "web",
+        "service",
+        "ready",
+        "3/3",
+        "1",
+    ], "the list"
     says(cluster, DONE, "3 of 3 are ready", "show", "web")
     says(cluster, DONE, "replica of", "show", "web-1")
-    expect("web" in check(cluster, DONE, "complete", "scale", "").split(), "completion")
+    assert "web" in check(cluster, DONE, "complete", "scale", "").split(), "completion"
     with begun(cluster, "logs", "web", "--follow", "--tail", "1") as logs:
         read_until(logs, r"web-\d \| release 1")
         check(cluster, DONE, "scale", "web", "4")
-        expect_equal(releases(cluster), [1] * 4, "after scaling up")
+        assert releases(cluster) == [1] * 4, "after scaling up"
         read_until(logs, r"web-3 \| release 1")
         check(cluster, DONE, "scale", "web", "2")
-        expect_equal(sorted(pids(cluster)), ["web-0", "web-1"], "after scaling down")
+        assert sorted(pids(cluster)) == ["web-0", "web-1"], "after scaling down"
         says(cluster, DONE, "unchanged", "scale", "web", "2")
         check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
         read_until(logs, r"web-1 \| release 1\*\*\*")
@@ -194,9 +196,9 @@ def test_a_service_is_scaled_and_its_replicas_cannot_be_changed_individually(clu
         check(cluster, USAGE, "logs", "web", "--epoch", "1")
 
         says(cluster, DONE, "web: removed", "rm", "web")
-        expect_equal(cluster.children(), [], "after rm")
+        assert cluster.children() == [], "after rm"
         read_until(logs, "'service/web' was removed")
-        expect_equal(logs.wait(), DONE, "the exit code of logs --follow")
+        assert logs.wait() == DONE, "the exit code of logs --follow"
 
 
 @pytest.mark.timeout(90)
@@ -207,7 +209,7 @@ def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(c
         apply(
             cluster,
             DONE,
-            web(number, count),
+            web(number, count, secrets={"PASSWORD": "old"}),
             {"name": "db", "command": SLEEP, "env": {"V": str(number)}},
         )
         return latest(cluster)["id"]
@@ -223,20 +225,18 @@ def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(c
     size = 2 if count else 1
     check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
     check(cluster, DONE, "rollback", "--owner", "git:shop", "--rolling", "2")
-    expect_equal(
-        (running(), latest(cluster)["by"]),
-        (([2] * size, 2), getpass.getuser()),
-        "after the latest release was undone",
-    )
+    assert (running(), latest(cluster)["by"]) == (
+        ([2] * size, 2),
+        getpass.getuser(),
+    ), "after the latest release was undone"
     says(cluster, DONE, "PASSWORD", "secret", "web")
 
     check(cluster, DONE, "rollback", "web", "--to", "3", "--force")
-    check(cluster, DONE, "rollback", "db", "--to", "3")
-    expect_equal(running(), ([3] * size, 3), "after returning to a numbered revision")
+    assert running() == ([3] * size, 3), "after returning to a numbered revision"
     says(cluster, DONE, "back to 3", "history", "web")
     check(cluster, NOT_FOUND, "rollback", "web", "--to", "99")
-    check(cluster, DONE, "rollback", "--supervisor", "shop", "--to", first)
-    expect_equal(running(), ([1] * size, 1), "after returning to the first release")
+    check(cluster, DONE, "rollback", "shop", "--to", "1")
+    assert running() == ([1] * size, 1), "after returning to the first release"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -244,10 +244,10 @@ def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(c
 def test_a_canary_that_is_the_only_instance_needs_no_promotion(cluster, count):
     apply(cluster, DONE, web(1, count))
     apply(cluster, DONE, web(2, count), canary=1)
-    expect_equal(releases(cluster), [2], "the canary")
+    assert releases(cluster) == [2], "the canary"
     check(cluster, CONFLICT, "promote", "web")
     check(cluster, DONE, "rollback", "web")
-    expect_equal(releases(cluster), [1], "after the rollback")
+    assert releases(cluster) == [1], "after the rollback"
 
 
 @pytest.mark.timeout(90)
@@ -260,30 +260,30 @@ def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
     apply(cluster, DONE, web(1))
     check(cluster, CONFLICT, "promote", "web")
     canary(2)
-    expect_equal(releases(cluster), [2, 1, 1], "with one canary")
+    assert releases(cluster) == [2, 1, 1], "with one canary"
     says(cluster, DONE, "awaits promotion", "status")
     check(cluster, DONE, "promote", "web")
-    expect_equal(releases(cluster), [2] * 3, "after the promotion")
+    assert releases(cluster) == [2] * 3, "after the promotion"
     canary(3)
     check(cluster, DONE, "rollback", "web")
-    expect_equal(releases(cluster), [2] * 3, "after the canary was rejected")
+    assert releases(cluster) == [2] * 3, "after the canary was rejected"
 
-    check(cluster, DONE, "deployments", "abort", canary(4))
-    says(cluster, FAILED, "service web: mixed revisions: 2 of 3", "status")
+    check(cluster, DONE, "rollouts", "abort", canary(4))
+    says(cluster, FAILED, "service web: mixed releases: 2 of 3", "status")
     says(cluster, DONE, "to undo the update: brood rollback web", "ps")
-    says(cluster, ROLLOUT_FAILED, "", "deployments", "watch", latest(cluster)["id"])
+    says(cluster, ROLLOUT_FAILED, "", "rollouts", "watch", latest(cluster)["id"])
     check(cluster, DONE, "rollback", "web")
-    expect_equal(releases(cluster), [2] * 3, "after the repair")
+    assert releases(cluster) == [2] * 3, "after the repair"
     check(cluster, DONE, "status")
 
     # The policy still has a canary, but only an apply pauses for it.
     apply(cluster, AWAITS_PROMOTION, web(5), canary=1)
-    check(cluster, DONE, "deployments", "abort", latest(cluster)["id"])
-    said = says(cluster, ROLLOUT_FAILED, "mixed revisions", "scale", "web", "2")
-    expect("succeeded" not in said, said)
+    check(cluster, DONE, "rollouts", "abort", latest(cluster)["id"])
+    said = says(cluster, ROLLOUT_FAILED, "mixed releases", "scale", "web", "2")
+    assert "succeeded" not in said, said
     finish = re.search(r"to finish the update: brood (.*)", cluster.run("status").stdout)[1]
     check(cluster, DONE, *finish.split())
-    expect_equal(releases(cluster), [5] * 2, "after following the advice")
+    assert releases(cluster) == [5] * 2, "after following the advice"
     check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
 
 
@@ -307,15 +307,16 @@ def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster, count
     cluster.apply([entry("each", count="per_node"), entry("none", count=0)])
     cluster.wait_all_running(10)
     wait_until(
-        "all deployments have ended",
-        lambda: not cluster.api("GET", "/v1/deployments?state=running")["items"],
+        "all rollouts have ended",
+        lambda: not cluster.api("GET", "/v1/rollouts?state=running")["items"],
     )
     before = pids(cluster), cluster.api("GET", "/v1/services?specs")["items"]
     for command in (
         ("export",),
         ("export", "b", "c", "d", "each", "plain"),
-        ("history", "c", "1"),
-        ("-o", "json", "services"),
+        ("history", "c", "2"),
+        ("history", "shop", "3"),
+        ("api", "GET", "/v1/services?specs"),
     ):
         check(cluster, DONE, "diff", "-f", "-", stdin=check(cluster, DONE, *command))
     says(
@@ -328,11 +329,10 @@ def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster, count
         "-",
         stdin=check(cluster, DONE, "export"),
     )
-    expect_equal(
-        (pids(cluster), cluster.api("GET", "/v1/services?specs")["items"]),
-        before,
-        "processes and services",
-    )
+    assert (
+        pids(cluster),
+        cluster.api("GET", "/v1/services?specs")["items"],
+    ) == before, "processes and services"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -355,7 +355,7 @@ def test_applying_one_file_of_an_owner_does_not_prune_the_others(cluster):
     check(cluster, DONE, "apply", "-f", str(folder))
     for command in ("apply", "diff"):
         says(cluster, CONFLICT, "would remove db", command, "-f", front)
-    expect_equal(cluster.child("db")["desired"], "running", "db after the refusal")
+    assert cluster.child("db")["desired"] == "running", "db after the refusal"
     says(cluster, FAILED, "- db: delete", "diff", "-f", front, "--prune")
     os.unlink(db)
     says(cluster, DONE, "1 deleted", "apply", "-f", str(folder))
@@ -391,5 +391,6 @@ def test_keep_count_leaves_the_count_to_scale(cluster):
     assert "unchanged" in apply(cluster, DONE, web(1, 1, keep_count=True))
     apply(cluster, DONE, web(2, 1, keep_count=True))
     assert releases(cluster) == [2, 2]
+    says(cluster, DONE, "keep_count", "export", "web")
     apply(cluster, DONE, web(2, 1))
     assert releases(cluster) == [2]

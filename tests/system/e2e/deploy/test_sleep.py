@@ -30,11 +30,11 @@ def deploy(cluster, version="1", wait_for_sleep_ms=0, **fields):
         "update": {"stable_ms": 0},
         "on_demand": {"idle_ms": 1500, "wait_for_sleep_ms": wait_for_sleep_ms},
     }
-    return cluster.api("PUT", "/v1/services/room", entry | fields)["deployment"]
+    return cluster.api("PUT", "/v1/services/room", entry | fields)["rollout"]
 
 
-def outcome(cluster, deployment):
-    return cluster.api("GET", f"/v1/deployments/{deployment}/outcome?wait")["outcome"]
+def outcome(cluster, rollout):
+    return cluster.api("GET", f"/v1/rollouts/{rollout}/outcome?wait")["outcome"]
 
 
 def connect(worker):

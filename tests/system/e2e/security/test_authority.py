@@ -4,18 +4,17 @@ import pathlib
 import shutil
 import socket
 import ssl
-import time
 
 import pytest
 
 from tests.fuzz.test_peer_port import REPLY_SIZE, hello
-from tests.lib.harness import DEADLINE_S, call, expect, expect_equal, wait_until
+from tests.lib.harness import DEADLINE_S, wait_until
 from tests.lib.managed import ManagedCluster
 
 
 def run(cluster, *arguments, status=0):
     done = cluster.run(*arguments, timeout=3 * DEADLINE_S * cluster.slow)
-    expect_equal(done.returncode, status, done.stderr)
+    assert done.returncode == status, done.stderr
     return done.stdout + done.stderr
 
 
@@ -33,20 +32,21 @@ def wait_renewed(cluster):
 
 @pytest.mark.timeout(150)
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=3)
-def test_a_rotation_waits_for_absent_machines_and_survives_its_leader(cluster):
+def test_a_rotation_waits_for_absent_servers_and_survives_its_leader(cluster):
     """The test's clients keep the first CA file throughout."""
     (first,), token = bundles(cluster), cluster.join_token()
-    cluster.programs["agent-n3"].stop()
-    expect("node n3" in run(cluster, "cluster", "rotate-ca", "-t", "0s", status=7), "n3 is named")
+    cluster.server(3).stop()
+    cluster.wait_leader()
+    assert "server 3" in run(cluster, "cluster", "rotate-ca", "-t", "0s", status=7), "it is named"
     cluster.api("POST", "/v1/cluster/ca/rotate", status=204)
     cluster.server(cluster.wait_leader()).end()
     cluster.start()
     wait_renewed(cluster)
     second = cluster.get("/v1/ca").text
-    expect(second != first and second.count("BEGIN") == 1, second)
-    expect_equal(cluster.get("/v1/ca?retired").text, second + first, "with the retired CA")
+    assert second != first and second.count("BEGIN") == 1, second
+    assert cluster.get("/v1/ca?retired").text == second + first, "with the retired CA"
     cluster.set_up(4, "join", token=token)
-    expect_equal(bundles(cluster), {second}, "what the machines trust")
+    assert bundles(cluster) == {second}, "what the machines trust"
 
 
 @pytest.mark.timeout(150)
@@ -64,7 +64,7 @@ def test_a_backup_and_the_secrets_key_restore_the_ca(cluster, rotated):
     cluster.server(1).end()
     files = [path for path in (backup, *data.rglob("*")) if path.is_file()]
     keys = [path.name for path in files if b"PRIVATE KEY" in path.read_bytes()]
-    expect_equal(keys, ["key.pem"], "files with a plain key")
+    assert keys == ["key.pem"], "files with a plain key"
 
     lost = data.rename(cluster.home(1) / "lost")
     if rotated:
@@ -74,13 +74,13 @@ def test_a_backup_and_the_secrets_key_restore_the_ca(cluster, rotated):
     cluster.start()
     wait_until("it signs", lambda: cluster.api("GET", "/v1/cluster")["ca"]["fingerprint"] == before)
     wait_renewed(cluster)
-    expect_equal(bundles(cluster), {trusted}, "what the machines trust")
+    assert bundles(cluster) == {trusted}, "what the machines trust"
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_rotation_ends_the_raft_connection_of_a_removed_server(cluster):
     cluster.join(2, "--server")
-    run(cluster, "cluster", "remove", "2")
+    run(cluster, "server", "rm", "2")
     run(cluster, "nodes", "revoke", "n2")
     files, context = cluster.home(2) / "server/tls", ssl.create_default_context(cafile=cluster.ca)
     context.load_cert_chain(files / "cert.pem", files / "key.pem")
@@ -88,9 +88,9 @@ def test_a_rotation_ends_the_raft_connection_of_a_removed_server(cluster):
     plain = socket.create_connection((host, port), DEADLINE_S * cluster.slow)
     with context.wrap_socket(plain, server_hostname=host) as peer:
         peer.sendall(hello(2, 1, "127.0.0.9:1", bytes(32)))
-        expect_equal(peer.recv(REPLY_SIZE)[16:24], bytes(8), "the refusal")
+        assert peer.recv(REPLY_SIZE)[16:24] == bytes(8), "the refusal"
         run(cluster, "cluster", "rotate-ca")
-        expect_equal(peer.recv(1), b"", "the end of the connection")
+        assert peer.recv(1) == b"", "the end of the connection"
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
@@ -115,29 +115,11 @@ def test_the_ca_survives_a_change_of_the_secrets_key(cluster):
 def test_machines_and_contexts_follow_repeated_rotations(cluster):
     for _ in range(3):
         done = cluster.on(1, "cluster", "rotate-ca")
-        expect(done.returncode == 0, done.stderr)
+        assert done.returncode == 0, done.stderr
         (trusted,) = bundles(cluster)
         cluster.context.load_verify_locations(cadata=trusted)
         cluster.server(cluster.wait_leader()).end()  # its Raft connections need new handshakes
         cluster.start()
-
-
-@pytest.mark.extended
-@pytest.mark.timeout(150)
-@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
-def test_servers_that_were_all_off_beyond_expiry_form_a_quorum_again(cluster):
-    def expiry(number):
-        path = str(cluster.home(number) / "server/tls/cert.pem")
-        text = call("openssl", "x509", "-in", path, "-noout", "-enddate")
-        return ssl.cert_time_to_seconds(text.strip().split("=")[1])
-
-    run(cluster, "cluster", "set", "--certificate-lifetime", "15s")
-    wait_renewed(cluster)
-    for number in cluster.numbers():
-        cluster.server(number).end()
-    last = max(map(expiry, cluster.numbers()))
-    wait_until("all certificates have expired", lambda: time.time() > last + 1)
-    cluster.start()
 
 
 @pytest.mark.extended

@@ -9,7 +9,7 @@ import re
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, remark, table
+from tests.lib.harness import remark, table
 from tests.lib.programs import connect, send_request
 
 USER = "nobody" if os.geteuid() == 0 else pwd.getpwuid(os.geteuid()).pw_name
@@ -24,24 +24,26 @@ CALLERS = "none call metrics backup read operate elsewhere here admin own other"
 # `own` and `other` are nodes.
 ALLOWED = {
     " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}, GET ca, "
-    "GET /v1, GET /healthz",
+    "GET /v1, GET /healthz, GET cluster/era",
     " ".join(CALLERS[1:]): "GET tokens/self, GET routes, POST session, DELETE session",
     "read operate elsewhere here admin": """
         GET usage, GET export, GET names, GET search,
         GET children, GET supervisors, GET groups, GET events, GET nodes,
-        GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
-        GET problems, GET status""",
+        GET nodes/{name}, GET cluster, GET rollouts, GET blobs/{sha256}, GET services,
+        GET problems, GET status, GET applications""",
     "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
     "metrics read operate admin": "GET /metrics, POST certificates/metrics",
     "backup admin": "GET cluster/snapshot, GET blobs/{sha256}/content",
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
-        GET deployments/{id}, GET names/{name}/members, GET services/{name}/logs,
-        GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
+        GET rollouts/{id}, GET names/{name}/members, GET services/{name}/logs,
+        GET services/{name}, GET children/{name}/runs, GET applications/{name},
+        GET applications/{name}/releases, GET applications/{name}/releases/{number},
         GET logs, GET resolve, GET services/{name}/workers, GET services/{name}/workers/{key},
-        GET groups/{group}, GET names/{name}/outcome, GET deployments/{id}/outcome""",
+        GET groups/{group}, GET names/{name}/outcome, GET rollouts/{id}/outcome""",
     "read operate admin": "GET blobs, GET nodes/{name}/outcome, GET rebalance/outcome, "
+    "GET machines, GET machines/{name}, GET machines/{name}/outcome, "
     "GET cluster/servers/{name}/outcome, GET nodes/{name}/data",
     "elsewhere here admin": "PUT blobs/{sha256}, POST rollback",
     "call operate elsewhere here admin": "GET proxy/routes",
@@ -64,18 +66,20 @@ ALLOWED = {
     "POST nodes/{name}/drain, POST rebalance",
     "here admin": """
         PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
+        DELETE applications/{name}, POST remove,
         PUT supervisors/{name}, DELETE supervisors/{name}, POST supervisors/{name}/children,
         PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
-        POST deployments/{id}/pause, POST deployments/{id}/resume, POST deployments/{id}/abort,
-        POST deployments/{id}/rollback, POST deployments/{id}/promote,
-        PATCH services/{name},
-        DELETE services/{name}, POST services/{name}/scale, POST services/{name}/rollback,
+        POST rollouts/{id}/pause, POST rollouts/{id}/resume, POST rollouts/{id}/abort,
+        POST rollouts/{id}/rollback, POST rollouts/{id}/promote,
+        PATCH services/{name}, PATCH applications/{name}/secrets,
+        DELETE services/{name}, POST services/{name}/scale, POST applications/{name}/rollback,
         POST children/{name}/runs, PUT services/{name}, GET children/{name}/exec""",
     "admin": """
-        PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke,
+        PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke, DELETE machines/{name},
         POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
         POST cluster/servers, DELETE cluster/servers/{name}, POST cluster/transfer,
         GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id}, POST cluster/ca/rotate,
+        POST cluster/key/rotate,
         DELETE blobs/{sha256}, POST secrets/reseal, DELETE nodes/{name}/data/{child}""",
     "own": (
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
@@ -83,8 +87,9 @@ ALLOWED = {
         "POST agents/{name}/sweep, POST agents/{name}/certificate"
     ),
     "": (
-        "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, "
-        "POST join, PUT blobs/{sha256}/copy, POST cluster/forwarded"
+        "PUT cluster/servers/{name}/report, POST tokens/bootstrap, POST tokens/recover, "
+        "POST join, PUT cluster/key, PUT blobs/{sha256}/copy, POST cluster/forwarded, "
+        "PUT cluster/era"
     ),
 }
 
@@ -126,7 +131,7 @@ def as_node(cluster, node):
         connection = http.client.HTTPSConnection(cluster.address(), timeout=60, context=context)
         answer = send_request(connection, method, path, body)
         connection.close()
-        expect_equal(answer.status, status, f"{method} {path} by {node}: {answer}")
+        assert answer.status == status, f"{method} {path} by {node}: {answer}"
         return answer.json
 
     return api
@@ -157,10 +162,12 @@ def example(route, operation, names):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(closed=True, agents=0)
+@pytest.mark.sanitized
+@pytest.mark.slow
 def test_every_route_requires_its_documented_right(cluster):
     """With BROOD_SHOW_RIGHTS set, it prints the table of statuses."""
     entries = [dict(SPEC, name="web", groups=["front"]), dict(SPEC, name="api", count=1)]
-    deployment = cluster.apply(entries, supervisor="shop")["deployment"]
+    rollout = cluster.apply(entries, supervisor="shop")["rollout"]
     callers = {
         "none": bearer(None),
         "call": holder(cluster, "call", "call supervisor:shop"),
@@ -188,13 +195,16 @@ def test_every_route_requires_its_documented_right(cluster):
         "names": "web",
         "members": "web",
         "data": "web",
+        "applications": "shop",
         "supervisors": "shop",
         "groups": "front",
+        "releases": "1",
         "nodes": "n1",
+        "machines": "n1",
         "agents": "n1",
         "servers": "3",
         "tokens": new_token(cluster, "spare", "read all")["id"],
-        "deployments": deployment,
+        "rollouts": rollout,
         "blobs": "0" * 64,
         "": "app.js",
     }
@@ -205,9 +215,7 @@ def test_every_route_requires_its_documented_right(cluster):
         f"{route['method']} {route['path'].removeprefix('/v1/')}": route
         for route in cluster.api("GET", "/v1/routes")["items"]
     }
-    expect_equal(
-        set(routes) ^ set(allowed), set(), "routes that only the server or only ALLOWED has"
-    )
+    assert set(routes) ^ set(allowed) == set(), "routes that only the server or only ALLOWED has"
     paths = cluster.api("GET", "/openapi.json")["paths"]
     leader = cluster.wait_leader()
     before = cluster.get("/v1/cluster").index
@@ -225,17 +233,14 @@ def test_every_route_requires_its_documented_right(cluster):
             connection, route["method"], path + "?dry_run" * tried, body, callers[caller]
         )
         if caller in allowed[key]:
-            expect(answer.status not in (400, 401, 403, 500), f"{key} refuses {caller}: {answer}")
+            assert answer.status not in (400, 401, 403, 500), f"{key} refuses {caller}: {answer}"
         else:
-            expect_equal(
-                answer.status,
-                401 if caller == "none" and route["right"] != "bootstrap" else 403,
-                f"{key} by {caller}: {answer}",
-            )
-            expect(
-                any(word in answer.json["detail"] for word in ("lacks", "requires")),
-                f"{key} does not tell {caller} what is needed: {answer}",
-            )
+            assert answer.status == (
+                401 if caller == "none" and route["right"] != "bootstrap" else 403
+            ), f"{key} by {caller}: {answer}"
+            assert any(
+                word in answer.json["detail"] for word in ("lacks", "requires")
+            ), f"{key} does not tell {caller} what is needed: {answer}"
         return str(answer.status)
 
     found = {}
@@ -253,17 +258,17 @@ def test_every_route_requires_its_documented_right(cluster):
             found[key] = [status(certified.get(caller, usual), key, caller) for caller in CALLERS]
             for connection in (usual, *certified.values()):
                 connection.close()
-    # A follower asks the leader for its revision, which this token could not do itself.
+    # A follower asks the leader for its index, which this token could not do itself.
     follower = connect(cluster.address(1 + leader % 3), 30)
     saved = send_request(follower, "GET", "/v1/cluster/snapshot", None, callers["backup"])
     follower.close()
-    expect_equal(saved.status, 200, "a backup from a follower")
+    assert saved.status == 200, "a backup from a follower"
     changes = [
         event
         for event in cluster.events(before, server=leader)
         if event["by"] and not event["by"].startswith("server:")
     ]
-    expect_equal(changes, [], "what all that has changed")
+    assert changes == [], "what all that has changed"
     remark(f"{len(routes)} routes × {len(CALLERS)} callers, at the leader and at a follower")
     if os.environ.get("BROOD_SHOW_RIGHTS"):
         table(
@@ -274,14 +279,13 @@ def test_every_route_requires_its_documented_right(cluster):
 
 def refused(cluster, who, method, path, body=None, words="", field=None, **headers):
     answer = cluster.request(method, path, body, headers={**who, **headers})
-    expect(
-        answer.status == 403 and words in answer.json["detail"], f"{method} {path} {body}: {answer}"
-    )
-    expect(field in (None, answer.json["field"]), f"{field} is not named: {answer}")
-    expect(
-        "confidential" not in answer.text and "ETag" not in answer.headers,
-        f"{method} {path} shows the object: {answer.text}",
-    )
+    assert (
+        answer.status == 403 and words in answer.json["detail"]
+    ), f"{method} {path} {body}: {answer}"
+    assert field in (None, answer.json["field"]), f"{field} is not named: {answer}"
+    assert (
+        "confidential" not in answer.text and "ETag" not in answer.headers
+    ), f"{method} {path} shows the object: {answer.text}"
 
 
 def check_writes(cluster, shop):
@@ -353,7 +357,7 @@ def check_reads(cluster, shop):
     def listed(path, key="items"):
         return [item["name"] for item in cluster.api("GET", path, headers=shop)[key]]
 
-    expect_equal(listed("/v1/children"), ["web"], "its children")
+    assert listed("/v1/children") == ["web"]
     for query in ("", "?names=web,ledger,teller"):
         found = cluster.api("GET", f"/v1/search{query}", headers=shop)
         assert [item["name"] for item in found["items"]] == ["web"]
@@ -362,38 +366,35 @@ def check_reads(cluster, shop):
     for _ in range(2):
         assert len(cluster.api("GET", "/v1/children?index=1")["items"]) > 1
         assert listed("/v1/children?index=1") == ["web"]
-    expect_equal(
-        cluster.api("GET", "/v1/children?limit=1", headers=shop)["next_cursor"],
-        None,
-        "a cursor past what it may see",
-    )
-    expect_equal(listed("/v1/supervisors"), ["shop"], "its supervisors")
-    expect_equal(listed("/v1/names"), listed("/v1/children"), "its names")
-    expect_equal(listed("/v1/groups"), ["both", "front"], "its groups")
-    expect_equal(listed("/v1/groups/both", "members"), ["web"], "its members of a shared group")
-    rollout = cluster.api("GET", "/v1/deployments?about=bank")["items"][0]["id"]
-    for route in ("resolve", "children", "logs", "events", "usage", "status", "deployments"):
+    assert (
+        cluster.api("GET", "/v1/children?limit=1", headers=shop)["next_cursor"] is None
+    ), "a cursor past what it may see"
+    assert listed("/v1/supervisors") == ["shop"]
+    assert listed("/v1/names") == listed("/v1/children")
+    assert listed("/v1/groups") == ["both", "front"]
+    assert listed("/v1/groups/both", "members") == ["web"], "its members of a shared group"
+    rollout = cluster.api("GET", "/v1/rollouts?about=bank")["items"][0]["id"]
+    for route in ("resolve", "children", "logs", "events", "usage", "status", "rollouts"):
         for name in ("ledger", "supervisor/bank", rollout):
             cluster.api("GET", f"/v1/{route}?about={name}", status=403, headers=shop)
     cluster.api("DELETE", "/v1/children/teller?wait", status=200)
     cluster.api("GET", "/v1/children/teller/events", status=404, headers=shop)
     events = cluster.get("/v1/events?follow=false", headers=shop).text
-    expect(
-        '"web"' in events and not re.search('ledger|teller|bank|mainframe|"topic":"token"', events),
-        f"its events: {events}",
-    )
+    assert '"web"' in events and not re.search(
+        'ledger|teller|bank|mainframe|"topic":"token"', events
+    ), f"its events: {events}"
 
 
-def check_deployments(cluster, shop):
-    (own,) = cluster.api("GET", "/v1/deployments", headers=shop)["items"]
-    expect_equal((own["supervisor"], own["caller"]), ("shop", "token:ci"), "its deployments")
+def check_rollouts(cluster, shop):
+    (own,) = cluster.api("GET", "/v1/rollouts", headers=shop)["items"]
+    assert (own["supervisor"], own["caller"]) == ("shop", "token:ci"), "its rollouts"
     cluster.apply(
         [dict(SPEC, name="first"), dict(SPEC, name="second", after={"first": "ready"})],
         supervisor="bank",
         owner="git:bank",
     )
     refused(
-        cluster, shop, "PUT", "/v1/children/second", dict(SPEC, supervisor="shop"), "the deployment"
+        cluster, shop, "PUT", "/v1/children/second", dict(SPEC, supervisor="shop"), "the rollout"
     )
     cluster.apply(
         [dict(SPEC, name="gate"), dict(SPEC, name="next", user="root", after={"gate": "ready"})],
@@ -418,7 +419,7 @@ def check_deployments(cluster, shop):
             "prune": True,
             "children": [dict(SPEC, name="x")],
         },
-        "the deployment",
+        "the rollout",
         "/prune",
     )
     cluster.put(dict(SPEC, name="mighty", supervisor="shop", user="root"), wait=None)
@@ -430,9 +431,9 @@ def check_deployments(cluster, shop):
         dict(SPEC, supervisor="shop"),
         "as the user 'root'",
     )
-    tamed = cluster.apply([dict(SPEC, name="mighty")], supervisor="shop")["deployment"]
-    refused(cluster, shop, "POST", f"/v1/deployments/{tamed}/rollback", words="as the user 'root'")
-    cluster.api("POST", f"/v1/deployments/{tamed}/abort", headers=shop)
+    tamed = cluster.apply([dict(SPEC, name="mighty")], supervisor="shop")["rollout"]
+    refused(cluster, shop, "POST", f"/v1/rollouts/{tamed}/rollback", words="as the user 'root'")
+    cluster.api("POST", f"/v1/rollouts/{tamed}/abort", headers=shop)
     doomed = {
         "supervisor": "shop",
         "children": [dict(SPEC, name="mighty", command=["/bin/false"])],
@@ -451,14 +452,10 @@ def check_idle_manifests(cluster, shop):
     """Those that change no child of another scope neither show it anything nor see anything of
     it."""
     probe = {"supervisor": "shop", "owner": "git:bank", "children": [dict(SPEC, name="x")]}
-    expect_equal(
-        [
-            cluster.api("POST", "/v1/apply?dry_run", probe, headers=who)["left_over"]
-            for who in ({}, shop)
-        ],
-        [["first"], []],
-        "left over",
-    )
+    assert [
+        cluster.api("POST", "/v1/apply?dry_run", probe, headers=who)["left_over"]
+        for who in ({}, shop)
+    ] == [["first"], []]
     refused(
         cluster,
         shop,
@@ -472,11 +469,11 @@ def check_idle_manifests(cluster, shop):
         cluster,
         shop,
         "GET",
-        f"/v1/deployments/{cluster.api('POST', '/v1/apply', idle)['deployment']}",
+        f"/v1/rollouts/{cluster.api('POST', '/v1/apply', idle)['rollout']}",
     )
     cluster.api(
         "GET",
-        f"/v1/deployments/{cluster.api('POST', '/v1/apply', idle, headers=shop)['deployment']}",
+        f"/v1/rollouts/{cluster.api('POST', '/v1/apply', idle, headers=shop)['rollout']}",
         headers=shop,
     )
 
@@ -509,7 +506,7 @@ def check_services(cluster, shop):
     till = {"supervisor": "shop", "children": [dict(SPEC, name="till", count=1)]}
     cluster.api("POST", "/v1/apply", till, headers=shop)
     exported = cluster.get("/v1/export", headers=shop).text
-    expect('"till"' in exported and '"bank"' not in exported, f"the export: {exported}")
+    assert '"till"' in exported and '"bank"' not in exported, f"the export: {exported}"
     refused(cluster, shop, "GET", "/v1/export?name=cards", None, "'cards'")
     job = dict(SPEC, supervisor="shop")
     refused(cluster, shop, "POST", "/v1/children/task/runs?like=cards", job, "'cards'")
@@ -525,9 +522,9 @@ def check_services(cluster, shop):
         ("/v1/names/till/members", "members", ["till-0"]),
     ):
         found = cluster.api("GET", path, headers=shop)[key]
-        expect_equal([item["name"] for item in found], wanted, path)
+        assert [item["name"] for item in found] == wanted, path
     events = cluster.get("/v1/events?topic=service&follow=false", headers=shop).text
-    expect('"till"' in events and "cards" not in events, f"its events: {events}")
+    assert '"till"' in events and "cards" not in events, f"its events: {events}"
 
     namesake = holder(cluster, "namesake", "deploy group:cards")
     for who in (shop, namesake):
@@ -556,7 +553,8 @@ def check_services(cluster, shop):
                 {"secrets": {"LD_PRELOAD": "/x"}},
                 "'root'",
             )
-    refused(cluster, shop, "POST", "/v1/services/till/rollback", {"revision": 2}, "'root'")
+    as_root = {"to": cluster.api("GET", "/v1/applications/till/releases")["items"][1]["number"]}
+    refused(cluster, shop, "POST", "/v1/applications/till/rollback", as_root, "'root'")
 
 
 def check_previews(cluster):
@@ -574,16 +572,16 @@ def check_previews(cluster):
         return dict(found, index=None)
 
     wrong = {"PIN": "1234"}
-    expect_equal(plan(secrets=wrong), plan(), "the plans for a wrong and a right guess")
-    expect("not compared" in plan()["plan"][0]["warnings"][-1], f"no warning: {plan()}")
-    expect(plan({}, secrets=wrong)["changed"], "an admin's plan misses a changed secret")
-    expect_equal(plan(cwd="/tmp")["plan_id"], plan({}, cwd="/tmp")["plan_id"], "the plan's id")
-    expect_equal(plan(secrets={"NEW": "x"})["plan"][0]["changes"], ["secrets"], "a new secret")
-    padded = {"secrets": {}, "env": {"A": "a" * 20000, "B": "b" * 20000}}
+    assert plan(secrets=wrong) == plan(), "the plans for a wrong and a right guess"
+    assert "not compared" in plan()["plan"][0]["warnings"][-1], f"no warning: {plan()}"
+    assert plan({}, secrets=wrong)["changed"], "an admin's plan misses a changed secret"
+    assert plan(cwd="/tmp")["plan_id"] == plan({}, cwd="/tmp")["plan_id"]
+    assert plan(secrets={"NEW": "x"})["plan"][0]["changes"] == ["secrets"]
+    padded = {"secrets": ["PIN"], "env": {"A": "a" * 20000, "B": "b" * 20000}}
     plan({}, 400, **padded)
     plan(**padded)  # or the limit would reveal the secret's size
     unpushed = [{"blob": "1" * 64, "to": "app"}]
-    expect_equal(plan(artifacts=unpushed)["plan"][0]["changes"], ["artifacts"], "a new file")
+    assert plan(artifacts=unpushed)["plan"][0]["changes"] == ["artifacts"], "a new file"
 
     for query in ("", "?dry_run=false"):
         refused(cluster, reader, "POST", "/v1/apply" + query, manifest(), "'deploy'")
@@ -599,9 +597,9 @@ def check_previews(cluster):
         with open(path, "w", encoding="ascii") as file:
             json.dump(manifest(**fields), file)
         done = cluster.run("--token", reader["Authorization"].split()[1], "diff", "-f", path)
-        expect_equal(done.returncode, code, f"exit code of diff: {done}")
+        assert done.returncode == code, f"exit code of diff: {done}"
     caused = [event for event in cluster.events(before) if event["by"] == "token:review"]
-    expect_equal(caused, [], "what the previews have changed")
+    assert caused == [], "what the previews have changed"
 
 
 def check_single_purposes(cluster):
@@ -617,22 +615,20 @@ def check_delegation(cluster):
     made = new_token(cluster, "lead", "admin prefix:shop-", ttl_ms=3600000)
     lead = bearer(made["secret"])
     given = new_token(cluster, "given", "deploy prefix:shop-eu-", by=lead)
-    expect_equal(
-        (given["expires_at"], given["created_by"]),
-        (made["expires_at"], "token:lead"),
-        "what the admin of a scope gives",
-    )
+    assert (given["expires_at"], given["created_by"]) == (
+        made["expires_at"],
+        "token:lead",
+    ), "what the admin of a scope gives"
     new_token(cluster, "ci", "read prefix:shop-", by=lead, status=403)
     new_token(cluster, "wider", "read prefix:shop", by=lead, status=403)
     new_token(cluster, "mightier", "deploy prefix:shop-", users=["root"], by=lead, status=403)
     for right in ("metrics", "backup"):
         new_token(cluster, "shop-job", f"{right} all", by=lead, status=403)
         new_token(cluster, "shop-job", f"{right} prefix:shop-", by=lead, status=400)
-    expect_equal(
-        {token["name"] for token in cluster.api("GET", "/v1/tokens", headers=lead)["items"]},
-        {"lead", "given"},
-        "its tokens",
-    )
+    assert {token["name"] for token in cluster.api("GET", "/v1/tokens", headers=lead)["items"]} == {
+        "lead",
+        "given",
+    }
     cluster.api(
         "DELETE",
         f"/v1/tokens/{cluster.api('GET', '/v1/tokens/self')['id']}",
@@ -661,7 +657,7 @@ def test_a_scoped_token_cannot_read_or_write_outside_its_scope(cluster):
     cluster.api("PUT", "/v1/names/mainframe", {"address": "confidential", "ttl_ms": 3600000}, 201)
     check_writes(cluster, shop)
     check_reads(cluster, shop)
-    check_deployments(cluster, shop)
+    check_rollouts(cluster, shop)
     check_idle_manifests(cluster, shop)
     check_keys(cluster, shop)
     check_services(cluster, shop)

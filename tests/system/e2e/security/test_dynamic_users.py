@@ -9,7 +9,7 @@ import pytest
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import wait_until
 from tests.system.e2e.children.test_data import brood
-from tests.system.e2e.children.test_runner_features import node_in, works
+from tests.system.e2e.children.test_runner_features import node_in, require_wrapper
 from tests.system.e2e.children.test_storage import SQUASHED, Machine, make_directory
 from tests.system.e2e.security.test_authorization import holder
 
@@ -40,8 +40,7 @@ STATE = [{"type": "state", "path": "tenants/${BROOD_NAME}"}]
 
 @pytest.fixture(autouse=True)
 def require_namespaces():
-    if not works("unshare", "--mount", "--ipc", "setpriv", f"--reuid={FIRST_UID}"):
-        pytest.skip("needs namespaces and the dynamic uids")
+    require_wrapper("unshare", "--mount", "--ipc", "setpriv", f"--reuid={FIRST_UID}")
 
 
 @pytest.fixture
@@ -201,8 +200,7 @@ def test_replicas_and_a_similar_job_share_a_user_on_all_nodes(cluster):
 )
 @pytest.mark.cluster(servers=1, agents=0, installed=True)
 def test_an_agent_that_cannot_provide_the_user_says_why(cluster, wrapper, reason):
-    if not works(*wrapper.split()):
-        return
+    require_wrapper(*wrapper.split())
     with node_in(cluster, wrapper.split()):
         cluster.put({"name": "app", "command": ["true"], "dynamic_user": True}, wait=None)
         child = cluster.wait_state("app", "failed")

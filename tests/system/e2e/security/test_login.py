@@ -106,12 +106,12 @@ def test_a_stored_token_goes_only_to_its_cluster(cluster):
     assert user.file.read_text() == before
 
     user("login", text=new_token(cluster, "successor", "read all")["secret"])
-    assert "successor" in user("token", "self")
+    assert "successor" in user("token", "show")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(lambda name: user(*login, "--name", name, text=cluster.token), "abcd"))
     user("context", "use", "prod")
     user("context", "use", "typo", code=3)
-    assert "successor" in user("token", "self")
+    assert "successor" in user("token", "show")
     user("context", "rm", "prod")
     user("context", "show", code=3)
     assert sorted(user("context", "-o", "name").split()) == list("abcd")

@@ -5,7 +5,7 @@ import pathlib
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.harness import wait_until
 from tests.lib.programs import send_request
 from tests.system.e2e.security.test_authorization import SPEC, USER, as_node, bearer, holder
 from tests.system.e2e.security.test_secrets import all_answers
@@ -35,14 +35,14 @@ def check_claims(cluster, node, register):
         return shown["labels"], shown["weight"], "brood node set" in shown["reason"]
 
     register(dict(BARE, labels={"zone": "edge"}, weight=2))
-    expect_equal(granted(), ({"zone": "edge"}, 2, False), "a new node")
+    assert granted() == ({"zone": "edge"}, 2, False), "a new node"
     for claims in (
         {"labels": {"zone": "vault"}, "weight": 2},
         {"labels": {"zone": "edge"}, "weight": 9},
         {"weight": 2},
     ):
         register({**BARE, **claims})
-        expect_equal(granted(), ({"zone": "edge"}, 2, True), f"{node} after {claims}")
+        assert granted() == ({"zone": "edge"}, 2, True), f"{node} after {claims}"
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0, lease_ms=60000)
@@ -72,22 +72,19 @@ def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster)
         return "confidential" in str(stolen("GET", "/v1/agents/n1/assignments"))
 
     check_claims(cluster, "n1", lambda body: stolen("PUT", "/v1/agents/n1", body))
-    expect(not has_secret(), "it has the secret")
-    expect_equal(
-        cluster.api("PATCH", "/v1/nodes/n1", {"weight": 0}, 400)["field"],
-        "/weight",
-        "no weight at all",
-    )
+    assert not has_secret(), "it has the secret"
+    assert (
+        cluster.api("PATCH", "/v1/nodes/n1", {"weight": 0}, 400)["field"] == "/weight"
+    ), "no weight at all"
     output(cluster, "nodes", "set", "n1", "--label", "zone=vault", "--weight", "3")
     wait_until("an admin's labels count", has_secret)
     node = cluster.node("n1")
-    expect_equal((node["weight"], node["reason"], node["address"]), (3, "", None), "the node")
+    assert (node["weight"], node["reason"], node["address"]) == (3, "", None)
     output(cluster, "nodes", "set", "n1", "--weight", "4")
-    expect_equal(cluster.node("n1")["labels"], {"zone": "vault"}, "labels after a new weight")
-    expect(
-        '"n1"' in all_answers(cluster, ["ledger", "n1"])["/v1/children/ledger"],
-        "a child on a node without an address",
-    )
+    assert cluster.node("n1")["labels"] == {"zone": "vault"}, "labels after a new weight"
+    assert (
+        '"n1"' in all_answers(cluster, ["ledger", "n1"])["/v1/children/ledger"]
+    ), "a child on a node without an address"
 
     status = {
         "name": "ledger",
@@ -101,18 +98,15 @@ def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster)
     wait_until(
         "a later write is in the journal", lambda: "/ledger/stop" in cluster.server(1).log_text()
     )
-    expect(
+    assert (
         "/v1/agents/n1/reports" not in cluster.server(1).log_text()
-        and "/lease" not in cluster.server(1).log_text(),
-        "agents fill the journal",
-    )
+        and "/lease" not in cluster.server(1).log_text()
+    ), "agents fill the journal"
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.root
 def test_no_user_inherits_the_data_directory_of_another(cluster):
-    if os.geteuid() != 0:
-        remark("not tried: only root has other users")
-        return
     shop = holder(cluster, "ci", "deploy supervisor:default")
     agent = pathlib.Path(cluster.data, "agent-n1")
     for folder in (cluster.directory, cluster.data):
@@ -129,10 +123,9 @@ def test_no_user_inherits_the_data_directory_of_another(cluster):
         cluster.put(spec, wait=None, headers=caller)
         cluster.wait_state(name, "completed", "failed")
         child = cluster.child(name)
-        expect(
-            wanted in f"{child['state']} {child['reason']}",
-            f"'{script}' as {user}: {child['state']}, {child['reason']}",
-        )
+        assert (
+            wanted in f"{child['state']} {child['reason']}"
+        ), f"'{script}' as {user}: {child['state']}, {child['reason']}"
         cluster.api("DELETE", f"/v1/children/{name}?wait", status=200, headers=caller)
 
     job("db", None, "echo confidential >rows")
@@ -148,11 +141,9 @@ def test_no_user_inherits_the_data_directory_of_another(cluster):
     (agent / "data/link").symlink_to("nowhere")  # mkdir fails, and so would chown
     job("link", "nobody", "true", "cannot create the data directory")
     locks = list(agent.glob("*lock"))
-    expect_equal(
-        {lock.stat().st_mode & 0o777 for lock in locks},
-        {0o600},
-        f"who could hold {locks} against the next agent",
-    )
+    assert {lock.stat().st_mode & 0o777 for lock in locks} == {
+        0o600
+    }, f"who could hold {locks} against the next agent"
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1)
@@ -161,23 +152,20 @@ def test_a_token_for_one_supervisor_can_check_the_removal_of_its_child(cluster):
     token = holder(cluster, "ci", "deploy supervisor:default")["Authorization"].split()[1]
     cluster.put({"name": "web", "user": USER, "command": ["/bin/sleep", "600"]}, wait=None)
     done = cluster.run("rm", "web", "--token", token)
-    expect_equal(done.returncode, 0, f"exit code of brood rm: {done.stderr}")
+    assert done.returncode == 0, f"exit code of brood rm: {done.stderr}"
 
 
 def check_leaderless_journal(cluster):
     for number in (2, 3):
         cluster.server(number).end()
     wait_until("it has no leader", lambda: cluster.get("/readyz").status == 503)
-    expect_equal(
-        send_request(certified(cluster, "agent", "n1"), "PUT", "/v1/agents/n1", BARE).status,
-        503,
-        "a registration",
-    )
+    assert (
+        send_request(certified(cluster, "agent", "n1"), "PUT", "/v1/agents/n1", BARE).status == 503
+    ), "a registration"
     cluster.server(1).stop()
-    expect(
-        "/v1/agents/n1" not in cluster.server(1).log_text(),
-        "agents that try again fill the journal",
-    )
+    assert (
+        "/v1/agents/n1" not in cluster.server(1).log_text()
+    ), "agents that try again fill the journal"
 
 
 @pytest.mark.cluster(closed=True, servers=0, agents=0)
@@ -199,23 +187,22 @@ def test_a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
         "X-Brood-Certificate": "ann.client.brood 00 1 4000000000 0",
     }
     for number in (1, 2, 3):
-        expect_equal(
+        assert (
             send_request(
                 certified(cluster, "agent", "n1", number),
                 "POST",
                 "/v1/tokens/bootstrap",
                 headers=posing,
-            ).status,
-            403,
-            "a node",
-        )
+            ).status
+            == 403
+        ), "a node"
     leader = send_request(certified(cluster, "server", 9), "GET", "/v1/cluster").json["leader"][
         "id"
     ]
     ann = certified(cluster, "client", "ann", 1 + leader % 3)
     # A follower that believed them would not forward it.
     made = send_request(ann, "POST", "/v1/tokens/bootstrap", headers=posing)
-    expect_equal((made.status, made.json.get("created_by")), (201, "client:ann"), "the first token")
+    assert (made.status, made.json.get("created_by")) == (201, "client:ann"), "the first token"
     cluster.use_token(made.json["secret"])
     cluster.api("GET", "/v1/tokens")
     for method, path, status in (
@@ -224,11 +211,9 @@ def test_a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
         ("GET", "children", 401),
         ("GET", "agents/ann/assignments", 401),
     ):
-        expect_equal(
-            send_request(ann, method, f"/v1/{path}").status,
-            status,
-            f"{path} by the certificate alone",
-        )
+        assert (
+            send_request(ann, method, f"/v1/{path}").status == status
+        ), f"{path} by the certificate alone"
 
 
 @pytest.mark.cluster(closed=True, servers=0, agents=0)
@@ -240,10 +225,8 @@ def test_the_admin_token_file_takes_precedence_over_a_local_bootstrap(cluster):
     cluster.server_count = 3
     for number in (1, 2, 3):
         cluster.programs[f"server-{number}"] = cluster.new_server(number).start()
-    expect_equal(
-        wait_until("it is decided", bootstrap),
-        409,
-        "a request that has waited for the first leader",
-    )
+    assert (
+        wait_until("it is decided", bootstrap) == 409
+    ), "a request that has waited for the first leader"
     cluster.api("GET", "/v1/tokens")
     check_leaderless_journal(cluster)

@@ -12,7 +12,7 @@ import signal
 import pytest
 
 from tests.lib.cluster import STEADY_LEADER, Cluster
-from tests.lib.harness import call, expect, expect_equal, processes_of, remark, wait_until
+from tests.lib.harness import call, processes_of, remark, wait_until
 
 
 class SealedCluster(Cluster):
@@ -68,6 +68,11 @@ def variables_of(cluster, name):
     )
 
 
+def stored_secrets(cluster, application):
+    found = cluster.api("GET", f"/v1/applications/{application}")["secrets"]
+    return {secret["name"]: secret for secret in found}
+
+
 def holders(cluster, value):
     """grep -r over all data directories, backups and logs."""
 
@@ -89,7 +94,7 @@ def command_lines(cluster):
     for pid in processes_of(cluster.directory):
         with contextlib.suppress(OSError):  # it has ended
             text += pathlib.Path(f"/proc/{pid}/cmdline").read_text("utf-8")
-    expect("${PASSWORD}" in text, "the children are among the processes")
+    assert "${PASSWORD}" in text, "the children are among the processes"
     return text
 
 
@@ -156,7 +161,7 @@ def test_a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
     value, visible = secrets.token_hex(12), secrets.token_hex(12)
     children = [dict(child, env={"VISIBLE": visible}) for child in careless_children(value)]
     applied = cluster.apply(children)
-    expect_equal(variables_of(cluster, "talks")["PASSWORD"], value, "the process's variable")
+    assert variables_of(cluster, "talks")["PASSWORD"] == value, "the process's variable"
     cluster.wait_state("expands", "running")
     for _ in range(64):  # so that the servers write snapshots
         cluster.api("PUT", "/v1/names/filler", {"address": "192.0.2.1"}, (200, 201))
@@ -176,7 +181,7 @@ def test_a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
 
     changed = dict(children[0], secrets={"PASSWORD": value + "2"})
     names = [child["name"] for child in children]
-    shown = all_answers(cluster, [*names, "n1", "default", "index.html", applied["deployment"]])
+    shown = all_answers(cluster, [*names, "n1", "default", "index.html", applied["rollout"]])
     shown.update(
         {
             "apply": json.dumps(applied),
@@ -203,19 +208,17 @@ def test_a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
         "apply --dry-run -f -",
         "diff -f -",
         "history talks",
-        "deployments",
+        "rollouts",
     ):
         done = cluster.run(*command.split(), stdin=json.dumps(dict(changed, command=["/bin/true"])))
-        expect(done.stdout, f"brood {command} printed nothing: {done.stderr}")
+        assert done.stdout, f"brood {command} printed nothing: {done.stderr}"
         shown[command] = done.stdout + done.stderr
     for form in (value, value.encode().hex(), base64.b64encode(value.encode()).decode()):
-        expect_equal(
-            [where for where, text in shown.items() if form in text] + holders(cluster, form),
-            [],
-            "who shows the secret",
-        )
+        assert [where for where, text in shown.items() if form in text] + holders(
+            cluster, form
+        ) == [], "who shows the secret"
     control = [where for where, text in shown.items() if visible in text]
-    expect("/v1/cluster/snapshot" in control, f"the same search finds a value of env: {control}")
+    assert "/v1/cluster/snapshot" in control, f"the same search finds a value of env: {control}"
     remark(
         f"0 of {len(shown)} answers and 0 files; a value of env: {len(control)} answers, "
         f"{len(holders(cluster, visible))} files"
@@ -231,27 +234,25 @@ def test_a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(clu
     )
     cluster.put(spec)
     file = "data/agent-n2/secrets/db.secrets"
-    expect_equal(holders(cluster, first), [file], "who has it, on a node without a key")
-    expect_equal(os.stat(os.path.join(cluster.directory, file)).st_mode & 0o777, 0o600, "its mode")
+    assert holders(cluster, first) == [file], "who has it, on a node without a key"
+    assert os.stat(os.path.join(cluster.directory, file)).st_mode & 0o777 == 0o600
     frozen = cluster.kill("agent-n2", signal.SIGSTOP)
     cluster.put(dict(spec, secrets={"PASSWORD": second}, placement=on("n1")), wait=None)
     told = cluster.get("/v1/agents/n2/assignments").text
     os.kill(frozen, signal.SIGCONT)
-    expect(
-        '"want":"down"' in told and second not in told,
-        f"the node that it leaves is not told the new value: {told}",
-    )
-    expect_equal(variables_of(cluster, "db")["PASSWORD"], second, "the new value")
+    assert (
+        '"want":"down"' in told and second not in told
+    ), f"the node that it leaves is not told the new value: {told}"
+    assert variables_of(cluster, "db")["PASSWORD"] == second, "the new value"
     wait_until("the old node has forgotten it", lambda: not holders(cluster, first))
 
     def crash():
         starts = cluster.starts("db")
         os.kill(starts[-1][2], signal.SIGKILL)
         pid = wait_until("it is restarted", lambda: cluster.starts("db")[len(starts) :])[0][2]
-        expect(
-            f"PASSWORD={second}\0" in pathlib.Path(f"/proc/{pid}/environ").read_text("utf-8"),
-            "it has its secret again",
-        )
+        assert f"PASSWORD={second}\0" in pathlib.Path(f"/proc/{pid}/environ").read_text(
+            "utf-8"
+        ), "it has its secret again"
 
     wait_until("it has begun on n1", lambda: cluster.starts("db")[-1][4] == "n1")
     server, keys = cluster.server(1), pathlib.Path(cluster.key("servers"))
@@ -259,16 +260,14 @@ def test_a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(clu
     cluster.kill("agent-n1")
     crash()  # by the next agent, from its disk
     for path in holders(cluster, "PASSWORD"):
-        expect_equal(
-            os.stat(os.path.join(cluster.directory, path)).st_mode & 0o777,
-            0o600,
-            f"the mode of {path}",
-        )
+        assert (
+            os.stat(os.path.join(cluster.directory, path)).st_mode & 0o777 == 0o600
+        ), f"the mode of {path}"
 
     old, new = keys.read_text("ascii"), pathlib.Path(cluster.key("new")).read_text("ascii")
     keys.write_text(new, "ascii")
     cluster.start()
-    key = cluster.child("db")["spec"]["secrets"]["PASSWORD"]["sealed_with"]
+    key = stored_secrets(cluster, "db")["PASSWORD"]["sealed_with"]
     cluster.api("POST", "/v1/children/db/restart")
     wait_until(
         "the reason names the key",
@@ -278,9 +277,7 @@ def test_a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(clu
     keys.write_text(new + old, "ascii")
     cluster.start()
     cluster.api("POST", "/v1/children/db/restart")
-    expect_equal(
-        variables_of(cluster, "db")["PASSWORD"], second, "with the old key in the second line"
-    )
+    assert variables_of(cluster, "db")["PASSWORD"] == second, "with the old key in the second line"
 
     # An agent that has lost its own key gets the value again, and seals it with the new one.
     sealed = pathlib.Path(cluster.data, "agent-n1/secrets/db.secrets")
@@ -293,48 +290,46 @@ def test_a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(clu
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_write_keeps_the_secrets_that_it_leaves_out(cluster):
+def test_a_write_keeps_the_values_of_the_secrets_that_it_names(cluster):
     def brood(*arguments, code=0, stdin=None):
         done = cluster.run(*arguments, stdin=stdin)
-        expect_equal(done.returncode, code, f"brood {arguments}: {done.stderr}")
+        assert done.returncode == code, f"brood {arguments}: {done.stderr}"
         return done.stdout + done.stderr
 
     os.environ["A"] = "from ${BROOD_NAME} env"
     file = pathlib.Path(cluster.directory, "b.txt")
     file.write_text("from a file\n", "ascii")
-    expect(
-        "hunter2" not in brood("run", "web", "--secret", "A=hunter2", "--", "/bin/true", code=2),
-        "a value in argv is refused",
-    )
+    assert "hunter2" not in brood(
+        "run", "web", "--secret", "A=hunter2", "--", "/bin/true", code=2
+    ), "a value in argv is refused"
     brood("run", "web", "--secret", "A", "--secret", f"B=@{file}", "--", "/bin/sleep", "600")
-    expect_equal(
-        [variables_of(cluster, "web")[name] for name in "AB"],
-        [os.environ["A"], "from a file"],
-        "the values",
-    )
+    assert [variables_of(cluster, "web")[name] for name in "AB"] == [
+        os.environ["A"],
+        "from a file",
+    ], "the values"
     child = cluster.child("web")
-    expect(
-        child["spec"]["secrets"]["A"]["set"] and child["spec"]["secrets"]["A"]["set_at"],
-        "GET says since when",
-    )
+    assert child["spec"]["secrets"] == {"A": {"set": True}, "B": {"set": True}}
+    assert stored_secrets(cluster, "web")["A"]["changed_at"]
     bare = {"name": "web", "command": ["/bin/sleep", "600"]}
-    for spec in (child["spec"], bare, dict(bare, secrets={"B": "from a file"})):
-        expect_equal(cluster.put(spec)["revision"], 1, f"the generation after {spec}")
-        expect_equal(cluster.apply([spec])["plan"][0]["action"], "none", "the plan")
-    expect_equal(
-        cluster.put(dict(child["spec"], name="copy"), status=400)["field"],
-        "/secrets/A",
-        "a copy has nothing to keep",
-    )
+    for spec in (
+        child["spec"],
+        dict(bare, secrets=["A", "B"]),
+        dict(bare, secrets={"A": {}, "B": "from a file"}),
+    ):
+        assert cluster.put(spec)["revision"] == 1, f"the generation after {spec}"
+        assert cluster.apply([spec])["plan"][0]["action"] == "none"
+    assert (
+        cluster.put(dict(child["spec"], name="copy"), status=400)["field"] == "/secrets/A"
+    ), "a copy has nothing to keep"
 
     brood("secret", "set", "web", "C", stdin="two\nlines\n")
     brood("secret", "rm", "web", "A")
     brood("secret", "rm", "web", "A", code=3)
-    expect_equal(
-        [variables_of(cluster, "web").get(name) for name in "ABC"],
-        [None, "from a file", "two\nlines\n"],
-        "after set and rm",
-    )
+    assert [variables_of(cluster, "web").get(name) for name in "ABC"] == [
+        None,
+        "from a file",
+        "two\nlines\n",
+    ], "after set and rm"
 
     manifest = file.with_name("many.json")
     manifest.write_text(
@@ -347,50 +342,39 @@ def test_a_write_keeps_the_secrets_that_it_leaves_out(cluster):
             )
         )
     )
-    expect(
-        "NO_SUCH is empty or not set" in brood("apply", "-f", str(manifest), code=2),
-        "a variable that is missing",
-    )
+    assert "NO_SUCH is empty or not set" in brood(
+        "apply", "-f", str(manifest), code=2
+    ), "a variable that is missing"
     manifest.write_text(manifest.read_text().replace("NO_SUCH", "A"))
     brood("apply", "-f", str(manifest))
-    expect_equal(variables_of(cluster, "many-0")["B"], os.environ["A"], "from_env")
-    cluster.apply([dict(bare, name="many", count=3), dict(bare, name="other")])
-    expect_equal(
-        [variables_of(cluster, name).get("A") for name in ("many-2", "other")],
-        ["from a file", None],
-        "only replicas inherit",
-    )
+    assert variables_of(cluster, "many-0")["B"] == os.environ["A"], "from_env"
+    cluster.apply([dict(bare, name="many", count=3, secrets=["A"]), dict(bare, name="other")])
+    assert [variables_of(cluster, name).get("A") for name in ("many-2", "other")] == [
+        "from a file",
+        None,
+    ], "only replicas inherit"
 
     release = [dict(bare, name="many", count=3, secrets={"A": "rotated"})]
     slowly = {"max_parallel": 1, "stable_ms": 100000}
     first = cluster.apply(release, update=slowly)
-    expect_equal(
-        [change["field"] for change in first["plan"][0]["diff"]],
-        ["/secrets/A/set_at"],
-        "what a diff shows",
-    )
-    expect_equal(
-        cluster.apply(release, update=slowly)["deployment"],
-        first["deployment"],
-        "the same manifest again",
-    )
-    cluster.apply([dict(bare, name="many", count=3)], update={"max_parallel": 0})
-    expect_equal(
-        variables_of(cluster, "many-2")["A"],
-        "rotated",
-        "a manifest without secrets, in the middle of their rollout",
-    )
+    assert "secrets" in first["plan"][0]["changes"]
+    assert (
+        cluster.apply(release, update=slowly)["rollout"] == first["rollout"]
+    ), "the same manifest again"
+    cluster.apply([dict(bare, name="many", count=3, secrets=["A"])], update={"max_parallel": 0})
+    assert (
+        variables_of(cluster, "many-2")["A"] == "rotated"
+    ), "a manifest without values, in the middle of their rollout"
 
     backup = os.path.join(cluster.directory, "backup")
-    expect(
-        "--plain-secrets" in brood("snapshot", "save", backup, code=4),
-        "without a key, a backup must be asked for",
-    )
+    assert "--plain-secrets" in brood(
+        "snapshot", "save", backup, code=4
+    ), "without a key, a backup must be asked for"
     cluster.apply(
         [
             dict(bare, name="many", count=3, secrets={"A": None, "B": None}),
             dict(bare, secrets={"B": None, "C": None}),
         ]
     )
-    brood("snapshot", "save", backup, code=4)  # earlier generations have them still
+    brood("snapshot", "save", backup, code=4)  # the values are kept for rollbacks
     brood("snapshot", "save", backup, "--plain-secrets")

@@ -9,10 +9,10 @@ import pytest
 
 from tests.lib.closed import ClosedCluster
 from tests.lib.cluster import STEADY_LEADER, Cluster
-from tests.lib.harness import ROOT, call, expect, expect_equal, wait_until
+from tests.lib.harness import call, wait_until
 from tests.lib.programs import NOWHERE, Agent
 from tests.system.e2e.security.test_authorization import holder, refused
-from tests.system.e2e.security.test_secrets import holders, variables_of
+from tests.system.e2e.security.test_secrets import holders, stored_secrets, variables_of
 from tests.system.e2e.servers.test_bootstrap import extra_server
 from tests.system.e2e.servers.test_restore import restore
 
@@ -65,15 +65,15 @@ def wait_key_alarms(server, expected):
 
     def reached():
         status, view = server.api("GET", "/v1/cluster")
-        expect_equal(status, 200, "GET /v1/cluster")
+        assert status == 200, "GET /v1/cluster"
         status, problems = server.api("GET", "/v1/problems")
-        expect_equal(status, 200, "GET /v1/problems")
+        assert status == 200, "GET /v1/problems"
         found = [
             (each["code"], int(each["subject"]))
             for each in problems["items"]
             if "secrets_key" in each["code"]
         ]
-        expect_equal(found, expected, "the alarms about keys")
+        assert found == expected, "the alarms about keys"
         return all(member["version"] for member in view["servers"])
 
     wait_until(f"the alarms about keys are {expected}", reached)
@@ -81,35 +81,14 @@ def wait_key_alarms(server, expected):
 
 def reseal(cluster, code, *options):
     done = cluster.run("secret", "reseal", "-o", "json", *options)
-    expect_equal(done.returncode, code, f"brood secret reseal: {done.stderr}")
+    assert done.returncode == code, f"brood secret reseal: {done.stderr}"
     return json.loads(done.stdout)
-
-
-def documented_steps():
-    """The commands of each step under "Replacing a key"."""
-    page = pathlib.Path(ROOT, "docs/guides/secrets.md").read_text(encoding="utf-8")
-    return re.findall(r"(?m)(?:^ {7}\S.*\n)+", page.partition("## Replacing a key")[2])
-
-
-def run_step(cluster, commands, server):
-    """As on that server's machine."""
-    place = pathlib.Path(cluster.directory, "operator")
-    place.mkdir(exist_ok=True)
-    path = os.path.dirname(os.path.abspath(cluster.brood)) + os.pathsep + os.environ["PATH"]
-    script = commands.replace("/etc/brood/secrets.key", str(cluster.key(server.name)))
-    call("sh", "-ec", script, cwd=place, env=dict(os.environ, BROOD_ADDR=cluster.url(), PATH=path))
-
-
-def run_step_and_restart(cluster, commands):
-    for server in map(cluster.server, cluster.numbers()):
-        run_step(cluster, commands, server)
-        server.stop()
-        cluster.start()
 
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=KeyedCluster, agents=1)
-def test_the_secrets_key_is_replaced_as_documented_and_no_child_restarts(cluster):
+@pytest.mark.parametrize("by_hand", [False, pytest.param(True, marks=pytest.mark.extended)])
+def test_the_secrets_key_is_replaced_and_no_child_restarts(cluster, by_hand):
     cluster.put(SLEEP | {"name": "db", "secrets": {"A": "first-value"}})
     cluster.put(SLEEP | {"name": "db", "secrets": {"A": "second-value"}})
     manifest = [SLEEP | {"name": "web", "count": 2, "secrets": {"B": "web-value"}}]
@@ -122,35 +101,32 @@ def test_the_secrets_key_is_replaced_as_documented_and_no_child_restarts(cluster
         ]
 
     before = processes()
-    old = cluster.child("db")["spec"]["secrets"]["A"]["sealed_with"]
-    make_key, add_key, swap_keys, seal_again, remove_key = documented_steps()
-    run_step(cluster, make_key, cluster.server(1))
-    run_step_and_restart(cluster, add_key)
-    run_step_and_restart(cluster, swap_keys)
-    report = reseal(cluster, 1, "--dry-run")
+    old = stored_secrets(cluster, "db")["A"]["sealed_with"]
+    if by_hand:
+        cluster.restart_with(cluster.numbers(), "old", "new")
+        cluster.restart_with(cluster.numbers(), "new", "old")
+        wait_until(
+            "the leader has resealed the secrets",
+            lambda: stored_secrets(cluster, "db")["A"]["sealed_with"] != old,
+        )
+        cluster.restart_with(cluster.numbers(), "new")
+    else:
+        done = cluster.run("cluster", "rotate-key", timeout=60 * cluster.slow)
+        assert done.returncode == 0, done.stderr
+    report = reseal(cluster, 0, "--dry-run")
     new = report["key"]
-    expect_equal(
-        report["uses"],
-        [{"key": old, "secrets": 3, "names": ["db", "web"], "name_count": 2}],
-        "what uses the old key",
-    )
-    run_step(cluster, seal_again, cluster.server(1))
+    assert report["uses"] == [{"key": new, "secrets": 2, "names": ["db", "web"], "name_count": 2}]
     done = cluster.run("secret", "reseal", "--dry-run")
-    expect(done.returncode == 0 and new in done.stdout and old not in done.stdout, f"{done}")
-    expect(re.search(rf"{new} +3 +db, web", done.stdout), f"the table: {done.stdout}")
-    expect_equal(cluster.child("db")["spec"]["secrets"]["A"]["sealed_with"], new, "its key")
-    run_step_and_restart(cluster, remove_key)
-    expect_equal(reseal(cluster, 0, "--dry-run")["uses"][0]["key"], new, "the only key in use")
+    assert done.returncode == 0 and new in done.stdout and old not in done.stdout, f"{done}"
+    assert re.search(rf"{new} +2 +db, web", done.stdout), f"the table: {done.stdout}"
+    assert stored_secrets(cluster, "db")["A"]["sealed_with"] == new, "its key"
     wait_key_alarms(cluster.server(1), [])
-    expect_equal(cluster.apply(manifest)["changed"], False, "the same manifest changes something")
-    expect_equal(processes(), before, "the processes")
+    assert cluster.apply(manifest)["changed"] is False, "the same manifest changes something"
+    assert processes() == before
 
-    cluster.api("POST", "/v1/services/db/rollback", {"revision": 1}, (200, 202))
-    wait_until(
-        "an earlier generation starts without the old key",
-        lambda: variables_of(cluster, "db")["A"] == "first-value",
-    )
-    expect_equal(holders(cluster, "first-value"), [], "files with the plain value")
+    cluster.api("POST", "/v1/children/db/restart?wait&stable_ms=0")
+    assert variables_of(cluster, "db")["A"] == "second-value"
+    assert holders(cluster, "second-value") == [], "files with the plain value"
 
 
 @pytest.mark.timeout(90)
@@ -160,13 +136,13 @@ def test_a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(clus
     wait_key_alarms(cluster.server(odd), [])
     cluster.restart_with([odd])
     status = cluster.run("status")  # at once, because a server that is ready has reported its keys
-    expect(status.returncode == 1 and "no secrets key" in status.stdout, f"{status}")
+    assert status.returncode == 1 and "no secrets key" in status.stdout, f"{status}"
     wait_key_alarms(cluster.server(odd), [("secrets_keys_differ", odd)])
     cluster.put(SLEEP | {"name": "db", "secrets": {"A": "sealed-value"}})
     cluster.apply([SLEEP | NOWHERE | {"name": "api", "count": 1}])
     wait_key_alarms(cluster.server(odd), [("secrets_key_missing", odd)])
     done = cluster.run("status")
-    expect(done.returncode == 1 and f"server {odd}: has no secrets key" in done.stdout, f"{done}")
+    assert done.returncode == 1 and f"server {odd}: has no secrets key" in done.stdout, f"{done}"
     wait_until(
         "as a follower it passes the node's request on",
         lambda: "sealed-value" in cluster.get("/v1/agents/n1/assignments", server=odd).text,
@@ -193,12 +169,13 @@ def test_a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(clus
             ("PUT", "/v1/children/web", SLEEP | plain),
             ("POST", "/v1/apply", {"children": [SLEEP | plain | {"name": "web", "count": 2}]}),
             ("PATCH", "/v1/services/api", plain),
+            ("PATCH", "/v1/applications/api/secrets", plain),
         ):
             problem = cluster.api(method, path, body, 409, server=server)
-            expect(f"restart server {odd} with" in problem["detail"], f"{path}: {problem}")
+            assert f"restart server {odd} with" in problem["detail"], f"{path}: {problem}"
     cluster.api("PUT", "/v1/names/last", {"address": "192.0.2.77"}, (200, 201))
-    expect(holders(cluster, "192.0.2.77"), "the search finds what has entered the log")
-    expect_equal(holders(cluster, "plain-value"), [], "files with the plain value")
+    assert holders(cluster, "192.0.2.77"), "the search finds what has entered the log"
+    assert holders(cluster, "plain-value") == [], "files with the plain value"
 
 
 @pytest.mark.timeout(90)
@@ -206,36 +183,36 @@ def test_a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(clus
 def test_a_sealed_backup_is_restored_and_needs_its_key(cluster):
     cluster.disable_witnesses()
     cluster.put(SLEEP | {"name": "db", "secrets": {"A": "sealed-value"}}, wait=None)
-    old = cluster.child("db")["spec"]["secrets"]["A"]["sealed_with"]
+    old = stored_secrets(cluster, "db")["A"]["sealed_with"]
     file = os.path.join(cluster.directory, "backup")
     saved = cluster.run("snapshot", "save", file)
-    expect(saved.returncode == 0 and f"secrets keys {old}\n" in saved.stdout, f"save: {saved}")
-    expect_equal(holders(cluster, "sealed-value"), [], "files with the plain value")
+    assert saved.returncode == 0 and f"secrets keys {old}\n" in saved.stdout, f"save: {saved}"
+    assert holders(cluster, "sealed-value") == [], "files with the plain value"
     server = extra_server(cluster, "next", 1, [1])
     agent = Agent(cluster, "m1", os.path.join(cluster.data, "agent-m1"), server.http)
     restored = restore(cluster, file, server)
-    expect_equal(restored.returncode, 0, "exit code of snapshot restore")
-    expect(old in restored.stdout and "--secrets-key-file" in restored.stdout, f"{restored}")
+    assert restored.returncode == 0, "exit code of snapshot restore"
+    assert old in restored.stdout and "--secrets-key-file" in restored.stdout, f"{restored}"
 
     def resealed():
         status, report = server.api("POST", "/v1/secrets/reseal")
-        expect_equal(status, 200, f"POST /v1/secrets/reseal: {report}")
+        assert status == 200, f"POST /v1/secrets/reseal: {report}"
         return report
 
     try:
         cluster.give_keys(server, "wrong").start()
         wait_key_alarms(server, [("secrets_key_missing", 1)])
         report = resealed()
-        expect_equal((report["complete"], report["uses"][0]["key"]), (False, old), "a wrong key")
+        assert (report["complete"], report["uses"][0]["key"]) == (False, old), "a wrong key"
         server.stop()
         cluster.give_keys(server, "new", "old").start()
         wait_key_alarms(server, [])
-        expect(resealed()["complete"], "the right key opens the secret")
+        assert resealed()["complete"], "the right key opens the secret"
         again = SLEEP | {"secrets": {"A": "sealed-value"}}
-        expect_equal(
-            server.api("PUT", "/v1/children/db", again)[1]["revision"], 1, "with the same value"
-        )
-        expect_equal(server.api("PATCH", "/v1/cluster", {"confirm_nodes": True})[0], 200, "PATCH")
+        assert (
+            server.api("PUT", "/v1/children/db", again)[1]["revision"] == 1
+        ), "with the same value"
+        assert server.api("PATCH", "/v1/cluster", {"confirm_nodes": True})[0] == 200
         agent.start()
         pid = wait_until("the child runs", lambda: server.get("/v1/children/db").json["pid"])
         environment = pathlib.Path(f"/proc/{pid}/environ")
@@ -267,22 +244,23 @@ def test_a_reseal_allows_backup_tokens_and_dry_runs_reveal_no_secret(cluster):
     for who in (backup, reader):
         refused(cluster, who, "POST", "/v1/secrets/reseal?dry_run", words="'admin'")
 
+    reseal(cluster, 1, "--dry-run")
     reseal(cluster, 0)
     saved = cluster.request("GET", "/v1/cluster/snapshot", headers=backup)
-    expect_equal(saved.status, 200, "a backup after the re-seal")
-    expect(b"/bin/sleep" in saved.body, "specs can be found in the backup")
+    assert saved.status == 200, "a backup after the re-seal"
+    assert b"/bin/sleep" in saved.body, "specs can be found in the backup"
     for part in (b"earlier", b"current-value"):
-        expect(part not in saved.body, f"the backup contains {part}")
-    expect_equal(plan("wrong", reader), plan("current-value", reader), "the plans of two guesses")
+        assert part not in saved.body, f"the backup contains {part}"
+    assert plan("wrong", reader) == plan("current-value", reader), "the plans of two guesses"
     changed = [plan(value, {})["changed"] for value in ("wrong", "current-value")]
-    expect_equal(changed, [True, False], "whether an admin's plans change something")
+    assert changed == [True, False], "whether an admin's plans change something"
 
 
 @pytest.mark.cluster(kind=ClosedCluster, servers=1, agents=0)
 def test_a_large_reseal_takes_several_requests(cluster):
-    for name, fields in (("a", {"count": 1000}), ("b", {"count": 1000}), ("c", {}), ("d", {})):
-        entry = SLEEP | fields | {"name": name, "secrets": {"A": name, "B": name}}
-        cluster.api("POST", "/v1/apply", {"children": [entry]})
+    for number in range(12):
+        values = {variable: f"{number:02}" * 15000 for variable in "AB"}
+        cluster.put(SLEEP | {"name": f"db{number}", "secrets": values}, wait=None)
     key = os.path.join(cluster.directory, "secrets.key")
     call(cluster.brood, "secret", "key", key)
     cluster.server(1).stop()
@@ -294,5 +272,5 @@ def test_a_large_reseal_takes_several_requests(cluster):
         return response.status == 200 and json.loads(response.body)
 
     report = wait_until("the server has reported its key", first_batch)
-    assert [use["names"] for use in report["uses"]] == [["c", "d"], ["a", "b"]]
+    assert [use["key"] for use in report["uses"]] == [None, report["key"]]
     assert reseal(cluster, 0)["complete"]

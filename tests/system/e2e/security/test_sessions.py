@@ -5,7 +5,6 @@ import http.client
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal
 from tests.system.e2e.security.test_authorization import bearer, new_token
 from tests.system.e2e.servers.test_clocks import restart_with_own_clock, set_clock
 from tests.system.e2e.servers.test_overload import begin
@@ -20,13 +19,13 @@ def test_a_session_needs_both_halves_and_has_the_rights_of_its_token(cluster):
     def sign_in():
         response = cluster.request("POST", "/v1/session", None, leader, bearer(token["secret"]))
         cookie, *attributes = response.headers["Set-Cookie"].split("; ")
-        expect({"HttpOnly", "Secure", "SameSite=Strict"} <= set(attributes), str(attributes))
-        expect(token["secret"] not in cookie + response.text, "the token is readable")
+        assert {"HttpOnly", "Secure", "SameSite=Strict"} <= set(attributes), str(attributes)
+        assert token["secret"] not in cookie + response.text, "the token is readable"
         return {"Authorization": f"Session {response.json['key']}", "Cookie": cookie}
 
     def ask(headers, status, method="PUT", path="/v1/supervisors/shop"):
         response = cluster.request(method, path, {}, follower, headers)
-        expect_equal(response.status, status, f"{method} {path} with {headers}")
+        assert response.status == status, f"{method} {path} with {headers}"
         return response
 
     session, other = sign_in(), sign_in()
@@ -49,7 +48,7 @@ def test_a_session_needs_both_halves_and_has_the_rights_of_its_token(cluster):
     ask(session, 409, "POST", "/v1/session")
 
     cleared = ask(session, 204, "DELETE", "/v1/session").headers["Set-Cookie"]
-    expect(cleared.startswith(f"{name}=; Max-Age=0;"), cleared)
+    assert cleared.startswith(f"{name}=; Max-Age=0;"), cleared
     ask(other, 200)
     cluster.api("DELETE", f"/v1/tokens/{token['id']}", status=204)
     ask(other, 401)

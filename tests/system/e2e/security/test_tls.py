@@ -17,15 +17,7 @@ import time
 import pytest
 
 from tests.lib.closed import Authority
-from tests.lib.harness import (
-    call,
-    expect,
-    expect_equal,
-    free_port,
-    isolate_mounts,
-    remark,
-    wait_until,
-)
+from tests.lib.harness import call, free_port, isolate_mounts, remark, skip_part, wait_until
 from tests.lib.programs import NOWHERE, Program, Server, connect, send_request
 
 YEAR_S = 366 * 86400
@@ -48,10 +40,9 @@ def expect_answer(connection, path, status, words="", method="GET", **headers):
         path,
         headers={name.replace("_", "-"): value for name, value in headers.items()},
     )
-    expect(
-        answer.status == status and words in answer.text,
-        f"{method} {path} {headers}: expected {status} '{words}', got {answer}",
-    )
+    assert (
+        answer.status == status and words in answer.text
+    ), f"{method} {path} {headers}: expected {status} '{words}', got {answer}"
 
 
 def expect_refused(cluster, words, *arguments, wrapper=()):
@@ -62,10 +53,9 @@ def expect_refused(cluster, words, *arguments, wrapper=()):
         timeout=30 * cluster.slow,
         check=False,
     )
-    expect(
-        done.returncode > 0 and words in done.stderr and done.stderr.count("\n") == 1,
-        f"{arguments}: expected one line with '{words}', got {done.returncode} {done.stderr!r}",
-    )
+    assert (
+        done.returncode > 0 and words in done.stderr and done.stderr.count("\n") == 1
+    ), f"{arguments}: expected one line with '{words}', got {done.returncode} {done.stderr!r}"
 
 
 def shifted(cluster, seconds):
@@ -129,9 +119,7 @@ def check_protocol(cluster):
             "/v1/children/plain",
             {"pad": "x" * 100000},
         )
-        expect(
-            answer.status == 400 and "https://" in answer.json["detail"], f"plain HTTP: {answer}"
-        )
+        assert answer.status == 400 and "https://" in answer.json["detail"], f"plain HTTP: {answer}"
     expect_refused(cluster, "requires TLS", "-s", f"http://{cluster.address()}", "ps")
     for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
         context, session = cluster.authority.context(), None
@@ -141,10 +129,10 @@ def check_protocol(cluster):
                 dial(cluster.address()), server_hostname="localhost", session=session
             ) as stream:
                 stream.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
-                expect(
-                    stream.recv(1000).startswith(b"HTTP/1.1 200"), f"no answer with {version.name}"
-                )
-                expect_equal(stream.session_reused, resumed, f"resumption with {version.name}")
+                assert stream.recv(1000).startswith(
+                    b"HTTP/1.1 200"
+                ), f"no answer with {version.name}"
+                assert stream.session_reused == resumed, f"resumption with {version.name}"
                 session = stream.session
     for version, code in (("-tls1_1", 1), ("-tls1_2", 0)):
         done = subprocess.run(
@@ -161,7 +149,7 @@ def check_protocol(cluster):
             capture_output=True,
             check=False,
         )
-        expect_equal(done.returncode, code, f"exit code of s_client {version}")
+        assert done.returncode == code, f"exit code of s_client {version}"
 
 
 def check_abandoned_write(cluster):
@@ -292,7 +280,7 @@ def check_own_files(cluster, foreign):
             options = ("-s", urls, "--cacert", foreign.ca)
             expect_refused(cluster, "its certificate is not signed", *options, "ps")
             advice = cluster.run(*options, "status").stdout
-            expect("check --cacert" in advice, f"the advice of brood status: {advice}")
+            assert "check --cacert" in advice, f"the advice of brood status: {advice}"
     for words, *arguments in (
         ("never overwritten", "ca"),
         ("exactly one of", "cert"),
@@ -301,14 +289,10 @@ def check_own_files(cluster, foreign):
         ("are reserved", "cert", "--server", "3", "--host", "server-1.brood"),
     ):
         expect_refused(cluster, words, "tls", *arguments, "--dir", authority.directory)
-    expect_equal(
-        {
-            (file.suffix, file.stat().st_mode & 0o777)
-            for file in pathlib.Path(authority.directory).iterdir()
-        },
-        {(".pem", 0o644), (".key", 0o600), (".token", 0o600)},
-        "modes of the files",
-    )
+    assert {
+        (file.suffix, file.stat().st_mode & 0o777)
+        for file in pathlib.Path(authority.directory).iterdir()
+    } == {(".pem", 0o644), (".key", 0o600), (".token", 0o600)}
 
 
 def check_other_node(cluster):
@@ -358,7 +342,7 @@ def begin_handshake(cluster, address):
     with contextlib.suppress(ssl.SSLWantReadError):
         cluster.context.wrap_bio(ssl.MemoryBIO(), out, server_hostname="localhost").do_handshake()
     stream.sendall(out.read())
-    expect(stream.recv(1), "no answer to a hello")
+    assert stream.recv(1), "no answer to a hello"
     return stream
 
 
@@ -382,7 +366,7 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
         ),
     )
     expect_answer(kept, "/livez", 200)
-    expect_equal(cluster.problems("error"), {}, "alarms")
+    assert cluster.problems("error") == {}, "alarms"
     cluster.authority.issue("agent", "n1", "--days", "20")
     cluster.authority.issue("server", 1, "--days", "10")
     wait_until(
@@ -390,10 +374,9 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
         lambda: send_request(kept, "GET", "/livez").status == 401,
         every=0.2,
     )
-    expect(
-        cpu_s(cluster.server(1)) - used < 0.25 * (time.monotonic() - begun),
-        "the server is busy while it waits for a handshake",
-    )
+    assert cpu_s(cluster.server(1)) - used < 0.25 * (
+        time.monotonic() - begun
+    ), "the server is busy while it waits for a handshake"
     wait_until(
         "both ends are alarms",
         lambda: set(cluster.problems("error"))
@@ -404,7 +387,7 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
         "brood_certificate_expiry_timestamp_seconds",
         "brood_agent_certificate_expiry_timestamp_seconds",
     )
-    expect_equal([round((at - time.time()) / 86400) for at in expiries], [10, 20], "days left")
+    assert [round((at - time.time()) / 86400) for at in expiries] == [10, 20], "days left"
 
     check_other_node(cluster)
 
@@ -418,13 +401,13 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
         ),
         every=0.1,
     )
-    expect_equal(cluster.server(1).get("/livez").status, 200, "status on a new connection")
+    assert cluster.server(1).get("/livez").status == 200, "status on a new connection"
     waiting += [
         begin_handshake(cluster, address)
         for address in (cluster.address(), agent_address(cluster, "n1"))
     ]
     for program in reversed(cluster.programs.values()):
-        expect_equal(program.stop(), 0, f"exit code of {program.name}, with a handshake under way")
+        assert program.stop() == 0, f"exit code of {program.name}, with a handshake under way"
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1)
@@ -490,28 +473,26 @@ def test_a_node_on_loopback_is_a_warning_only_if_the_servers_are_not(cluster):
         found = send_request(connect(address), "GET", "/v1/status").json["problems"]
         return [one["subject"] for one in found if one["code"] == "loopback_nodes"]
 
-    expect_equal(warnings(cluster.address(), "127.0.0.1"), [], "warnings on one machine")
-    expect("n4" in "".join(warnings(remote.http, "127.0.0.1")), "no warning names the node")
-    expect_equal(warnings(remote.http, "192.0.2.4"), [], "warnings once it has an address")
+    assert warnings(cluster.address(), "127.0.0.1") == [], "warnings on one machine"
+    assert "n4" in "".join(warnings(remote.http, "127.0.0.1")), "no warning names the node"
+    assert warnings(remote.http, "192.0.2.4") == [], "warnings once it has an address"
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0)
 def test_a_client_with_cacert_does_not_trust_the_system_cas(cluster):
     if not isolate_mounts():
-        remark("not tried: replacing the system's CAs needs root")
-        return
+        pytest.skip("replacing the system's CAs needs root")
     call("mount", "-t", "tmpfs", "none", "/etc/ssl/certs")
     call("cp", cluster.authority.ca, "/etc/ssl/certs/ca-certificates.crt")
     del cluster.environment["BROOD_CACERT"]
-    expect_equal(cluster.run("ps").returncode, 0, "exit code with the system's CAs")
+    assert cluster.run("ps").returncode == 0, "exit code with the system's CAs"
     cluster.environment["BROOD_CACERT"] = Authority(
         cluster.brood, os.path.join(cluster.directory, "foreign")
     ).ca
     done = cluster.run("ps")
-    expect(
-        done.returncode != 0 and "its certificate is not" in done.stderr,
-        f"with another CA: exit code {done.returncode}: {done.stderr}",
-    )
+    assert (
+        done.returncode != 0 and "its certificate is not" in done.stderr
+    ), f"with another CA: exit code {done.returncode}: {done.stderr}"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -566,11 +547,12 @@ def test_every_route_refuses_a_foreign_host_or_origin(cluster):
     remark(f"{len(paths)} paths")
 
     proxied = Server(cluster, 1, cluster.address(2), [cluster.address(2)], "proxied")
-    proxied.flags = ["--insecure", "--allow-host", "other.example"]
+    proxied.flags = ["--insecure", "--api-names", "other.example"]
     cluster.programs[proxied.name] = proxied.start()
     wait_until(
         "--insecure is an alarm", lambda: '"insecure"' in proxied.get("/v1/cluster?stale").text
     )
+    wait_until("the name is stored", lambda: proxied.get("/v1/cluster").json.get("api_names"))
     for host, status in (("Other.example:443", 200), ("another.example", 403)):
         expect_answer(connect(proxied.http), "/livez", status, Host=host)
 
@@ -580,7 +562,7 @@ def nothing_in_the_clear(cluster, words):
     """Records all packets meanwhile. A word that is sent in the clear at the end shows that the
     record is whole."""
     if os.geteuid() != 0:
-        remark("no capture: tcpdump needs root")
+        skip_part("capturing packets needs root")
         yield
         return
     file = pathlib.Path(cluster.directory, "packets")
@@ -596,9 +578,9 @@ def nothing_in_the_clear(cluster, words):
         )
     finally:
         dump.end(signal.SIGINT)
-    expect("\n0 packets dropped" in dump.log_text(), dump.log_text())
+    assert "\n0 packets dropped" in dump.log_text(), dump.log_text()
     packets = file.read_bytes()
-    expect_equal([word for word in words if word.encode() in packets], [], "words in the clear")
+    assert [word for word in words if word.encode() in packets] == [], "words in the clear"
     remark(f"nothing in the clear in {len(packets) / 2 ** 20:.1f} MiB of packets")
 
 
@@ -627,7 +609,7 @@ class SteadyWriter(threading.Thread):
                     f"/v1/children/{self.name}",
                     {"command": ["/bin/true", str(self.count)], **NOWHERE},
                 )
-                expect(answer.status in (200, 201), repr(answer))
+                assert answer.status in (200, 201), repr(answer)
             except Exception as error:
                 self.failures.append(repr(error))
 
@@ -674,7 +656,7 @@ def many_writes(cluster):
         finally:
             wrk.send_signal(signal.SIGINT)
         said = wrk.stdout.read()
-    expect("Non-2xx" not in said and "Socket errors" not in said, f"writes have failed: {said}")
+    assert "Non-2xx" not in said and "Socket errors" not in said, f"writes have failed: {said}"
     remark(re.search(r"Requests/sec:\s+(\d+)", said).group(1) + " writes a second at the leader")
 
 
@@ -710,6 +692,7 @@ def replace_all_certificates(cluster, new):
     change(cluster.programs.values(), lambda: trust(new))
 
 
+@pytest.mark.slow
 @pytest.mark.heavy
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(closed=True, lease_ms=10000)
@@ -747,9 +730,9 @@ def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(clus
             writer.join()
         count = sum(writer.count for writer in writers)
         remark(f"{count / (time.monotonic() - begun):.0f} through all servers")
-        expect_equal(
-            [failure for writer in writers for failure in writer.failures][:3], [], "failed writes"
-        )
+        assert [failure for writer in writers for failure in writer.failures][
+            :3
+        ] == [], "failed writes"
         expect_answer(stolen, "/livez", 401, "not signed by a CA")
 
         # Raft's connections outlast a change, so a restart shows that the new files are good there
@@ -774,13 +757,13 @@ def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(clus
             done = cluster.run(
                 "send", "talker", json.dumps(f"private-message-{number}"), server=number
             )
-            expect_equal(done.returncode, 0, f"brood child send ({done.stderr})")
+            assert done.returncode == 0, f"brood child send ({done.stderr})"
             wait_until(
                 "the message is in the output",
                 lambda: f"private-message-{number}"
                 in cluster.run("logs", "talker", server=number).stdout,
             )
-    expect_equal([len(cluster.starts(name)) for name in names], [1, 1, 1], "starts of each child")
+    assert [len(cluster.starts(name)) for name in names] == [1, 1, 1], "starts of each child"
     wait_until(
         "the only errors are the children that fit nowhere",
         lambda: set(cluster.problems("error")) == {"child_down"},

@@ -15,7 +15,7 @@ import pytest
 
 from tests.lib import programs
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.harness import remark, wait_until
 from tests.lib.programs import CLOSED, Server, connect, send_request
 from tests.system.e2e.security.test_authorization import (
     SPEC,
@@ -33,16 +33,15 @@ YEAR_S = 365 * 86400
 
 def output(cluster, *arguments, code=0, **options):
     done = cluster.run(*arguments, **options)
-    expect_equal(done.returncode, code, f"brood {' '.join(arguments)}: {done.stderr}")
+    assert done.returncode == code, f"brood {' '.join(arguments)}: {done.stderr}"
     return done.stdout.strip() if code == 0 else done.stderr
 
 
 def unauthorized(answer, words):
-    expect(
-        answer.status == 401 and words in answer.json["detail"],
-        f"expected 401 with '{words}': {answer}",
-    )
-    expect(answer.headers["WWW-Authenticate"].startswith("Bearer"), "a 401 without a challenge")
+    assert (
+        answer.status == 401 and words in answer.json["detail"]
+    ), f"expected 401 with '{words}': {answer}"
+    assert answer.headers["WWW-Authenticate"].startswith("Bearer"), "a 401 without a challenge"
 
 
 def begin(cluster, path, headers, server):
@@ -67,7 +66,7 @@ def check_bad_tokens(cluster, server):
     ):
         answer = cluster.get("/v1/children?stale", server=server, headers={"Authorization": header})
         unauthorized(answer, words)
-        expect(good[:9] not in answer.text, f"a token is quoted: {answer}")
+        assert good[:9] not in answer.text, f"a token is quoted: {answer}"
     unauthorized(
         cluster.get("/v1/children", server=server, headers={"authorization": f"Bearer {good}"}),
         "one Authorization header",
@@ -95,13 +94,13 @@ def check_waiting(cluster, server):
     ]
     stream = begin(cluster, "/v1/events?name=nobody", watcher, server).getresponse()
     cluster.put(dict(SPEC, name=f"late-{server}"), wait=None)
-    expect_equal(foreign.getresponse().status, 403, "a child that was made in another scope")
+    assert foreign.getresponse().status == 403, "a child that was made in another scope"
     output(cluster, "token", "revoke", "watcher")
-    expect_equal(
-        [query.getresponse().status for query in queries] + [stream.status],
-        [401, 401, 200],
-        "queries of a revoked token",
-    )
+    assert [query.getresponse().status for query in queries] + [stream.status] == [
+        401,
+        401,
+        200,
+    ], "queries of a revoked token"
     with contextlib.suppress(http.client.IncompleteRead):
         stream.read()  # or it times out
 
@@ -117,11 +116,10 @@ def check_slow_body(cluster):
     )
     cluster.api("DELETE", f"/v1/tokens/{made['id']}", status=204)
     connection.send(body[5:])
-    expect_equal(
-        (connection.getresponse().status, cluster.get("/v1/children/slow").status),
-        (401, 404),
-        "revoked within its body",
-    )
+    assert (connection.getresponse().status, cluster.get("/v1/children/slow").status) == (
+        401,
+        404,
+    ), "revoked within its body"
 
 
 def check_audit(cluster, leader, follower):
@@ -142,17 +140,15 @@ def check_audit(cluster, leader, follower):
     headers = {**bearer(secret), "X-Request-Id": "build-4711", "X-Brood-From": "10.9.9.9"}
     answer = send_request(connection, "PUT", "/v1/children/web", SPEC, headers)
     event = cluster.api("GET", "/v1/children/web/events")["items"][0]
-    expect_equal(
-        (event["by"], event["from"], event["request_id"]),
-        ("token:ci", "127.0.0.77", "build-4711"),
-        "who has made it",
-    )
+    assert (event["by"], event["from"], event["request_id"]) == (
+        "token:ci",
+        "127.0.0.77",
+        "build-4711",
+    ), "who has made it"
     for command in (("events",), ("show", "web")):
-        expect(
-            "[token:ci from 127.0.0.77, request build-4711]"
-            in output(cluster, "--token", secret, *command, server=leader),
-            f"{command}",
-        )
+        assert "[token:ci from 127.0.0.77, request build-4711]" in output(
+            cluster, "--token", secret, *command, server=leader
+        ), f"{command}"
     line = (
         r"audit: by=token:ci token=t-\d+ from=127.0.0.77 request_id=build-4711 outcome=done "
         rf'method=PUT path="/v1/children/web" index={answer.index}\n'
@@ -162,20 +158,15 @@ def check_audit(cluster, leader, follower):
         lambda: len(re.findall(line, "".join(server.log_text() for server in cluster.running())))
         == 1,
     )
-    expect(
-        "'admin'" in output(cluster, "--token", secret, "token", code=9),
-        "the missing right is named",
-    )
-    expect(
-        "deploy supervisor:default as " + USER
-        in output(cluster, "--token", secret, "token", "self"),
-        "brood token show",
-    )
-    expect_equal(
-        send_request(connection, "POST", "/v1/tokens/bootstrap").status,
-        403,
-        "bootstrap from another address",
-    )
+    assert "'admin'" in output(
+        cluster, "--token", secret, "token", code=9
+    ), "the missing right is named"
+    assert "deploy supervisor:default as " + USER in output(
+        cluster, "--token", secret, "token", "show"
+    ), "brood token show"
+    assert (
+        send_request(connection, "POST", "/v1/tokens/bootstrap").status == 403
+    ), "bootstrap from another address"
     local = pathlib.Path(cluster.server(follower).directory, "local-token").read_text().split()[0]
     unauthorized(
         send_request(connection, "POST", "/v1/tokens/recover", headers=bearer(local)),
@@ -202,11 +193,10 @@ def check_refusals(cluster, number):
         )
     seconds = time.monotonic() - began
     lines = cluster.server(number).log_text().count("from=127.0.0.88")
-    expect(
-        seconds > 0.9 and 1 <= lines <= seconds + 1,
-        f"30 refusals took {seconds:.2f} s, and {lines} lines",
-    )
-    expect_equal(counted() - before, 30, "refusals that were counted")
+    assert (
+        seconds > 0.9 and 1 <= lines <= seconds + 1
+    ), f"30 refusals took {seconds:.2f} s, and {lines} lines"
+    assert counted() - before == 30, "refusals that were counted"
 
 
 def check_lost_leader(cluster, leader):
@@ -226,7 +216,7 @@ def check_lost_leader(cluster, leader):
         cluster.server(number).thaw()
     cluster.wait_leader(leader)
     again = cluster.request("DELETE", f"/v1/tokens/{made['id']}", server=others[0])
-    expect(again.status in (204, 404), f"the revocation, again: {again}")
+    assert again.status in (204, 404), f"the revocation, again: {again}"
     remark(f"the interrupted revocation had {'not ' * (again.status == 204)}taken effect")
     cluster.start()
     for number in cluster.numbers():
@@ -258,7 +248,7 @@ def test_invalid_tokens_are_rejected_and_writes_are_audited(cluster):
     check_refusals(cluster, leader)
     first = cluster.token
     output(cluster, "token", "revoke", "bootstrap")
-    expect("recover-token" in output(cluster, "token", "bootstrap", code=4), "a second bootstrap")
+    assert "recover-token" in output(cluster, "token", "bootstrap", code=4), "a second bootstrap"
     cluster.use_token(
         subprocess.check_output(
             [
@@ -271,11 +261,9 @@ def test_invalid_tokens_are_rejected_and_writes_are_audited(cluster):
             text=True,
         ).strip()
     )
-    expect_equal(
-        cluster.api("GET", "/v1/tokens/self")["created_by"],
-        f"server:{follower}",
-        "who has made the new admin token",
-    )
+    assert (
+        cluster.api("GET", "/v1/tokens/self")["created_by"] == f"server:{follower}"
+    ), "who has made the new admin token"
     check_lost_leader(cluster, cluster.wait_leader())
     # Although a server has read its file again.
     unauthorized(cluster.get("/v1/children", headers=bearer(first)), "unknown token")
@@ -286,7 +274,7 @@ def test_invalid_tokens_are_rejected_and_writes_are_audited(cluster):
         text=True,
         check=False,
     )
-    expect_equal(found.stdout, "", "files with a token in them")
+    assert found.stdout == "", "files with a token in them"
 
 
 @pytest.mark.cluster(closed=True, servers=0, agents=0)
@@ -303,16 +291,17 @@ def test_bootstrap_succeeds_once_and_a_wrong_clock_deletes_no_token(cluster):
     proxied = cluster.request(
         "POST", "/v1/tokens/bootstrap", headers={"X-Forwarded-For": "10.0.0.7"}
     )
-    expect_equal(proxied.status, 403, "bootstrap through a proxy on the server's machine")
+    assert proxied.status == 403, "bootstrap through a proxy on the server's machine"
     files = [os.path.join(cluster.directory, f"first-{i}") for i in range(4)]
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         codes = sorted(
             pool.map(lambda file: cluster.run("token", "bootstrap", "-f", file).returncode, files)
         )
     (file,) = filter(os.path.exists, files)
-    expect_equal(
-        (codes, os.stat(file).st_mode & 0o777), ([0, 4, 4, 4], 0o600), "four who bootstrap at once"
-    )
+    assert (codes, os.stat(file).st_mode & 0o777) == (
+        [0, 4, 4, 4],
+        0o600,
+    ), "four who bootstrap at once"
     admin = bearer(pathlib.Path(file).read_text().strip())
     wait_until(
         "it has reported its release to itself",
@@ -336,7 +325,7 @@ def test_bootstrap_succeeds_once_and_a_wrong_clock_deletes_no_token(cluster):
         cluster, f"/v1/children/nobody?index={cluster.get('/livez').index}&wait_ms=600000", brief, 1
     )
     shifted(cluster, YEAR_S)
-    expect_equal(query.getresponse().status, 401, "a query whose token has expired")
+    assert query.getresponse().status == 401, "a query whose token has expired"
     unauthorized(cluster.get("/v1/children", headers=brief), "expired")
     new_token(cluster, "meanwhile", "read all", by=admin)
     shifted(cluster, -YEAR_S)
@@ -363,17 +352,14 @@ def check_stolen(cluster, stolen):
     }
     stolen("POST", "/v1/agents/n1/reports", ended, 403)
     stolen("POST", "/v1/agents/n2/reports", ended)
-    expect_equal(cluster.child("on-n1"), child, "the child of another node")
-    expect(
-        "on-n1" not in json.dumps(stolen("GET", "/v1/agents/n2/assignments")),
-        "it reads another's spec",
-    )
+    assert cluster.child("on-n1") == child, "the child of another node"
+    assert "on-n1" not in json.dumps(
+        stolen("GET", "/v1/agents/n2/assignments")
+    ), "it reads another's spec"
     astray = {"id": "x", "boot_id": "x", "http": f"{cluster.address(1)}/v1/cluster?x=:1"}
-    expect_equal(
-        stolen("PUT", "/v1/agents/n2", astray, 400)["field"],
-        "/http",
-        "a path as a node's address",
-    )
+    assert (
+        stolen("PUT", "/v1/agents/n2", astray, 400)["field"] == "/http"
+    ), "a path as a node's address"
 
 
 @pytest.mark.timeout(120)
@@ -397,7 +383,7 @@ def test_node_credentials_are_scoped_and_revocable(cluster):
     wait_until("its child has moved", lambda: cluster.child("on-n1")["node"] == "n2")
     cluster.api("DELETE", "/v1/nodes/n1", status=200)
     refusal = as_node(cluster, "n1")("PUT", "/v1/agents/n1", {"id": "x", "boot_id": "x"}, 401)
-    expect("was revoked" in refusal["detail"], refusal)
+    assert "was revoked" in refusal["detail"], refusal
     cluster.disable_witnesses()  # or the last node would vouch for itself
     output(cluster, "node", "revoke", "n2")
     wait_node("n2", "lost")
@@ -437,4 +423,4 @@ def test_servers_join_return_and_leave_where_tokens_are_required(cluster):
         lambda: cluster.request("DELETE", "/v1/cluster/servers/5").status < 300,
         every=0.2,
     )
-    expect_equal(joining.process.wait(30 * cluster.slow), 78, "the exit code of a removed server")
+    assert joining.process.wait(30 * cluster.slow) == 78, "the exit code of a removed server"

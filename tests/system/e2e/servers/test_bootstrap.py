@@ -9,7 +9,7 @@ import time
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.harness import remark, wait_until
 from tests.lib.programs import Server
 from tests.system.e2e.servers.test_failover import ELECTION_S, HEARTBEAT_S, SLOW_TIMERS
 
@@ -73,7 +73,7 @@ def wait_one_cluster(servers, seconds):
         return len(views) == 1 and views.pop()
 
     view = wait_until("the first servers are one cluster", agreed, seconds, 0.05)
-    expect_equal(view[2], tuple(server.number for server in servers), "the cluster's servers")
+    assert view[2] == tuple(server.number for server in servers), "the cluster's servers"
     return view
 
 
@@ -89,9 +89,9 @@ def test_bootstrap_succeeds_in_every_start_order(cluster):
             began = time.monotonic()
             wait_one_cluster(servers, 15 * cluster.slow)
             longest = max(longest, time.monotonic() - began)
-            expect(servers[order[0]].put("first"), "the first write was not done")
+            assert servers[order[0]].put("first"), "the first write was not done"
             for server in servers:
-                expect_equal(server.end(signal.SIGTERM), 0, f"exit code of server {server.number}")
+                assert server.end(signal.SIGTERM) == 0, f"exit code of server {server.number}"
     remark(f"at most {longest:.2f} s")
 
 
@@ -124,14 +124,12 @@ def test_a_server_that_lost_its_disk_is_refused_and_the_others_go_on(cluster):
         lost.end()
         shutil.rmtree(lost.directory)
         lost.start()
-        expect_equal(
-            lost.process.wait(20 * cluster.slow), 1, "exit code of the server without its disk"
-        )
-        expect(
-            "has lost its data" in lost.log_text(), f"it does not say why: {lost.log_text()[-500:]}"
-        )
+        assert lost.process.wait(20 * cluster.slow) == 1, "exit code of the server without its disk"
+        assert (
+            "has lost its data" in lost.log_text()
+        ), f"it does not say why: {lost.log_text()[-500:]}"
         wait_until("the others take writes", lambda: servers[0].put("after"))
-        expect_equal(view_of(servers[0])[0], view[0], "the cluster's id")
+        assert view_of(servers[0])[0] == view[0], "the cluster's id"
 
 
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
@@ -141,16 +139,14 @@ def test_a_leader_that_is_stopped_hands_over_at_once(cluster):
             server.flags = SLOW_TIMERS
             server.start()
         leader = wait_one_cluster(servers, 15 * cluster.slow)[1]
-        expect_equal(
-            servers[leader % 3].api("POST", "/v1/cluster/transfer")[0], 202, "status of a transfer"
-        )
+        assert (
+            servers[leader % 3].api("POST", "/v1/cluster/transfer")[0] == 202
+        ), "status of a transfer"
         wait_until("another server leads", lambda: wait_one_cluster(servers, 5)[1] != leader)
         leader = wait_one_cluster(servers, 10 * cluster.slow)[1]
         began = time.monotonic()
-        expect_equal(servers[leader - 1].end(signal.SIGTERM), 0, "exit code of the leader")
+        assert servers[leader - 1].end(signal.SIGTERM) == 0, "exit code of the leader"
         wait_until("the next leader takes writes", lambda: servers[leader % 3].put("after"))
         took = time.monotonic() - began
         remark(f"writes after {took * 1000:.0f} ms")
-        expect(
-            took < ELECTION_S - HEARTBEAT_S, f"the election waited for its timeout: {took:.2f} s"
-        )
+        assert took < ELECTION_S - HEARTBEAT_S, f"the election waited for its timeout: {took:.2f} s"

@@ -7,7 +7,7 @@ import time
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import assert_stays, expect, expect_equal, wait_until
+from tests.lib.harness import assert_stays, wait_until
 
 DAY_S = 86400
 
@@ -61,9 +61,9 @@ def test_dates_follow_the_leaders_clock_and_durations_do_not(cluster):
         wait_until("the schedule follows the clock", lambda: is_due_in(days))
         run_job(cluster, "brief", 300)
         wait_removed(cluster, "brief")
-        expect_equal(days_ahead(cluster.events()[-1]["at"]), days, "the date of the last event")
-        expect(cluster.child("kept"), "a job was removed before its time")
-        expect("maintenance" in cluster.problems(), "maintenance ended before its time")
+        assert days_ahead(cluster.events()[-1]["at"]) == days, "the date of the last event"
+        assert cluster.child("kept"), "a job was removed before its time"
+        assert "maintenance" in cluster.problems(), "maintenance ended before its time"
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
@@ -71,7 +71,7 @@ def test_a_start_is_dated_by_the_servers_clock(cluster):
     set_clock(cluster, "agent-n1", -2 * DAY_S)
     restart_with_own_clock(cluster, "agent-n1")
     cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
-    expect_equal(days_ahead(cluster.child("web")["started_at"]), 0, "the date of the start")
+    assert days_ahead(cluster.child("web")["started_at"]) == 0, "the date of the start"
 
 
 @pytest.mark.cluster(kind=Cluster, agents=1)
@@ -84,10 +84,9 @@ def test_clock_skew_is_reported_until_it_is_corrected(cluster):
         set_clock(cluster, unit, days * DAY_S)
         restart_with_own_clock(cluster, unit)
     wait_until("both are reported", lambda: skews() == {"server_clock_skew", "node_clock_skew"})
-    expect(
-        "behind" in wait_until("details", lambda: cluster.problems().get("node_clock_skew")),
-        "wrong direction",
-    )
+    assert "behind" in wait_until(
+        "details", lambda: cluster.problems().get("node_clock_skew")
+    ), "wrong direction"
     for unit in ("server-3", "agent-n1"):
         set_clock(cluster, unit, 0)
     wait_until("neither is reported", lambda: not skews())
@@ -113,7 +112,7 @@ def test_a_jump_of_all_clocks_lengthens_no_run_and_expires_no_output(cluster):
     wait_until("the agent uses the new date", agent_has_followed, every=0.5)
     go.touch()
     ended_at = wait_until("the run has ended", lambda: cluster.child("job")["run"]["ended_at"])
-    expect_equal(days_ahead(ended_at), 0, "the end, by the clock of the start")
+    assert days_ahead(ended_at) == 0, "the end, by the clock of the start"
     cluster.api("DELETE", "/v1/children/job?wait")
     wait_until("a sweep", lambda: not (top / "data/job").exists(), every=0.2)
     assert_stays("the output is kept", (top / "logs/job/output.log").exists, 0.5)

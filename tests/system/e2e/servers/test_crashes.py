@@ -14,10 +14,7 @@ import pytest
 
 from tests.lib.harness import (
     DEADLINE_S,
-    Failure,
     assert_stays,
-    expect,
-    expect_equal,
     process_alive,
     processes_of,
     remark,
@@ -49,7 +46,7 @@ def test_writes_continue_exactly_once_when_the_leader_is_killed(cluster):
     writer.finish()
     pause = writer.longest_pause()
     remark(f"{len(writer.acknowledged)} writes, the longest pause {pause:.2f} s")
-    expect(pause <= 2.5 * cluster.slow, f"no write for {pause:.2f} s; guarantees.md allows 2.5 s")
+    assert pause <= 2.5 * cluster.slow, f"no write for {pause:.2f} s; guarantees.md allows 2.5 s"
     cluster_of_survivor = survivors[0]
     for server in survivors:
         wait_until(
@@ -64,22 +61,21 @@ def test_writes_continue_exactly_once_when_the_leader_is_killed(cluster):
         for child in cluster.children("prefix=write-", server=cluster_of_survivor)
     }
     for name, _ in writer.acknowledged:
-        expect(name in there, f"{name} was acknowledged and is not there")
-        expect_equal(there[name]["revision"], 1, f"generation of {name}")
+        assert name in there, f"{name} was acknowledged and is not there"
+        assert there[name]["revision"] == 1, f"generation of {name}"
     counts = {}
     for event in cluster.events(query="topic=child", server=cluster_of_survivor):
         if event["type"] == "created":
             counts[event["name"]] = counts.get(event["name"], 0) + 1
     twice = [name for name, _ in writer.acknowledged if counts.get(name, 0) != 1]
-    expect(
-        not twice,
-        f"not created exactly once: {[(name, counts.get(name, 0)) for name in twice[:5]]}",
-    )
+    assert (
+        not twice
+    ), f"not created exactly once: {[(name, counts.get(name, 0)) for name in twice[:5]]}"
     now = {
         child["spec"]["name"]: child["pid"]
         for child in cluster.children("prefix=w-", server=cluster_of_survivor)
     }
-    expect_equal(now, before, "pids of the children")
+    assert now == before, "pids of the children"
 
 
 def is_halted(pid):
@@ -115,12 +111,10 @@ def test_a_resumed_server_drops_writes_of_disconnected_clients(cluster):
     with socket.create_connection((host, int(port))) as client:
         client.sendall(text.encode())
     cluster.kill(f"server-{halted}", signal.SIGCONT)
-    expect_equal(
-        wait_until("the late request has been read", answers),
-        ["5xx"],
-        "the answer that nobody heard",
-    )
-    expect_equal(cluster.get("/v1/children/late").status, 404, "the child that nobody waited for")
+    assert wait_until("the late request has been read", answers) == [
+        "5xx"
+    ], "the answer that nobody heard"
+    assert cluster.get("/v1/children/late").status == 404, "the child that nobody waited for"
 
 
 def use_keys(cluster, server, count, at_once=50):
@@ -140,9 +134,11 @@ def use_keys(cluster, server, count, at_once=50):
             again = []
             for i in left:
                 status = int(files[i].readline().split()[1])
-                expect(
-                    status in (200, 503, 504), f"the answer to a start of what is started: {status}"
-                )
+                assert status in (
+                    200,
+                    503,
+                    504,
+                ), f"the answer to a start of what is started: {status}"
                 files[i].read(int(http.client.parse_headers(files[i])["Content-Length"]))
                 if status != 200:
                     again.append(i)
@@ -172,27 +168,20 @@ def test_a_forwarded_request_older_than_the_idempotency_keys_is_rejected(cluster
     cluster.put({"name": "idle", "command": ["/bin/true"], **NOWHERE}, wait=None)
     taken = cluster.get("/v1/children/idle").index
     passed_on = {"X-Brood-Forwarded": "9", "X-Brood-Taken-Index": str(taken)}
-    expect_equal(create_late(cluster, leader).status, 201, "the request that was not held up")
+    assert create_late(cluster, leader).status == 201, "the request that was not held up"
     cluster.api("DELETE", "/v1/children/late", status=(200, 202, 204))
-    expect_equal(
-        create_late(cluster, leader, **passed_on).status,
-        404,
-        "what it is told whose child was made, and is gone",
-    )
-    expect_equal(cluster.get("/v1/children/late").status, 404, "the child that has been removed")
+    assert (
+        create_late(cluster, leader, **passed_on).status == 404
+    ), "what it is told whose child was made, and is gone"
+    assert cluster.get("/v1/children/late").status == 404, "the child that has been removed"
     use_keys(cluster, leader, 10000)
     refused = create_late(cluster, leader, **passed_on)
-    expect_equal(
-        (refused.status, refused.json["code"]),
-        (503, "unavailable"),
-        "what is said of a key that may be forgotten",
-    )
-    expect_equal(
-        cluster.get("/v1/children/late").status,
-        404,
-        "the child that has been removed, later",
-    )
-    expect_equal(create_late(cluster, leader).status, 201, "a new request")
+    assert (refused.status, refused.json["code"]) == (
+        503,
+        "unavailable",
+    ), "what is said of a key that may be forgotten"
+    assert cluster.get("/v1/children/late").status == 404, "the child that has been removed, later"
+    assert create_late(cluster, leader).status == 201, "a new request"
 
 
 @pytest.mark.cluster(agents=0)
@@ -210,7 +199,7 @@ def test_a_request_that_is_forwarded_again_keeps_its_original_age(cluster):
     client.start()
     wait_until("there is another leader", lambda: cluster.leader() != leader)
     next_leader = cluster.leader()
-    expect_equal(create_late(cluster, next_leader, 10).status, 201, "the repeated request")
+    assert create_late(cluster, next_leader, 10).status == 201, "the repeated request"
     cluster.api("DELETE", "/v1/children/late", server=next_leader, status=(200, 202, 204))
     use_keys(cluster, next_leader, 10000)
     cluster.kill(f"server-{leader}", signal.SIGCONT)
@@ -218,11 +207,12 @@ def test_a_request_that_is_forwarded_again_keeps_its_original_age(cluster):
     # 504: it woke as the leader that it had been. 503: as a follower, so that the request was
     # passed on to the next leader. 201: that one had been elected before the request was passed on
     # at all.
-    expect(
-        heard and heard[0].status in (201, 503, 504),
-        f"what the client that did not go away is told: {heard}",
-    )
-    expect_equal(cluster.get("/v1/children/late").status, 404, "the child that has been removed")
+    assert heard and heard[0].status in (
+        201,
+        503,
+        504,
+    ), f"what the client that did not go away is told: {heard}"
+    assert cluster.get("/v1/children/late").status == 404, "the child that has been removed"
 
 
 @pytest.mark.cluster(agents=0)
@@ -275,9 +265,9 @@ def test_a_request_during_an_election_waits_for_the_new_leader(cluster):
         answer = cluster.request(method, path, body, server=survivor, again=False)
         if answer.status == 503 and time.monotonic() - began > 1.4:
             continue  # the server did wait, but the election outlasted its limit of 1.5 s
-        expect_equal(
-            answer.status, status, f"the answer to {method} {path} during an election: {answer}"
-        )
+        assert (
+            answer.status == status
+        ), f"the answer to {method} {path} during an election: {answer}"
     cluster.kill(f"server-{survivor}")  # and without a quorum it is told so, in time
     last = next(server for server in (1, 2, 3) if server not in (leader, survivor))
     begun = time.monotonic()
@@ -310,17 +300,16 @@ def test_killing_any_one_server_loses_no_write_and_restarts_no_child(cluster):
     writer.finish()
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
     writer.check()
-    expect_equal(
-        {child["spec"]["name"]: child["pid"] for child in cluster.children("prefix=w-")},
-        before,
-        "pids of the children",
-    )
+    assert {
+        child["spec"]["name"]: child["pid"] for child in cluster.children("prefix=w-")
+    } == before
 
 
 # On a busy machine they have taken 6 s to serve again; and children are asked to stop well before
 # their lease ends.
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(lease_ms=20000)
+@pytest.mark.slow
 def test_killing_all_servers_briefly_loses_no_write_and_restarts_no_child(cluster):
     """Nothing is restarted, and all state is there."""
     cluster.apply([cluster.witness_spec("w", "beat=100", count=9)])
@@ -368,11 +357,9 @@ def test_killing_all_servers_briefly_loses_no_write_and_restarts_no_child(cluste
             "node",
             "spec",
         ):
-            expect_equal(now[field], child[field], f"{field} of {name}")
-        expect_equal(len(cluster.starts(name)), 1, f"starts of {name}")
-    expect_equal(
-        cluster.api("GET", "/v1/supervisors/shop")["max_children"], 7, "max_children of shop"
-    )
+            assert now[field] == child[field], f"{field} of {name}"
+        assert len(cluster.starts(name)) == 1, f"starts of {name}"
+    assert cluster.api("GET", "/v1/supervisors/shop")["max_children"] == 7
 
 
 @pytest.mark.timeout(180)
@@ -420,10 +407,9 @@ def test_killing_any_process_under_load_loses_no_write_or_child(cluster):
     differing = [
         name for name in set().union(*indexes) if len({index.get(name) for index in indexes}) > 1
     ]
-    expect(
-        not differing,
+    assert not differing, (
         "the servers do not hold the same: "
-        f"{[[index.get(name) for index in indexes] + [name] for name in differing[:5]]}",
+        f"{[[index.get(name) for index in indexes] + [name] for name in differing[:5]]}"
     )
 
 
@@ -444,21 +430,18 @@ def test_without_a_quorum_writes_are_refused_and_nothing_is_acknowledged(cluster
             server=leader,
             timeout=DEADLINE_S,
         )
-        expect(answer.status in (503, 504), f"a write without a quorum: {answer}")
+        assert answer.status in (503, 504), f"a write without a quorum: {answer}"
         if answer.status == 503:
             break
-    expect_equal(answer.status, 503, "a write without a quorum, in the end")
-    expect(
-        answer.json["retryable"] and answer.headers["Retry-After"],
-        f"503 without Retry-After: {answer}",
-    )
-    expect_equal(
-        cluster.get("/v1/children/before?stale", server=leader).status,
-        200,
-        "a stale read without a quorum",
-    )
+    assert answer.status == 503, "a write without a quorum, in the end"
+    assert (
+        answer.json["retryable"] and answer.headers["Retry-After"]
+    ), f"503 without Retry-After: {answer}"
+    assert (
+        cluster.get("/v1/children/before?stale", server=leader).status == 200
+    ), "a stale read without a quorum"
     consistent = cluster.get("/v1/children/before", server=leader, timeout=DEADLINE_S)
-    expect(consistent.status in (503, 504), f"a linearizable read without a quorum: {consistent}")
+    assert consistent.status in (503, 504), f"a linearizable read without a quorum: {consistent}"
 
 
 def test_state_survives_a_restart_of_the_whole_cluster(cluster):
@@ -471,13 +454,14 @@ def test_state_survives_a_restart_of_the_whole_cluster(cluster):
     cluster.start()
     cluster.wait_all_running(3)
     for name in ("w-0", "w-2", "w-3"):
-        expect(cluster.child(name)["epoch"] > epochs[name], f"the epoch of {name} did not grow")
-    expect_equal(cluster.child("w-1")["state"], "stopped", "what was stopped")
+        assert cluster.child(name)["epoch"] > epochs[name], f"the epoch of {name} did not grow"
+    assert cluster.child("w-1")["state"] == "stopped", "what was stopped"
     if len(cluster.starts("w-1")) != 1:
-        raise Failure("what was stopped has been started")
+        raise AssertionError("what was stopped has been started")
 
 
 @pytest.mark.timeout(120)
+@pytest.mark.slow
 def test_concurrent_creates_of_a_name_start_one_process(cluster):
     """200 equal names, started by five clients at once through all servers: one 201 a name, all
     others 409, 200 processes."""
@@ -515,36 +499,34 @@ def test_concurrent_creates_of_a_name_start_one_process(cluster):
         client.start()
     for client in clients:
         client.join()
-    expect(not faults, "; ".join(faults[:5]))
+    assert not faults, "; ".join(faults[:5])
     for name, given in answers.items():
-        expect_equal(
-            sorted(status for status, _, _ in given),
-            [201, 409, 409, 409, 409],
-            f"answers to five starts of {name}",
-        )
+        assert sorted(status for status, _, _ in given) == [
+            201,
+            409,
+            409,
+            409,
+            409,
+        ], f"answers to five starts of {name}"
         winner = next(client for status, client, _ in given if status == 201)
         for status, client, body in given:
             child = body if status == 201 else body["child"]
-            expect(status == 201 or body["code"] == "exists", f"{name}: {body}")
-            expect_equal(
-                child["spec"]["env"]["CLIENT"],
-                str(winner),
-                f"who started {name}, as client {client} was told",
-            )
+            assert status == 201 or body["code"] == "exists", f"{name}: {body}"
+            assert child["spec"]["env"]["CLIENT"] == str(
+                winner
+            ), f"who started {name}, as client {client} was told"
     running = cluster.wait_all_running(200, 60)
     # Processes are counted where they are, not as the servers report them.
     counted = witnesses(cluster)
-    expect_equal(sorted(counted), sorted(names), "the names of the processes that run")
-    expect_equal(
-        counted,
-        {child["spec"]["name"]: [child["pid"]] for child in running},
-        "the processes of each name",
-    )
+    assert sorted(counted) == sorted(names), "the names of the processes that run"
+    assert counted == {
+        child["spec"]["name"]: [child["pid"]] for child in running
+    }, "the processes of each name"
     assert_stays(
         "the processes", lambda: witnesses(cluster), cluster.lease_ms / 1000 + 1, counted, every=1
     )
     for name in names:
-        expect_equal(len(cluster.starts(name)), 1, f"starts of {name}")
+        assert len(cluster.starts(name)) == 1, f"starts of {name}"
 
 
 def witnesses(cluster):
@@ -606,4 +588,4 @@ def test_a_write_response_shows_that_write_despite_concurrent_changes(cluster):
     ending.set()
     for writer in writers:
         writer.join()
-    expect(not faults, "; ".join(faults[:3]))
+    assert not faults, "; ".join(faults[:3])

@@ -16,8 +16,6 @@ from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import (
     DEADLINE_S,
     assert_stays,
-    expect,
-    expect_equal,
     isolate_mounts,
     kill_all,
     processes_of,
@@ -40,7 +38,7 @@ from tests.system.e2e.servers.test_membership import (
 def raft_file(server, pattern):
     """The newest file of the log or its snapshots with such a name."""
     found = sorted(glob.glob(os.path.join(server.directory, "raft", pattern)), key=os.path.getmtime)
-    expect(found, f"server {server.number} has no {pattern}")
+    assert found, f"server {server.number} has no {pattern}"
     return found[-1]
 
 
@@ -115,13 +113,12 @@ def test_damaged_servers_come_back_under_new_ids_while_others_write(cluster):
             server.start()
             present = (present - {number}) | {fresh}
             wait_voters(first, present, 40)
-            expect(
-                f"as server {fresh}" in server.log_text(),
-                "it did not say under which id it came back",
-            )
+            assert (
+                f"as server {fresh}" in server.log_text()
+            ), "it did not say under which id it came back"
             fresh += 1
         aside = glob.glob(os.path.join(server.directory, "damaged-*"))
-        expect_equal(len(aside), 4, "directories with damaged files")
+        assert len(aside) == 4, "directories with damaged files"
         server.end(signal.SIGTERM)
         server.start()
         wait_until("it starts again as itself", lambda: ready_text(server)[0] == 200)
@@ -155,21 +152,19 @@ def test_damaged_servers_without_a_quorum_leave_their_files_unchanged(cluster):
             )
         assert_stays("the damaged servers run", lambda: second.alive() and third.alive(), 3)
         for server, files in zip((second, third), before):
-            expect_equal(listing(server), files, f"files of server {server.number}")
-            expect(
-                not glob.glob(os.path.join(server.directory, "damaged-*")), "files were moved aside"
-            )
-            expect(
-                "no quorum" in server.log_text() or "no leader" in server.log_text(),
-                "it does not say why",
-            )
-        expect(first.alive() and not first.put("after"), "a server alone took a write")
+            assert listing(server) == files, f"files of server {server.number}"
+            assert not glob.glob(
+                os.path.join(server.directory, "damaged-*")
+            ), "files were moved aside"
+            assert (
+                "no quorum" in server.log_text() or "no leader" in server.log_text()
+            ), "it does not say why"
+        assert first.alive() and not first.put("after"), "a server alone took a write"
         for server in (second, third):
-            expect_equal(server.end(signal.SIGTERM), 0, "exit code after SIGTERM")
-            expect(
-                not os.path.exists(os.path.join(server.directory, "server.pid")),
-                "server.pid was left",
-            )
+            assert server.end(signal.SIGTERM) == 0, "exit code after SIGTERM"
+            assert not os.path.exists(
+                os.path.join(server.directory, "server.pid")
+            ), "server.pid was left"
 
 
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
@@ -182,12 +177,11 @@ def test_a_damaged_single_server_exits_and_suggests_recovery(cluster):
         damage_segment(server)
         before = listing(server)
         server.start()
-        expect_equal(server.process.wait(20 * cluster.slow), 1, "exit code")
-        expect(
-            "brood server recover" in server.log_text().splitlines()[-1],
-            "its last line does not say what to do",
-        )
-        expect_equal(listing(server), before, "its files")
+        assert server.process.wait(20 * cluster.slow) == 1, "exit code"
+        assert (
+            "brood server recover" in server.log_text().splitlines()[-1]
+        ), "its last line does not say what to do"
+        assert listing(server) == before, "its files"
 
 
 # ---------------------------------------------------------------- the last resort
@@ -213,8 +207,8 @@ def test_a_lost_quorum_is_recovered_from_the_longest_log(cluster):
         writers = Writers(grown.servers)
         writers.wait_for_writes()
         refused = recover(cluster, first, "--show")
-        expect_equal(refused.returncode, 1, "exit code while the server runs")
-        expect("stop the server first" in refused.stderr, f"it does not say so: {refused.stderr}")
+        assert refused.returncode == 1, "exit code while the server runs"
+        assert "stop the server first" in refused.stderr, f"it does not say so: {refused.stderr}"
         for writer in writers.writers:
             writer.finish()
         acknowledged = {name for writer in writers.writers for name in writer.names()}
@@ -224,32 +218,30 @@ def test_a_lost_quorum_is_recovered_from_the_longest_log(cluster):
         lasts = {}
         for server in grown.servers:
             shown = recover(cluster, server, "--show")
-            expect_equal(shown.returncode, 0, f"exit code of --show: {shown.stderr}")
+            assert shown.returncode == 0, f"exit code of --show: {shown.stderr}"
             line = next(line for line in shown.stdout.splitlines() if line.startswith("last entry"))
             words = line.replace(",", "").split()
             lasts[server] = (int(words[3]), int(words[5]))
         survivor = max(grown.servers, key=lambda server: lasts[server])
         before = listing(survivor)
         asked = recover(cluster, survivor)
-        expect_equal(asked.returncode, 2, "exit code without --yes")
-        expect(
-            "no other server will ever start with its old directory"
-            in asked.stdout.replace("\n", " "),
-            "it does not say the risk",
-        )
-        expect_equal(listing(survivor), before, "files without --yes")
+        assert asked.returncode == 2, "exit code without --yes"
+        assert "no other server is still running behind a partition" in asked.stdout.replace(
+            "\n", " "
+        ), "it does not say the risk"
+        assert listing(survivor) == before, "files without --yes"
         for _ in range(2):  # a second time does no harm
             done = recover(cluster, survivor, "--yes")
-            expect_equal(done.returncode, 0, f"exit code of recover: {done.stdout} {done.stderr}")
+            assert done.returncode == 0, f"exit code of recover: {done.stdout} {done.stderr}"
         survivor.start()
         wait_voters(survivor, {survivor.number})
         missing = acknowledged - names_at(survivor)
-        expect(not missing, f"{len(missing)} acknowledged writes are gone")
-        expect(survivor.put("after"), "it takes no write")
+        assert not missing, f"{len(missing)} acknowledged writes are gone"
+        assert survivor.put("after"), "it takes no write"
         # One that comes back with its old directory is told that it is no member, and ends.
         old = next(server for server in grown.servers if server is not survivor)
         old.start()
-        expect_equal(old.process.wait(30 * cluster.slow), 78, "exit code of a former member")
+        assert old.process.wait(30 * cluster.slow) == 78, "exit code of a former member"
         for number in (4, 5):
             joined = extra_server(cluster, "grown", number, [survivor.number])
             grown.servers.append(joined)
@@ -273,12 +265,12 @@ def test_a_server_that_waits_for_the_others_shows_no_state_and_stops_cleanly(clu
         server.start()
         wait_until("it waits", lambda: "waiting for the initial servers" in server.log_text())
         for path in ("children", "names/web", "names/web/outcome", "targets/children", "export"):
-            expect_equal(server.get(f"/v1/{path}?stale").status, 503, f"a stale read of {path}")
-        expect_equal(server.get("/v1/cluster?stale").status, 200, "the server's own condition")
-        expect_equal(server.end(signal.SIGTERM), 0, "exit code")
-        expect(
-            not os.path.exists(os.path.join(server.directory, "server.pid")), "server.pid was left"
-        )
+            assert server.get(f"/v1/{path}?stale").status == 503, f"a stale read of {path}"
+        assert server.get("/v1/cluster?stale").status == 200, "the server's own condition"
+        assert server.end(signal.SIGTERM) == 0, "exit code"
+        assert not os.path.exists(
+            os.path.join(server.directory, "server.pid")
+        ), "server.pid was left"
 
 
 # ---------------------------------------------------------------- full disks
@@ -288,12 +280,11 @@ class SmallDisk:
     """A tmpfs of its own for a directory, and a file that fills it."""
 
     @staticmethod
-    def possible():
-        """To be asked before the programs that use one are started: from then on, mounts go when
-        the scenario ends."""
-        if not (isolated := isolate_mounts()):
-            remark("not tried: a small disk needs root")
-        return isolated
+    def require():
+        """Skips the test unless it may mount. Call this before starting the programs that use the
+        disk, because it enters a new mount namespace."""
+        if not isolate_mounts():
+            pytest.skip("a small disk needs the right to mount")
 
     def __init__(self, directory, megabytes):
         self.directory = directory
@@ -349,8 +340,7 @@ class OnSmallDisks(Grown):
 def test_a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
     """Reads and leases go on, the reason is said, and writes resume by themselves once there is
     room."""
-    if not SmallDisk.possible():
-        return
+    SmallDisk.require()
     with OnSmallDisks(cluster, "small", 96) as grown:
         writers = Writers(grown.servers, count=2)
         writers.wait_for_writes()
@@ -367,26 +357,28 @@ def test_a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
             "containment": "weak",
         }
         status, registered = leader.api("PUT", "/v1/agents/n9", agent)
-        expect_equal(status, 200, "a registration")
+        assert status == 200, "a registration"
         grown.disks[leader].fill(leave=13 * 1024 * 1024)  # of 96 MiB a quarter is kept: 24
         wait_until(
             "writes are refused", lambda: leader.api("PUT", "/v1/children/x", spec("x"))[0] == 503
         )
         status, reason = problem_of(leader, "PUT", "/v1/children/x", spec("x"))
-        expect_equal(
-            (status, reason["code"], reason["retryable"]), (503, "unavailable", True), "the refusal"
-        )
-        expect("MiB reserved" in reason["detail"], f"it does not say why: {reason}")
+        assert (status, reason["code"], reason["retryable"]) == (
+            503,
+            "unavailable",
+            True,
+        ), "the refusal"
+        assert "MiB reserved" in reason["detail"], f"it does not say why: {reason}"
         for _ in range(10):
-            expect_equal(leader.api("GET", "/v1/children?limit=1")[0], 200, "a consistent read")
+            assert leader.api("GET", "/v1/children?limit=1")[0] == 200, "a consistent read"
             lease = leader.api("POST", "/v1/agents/n9/lease", {"session": registered["session"]})
-            expect_equal(lease[0], 200, f"a lease: {lease}")
+            assert lease[0] == 200, f"a lease: {lease}"
             time.sleep(0.1)
-        expect_equal(ready_text(leader)[0], 200, "/readyz")
-        expect("[!] room" in ready_text(leader)[1], "/readyz does not tell of it")
+        assert ready_text(leader)[0] == 200, "/readyz"
+        assert "[!] room" in ready_text(leader)[1], "/readyz does not tell of it"
         alarms = [alarm["code"] for alarm in cluster_of(leader)["problems"]]
-        expect("disk_low" in alarms, f"no alarm: {alarms}")
-        expect_equal(wait_leader(leader), number, "the leader")
+        assert "disk_low" in alarms, f"no alarm: {alarms}"
+        assert wait_leader(leader) == number
         grown.disks[leader].empty()
         wait_until("writes are taken again", lambda: leader.put("x"))
         follower = grown.at(number % 3 + 1)
@@ -413,8 +405,7 @@ def test_a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died(cluster):
-    if not SmallDisk.possible():
-        return
+    SmallDisk.require()
     with OnSmallDisks(cluster, "small", 96, count=1) as grown:
         server = grown.servers[0]
         directory = os.path.join(cluster.data, "agent-n9")
@@ -444,17 +435,17 @@ def test_a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died
         kill_all(processes_of(directory), signal.SIGSTOP)  # or one would replace the other
         kill_all(processes_of(directory))
         name = wait_name("it is not shown as running", lambda name: name["state"] == "unknown")
-        expect_equal(name["ready"], False, "ready")
-        expect_equal(server.api("GET", "/v1/nodes/n9")[1]["state"], "silent", "its node")
+        assert name["ready"] is False
+        assert server.api("GET", "/v1/nodes/n9")[1]["state"] == "silent"
 
 
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
+@pytest.mark.slow
 def test_a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
     """The others go on; it stops acknowledging, says why, and catches up once there is room. Then
     the leader's."""
-    if not SmallDisk.possible():
-        return
+    SmallDisk.require()
     with OnSmallDisks(cluster, "small", 64) as grown:
         writers = Writers(grown.servers)
         leader = wait_leader(grown.servers[0])

@@ -12,7 +12,7 @@ import time
 import pytest
 
 from tests.lib.cluster import STEADY_LEADER, Cluster
-from tests.lib.harness import expect, expect_equal, free_port, remark, wait_until
+from tests.lib.harness import free_port, remark, wait_until
 from tests.lib.slow_disk import SlowDisk
 
 ELECTION_S, HEARTBEAT_S = 5, 1
@@ -33,7 +33,7 @@ def test_commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fi
 
         delays = []
         for i in range(20):
-            expect(leader.put(f"c{i}"), "a write failed")
+            assert leader.put(f"c{i}"), "a write failed"
             began = time.monotonic()
             wait_until(
                 "the follower has it",
@@ -41,9 +41,7 @@ def test_commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fi
                 every=0.002,
             )
             delays.append(time.monotonic() - began)
-        expect(
-            sorted(delays)[10] < HEARTBEAT_S / 2, f"a follower waits for the heartbeat: {delays}"
-        )
+        assert sorted(delays)[10] < HEARTBEAT_S / 2, f"a follower waits for the heartbeat: {delays}"
 
         began = time.monotonic()
         leader.end()
@@ -53,9 +51,7 @@ def test_commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fi
             f"a follower knows after {sorted(delays)[10] * 1000:.0f} ms, "
             f"a new leader writes after {took * 1000:.0f} ms"
         )
-        expect(
-            took < ELECTION_S - HEARTBEAT_S, f"the election waited for its timeout: {took:.2f} s"
-        )
+        assert took < ELECTION_S - HEARTBEAT_S, f"the election waited for its timeout: {took:.2f} s"
     cluster.check_sanitizers()
 
 
@@ -80,24 +76,23 @@ def test_consistent_reads_wait_for_a_majority_without_keeping_their_server_awake
         del readers[:4]
         before = leader.thread_use("http")
         readers[0].sendall(request)
-        expect(not select.select(readers, [], [], 0.3)[0], "a read was answered without a majority")
+        assert not select.select(readers, [], [], 0.3)[0], "a read was answered without a majority"
         wake_ups = leader.thread_use("http")[1] - before[1]
-        expect(wake_ups < 60, f"the HTTP thread has woken {wake_ups} times for one read")
+        assert wake_ups < 60, f"the HTTP thread has woken {wake_ups} times for one read"
 
         dawdler.sendall(request[:-2])  # open, and neither answered nor suspended
         for reader in readers[1:]:
             reader.sendall(request)
-            expect(
-                not select.select(readers, [], [], 0.003)[0],
-                "a read was answered without a majority",
-            )
+            assert not select.select(readers, [], [], 0.003)[
+                0
+            ], "a read was answered without a majority"
         ran_s = leader.thread_use("http")[0] - before[0]
         remark(f"{ran_s * 1000:.0f} ms on a processor")
-        expect(ran_s < 0.08 * cluster.slow, f"the HTTP thread has run for {ran_s:.3f} s")
+        assert ran_s < 0.08 * cluster.slow, f"the HTTP thread has run for {ran_s:.3f} s"
 
         for follower in followers:
             follower.thaw()
-        expect_equal({reader.recv(12) for reader in readers}, {b"HTTP/1.1 200"}, "the answers")
+        assert {reader.recv(12) for reader in readers} == {b"HTTP/1.1 200"}, "the answers"
 
 
 @pytest.mark.timeout(90)

@@ -12,7 +12,7 @@ import time
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.lib.programs import NOWHERE, connect, send_request
 from tests.system.e2e.security.test_authorization import USER, bearer, new_token
 
@@ -35,7 +35,7 @@ def test_a_follower_serves_consistent_reads_with_current_permissions(cluster):
         spec = {"name": "web", "command": ["/bin/echo", str(number)], **NOWHERE}
         cluster.api("PUT", "/v1/children/web", spec, (200, 201), server=leader)
         shown = cluster.api("GET", path, server=follower, headers=bearer(token["secret"]))
-        expect_equal(shown["spec"]["command"], spec["command"], "a read after a write")
+        assert shown["spec"]["command"] == spec["command"], "a read after a write"
         cluster.api("DELETE", f"/v1/tokens/{token['id']}", status=204, server=leader)
         if number % 5 == 4:  # many refusals are slowed down
             cluster.api("GET", path, status=401, server=follower, headers=bearer(token["secret"]))
@@ -43,16 +43,12 @@ def test_a_follower_serves_consistent_reads_with_current_permissions(cluster):
     def not_forwarded():
         before = reads_served(cluster, leader)
         answer = cluster.get(path, server=follower)
-        expect_equal(
-            (answer.status, answer.headers["X-Brood-Last-Contact-Ms"]),
-            (200, "0"),
-            "status and last contact",
-        )
+        assert (answer.status, answer.headers["X-Brood-Last-Contact-Ms"]) == (200, "0")
         return reads_served(cluster, leader) == before and reads_served(cluster, follower) > 0
 
     wait_until("a read is not forwarded", not_forwarded)
     view = cluster.api("GET", "/v1/cluster", server=follower)
-    expect_equal(view["answered_by"], view["leader"]["id"], "who tells what only the leader knows")
+    assert view["answered_by"] == view["leader"]["id"], "who tells what only the leader knows"
 
 
 @pytest.mark.cluster(kind=Cluster, agents=0)

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from tests.lib.fleet import Fleet
-from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.harness import remark, wait_until
 
 NODES = 1000
 CHILDREN = int(os.environ.get("BROOD_CHILDREN", 10000))  # whole thousands
@@ -28,6 +28,7 @@ def loop_turn_ms(cluster, server):
     return -1
 
 
+@pytest.mark.slow
 @pytest.mark.heavy
 @pytest.mark.timeout(160 + CHILDREN / 500)
 @pytest.mark.cluster(agents=0, lease_ms=30000)
@@ -54,11 +55,10 @@ def test_a_thousand_nodes_keep_their_leases_during_mass_placement_and_failover(c
         0.2,
     )
     placed_s = time.monotonic() - begun
-    expect_equal(
-        (cluster.leader(), cluster.api("GET", "/v1/cluster")["term"]),
-        (leader, term),
-        "the leader and its term after the manifests",
-    )
+    assert (cluster.leader(), cluster.api("GET", "/v1/cluster")["term"]) == (
+        leader,
+        term,
+    ), "the leader and its term after the manifests"
     turn_ms = loop_turn_ms(cluster, leader)
     cluster.kill(f"server-{leader}")
     wait_until("another leads", lambda: cluster.leader() != leader)
@@ -69,7 +69,7 @@ def test_a_thousand_nodes_keep_their_leases_during_mass_placement_and_failover(c
         every=0.2,
     )
     fleet.end()
-    expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")
+    assert not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out"
     remark(
         f"{CHILDREN} children on {nodes} nodes in {placed_s:.0f} s, longest turn {turn_ms:.0f} "
         f"ms, longest time between two renewals {fleet.longest_s:.1f} s"

@@ -11,7 +11,7 @@ import time
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.harness import remark, wait_until
 from tests.lib.writer import Writer
 from tests.system.e2e.servers.test_bootstrap import FirstServers, extra_server, wait_one_cluster
 
@@ -88,11 +88,10 @@ def wait_leader(server):
 
 def wait_removed(server):
     code = server.process.wait(20 * server.cluster.slow)
-    expect_equal(code, REMOVED, f"exit code of server {server.number}")
-    expect(
-        "has been removed from the cluster" in server.log_text(),
-        "it did not say that it was removed",
-    )
+    assert code == REMOVED, f"exit code of server {server.number}"
+    assert (
+        "has been removed from the cluster" in server.log_text()
+    ), "it did not say that it was removed"
 
 
 def forget_cluster(server):
@@ -157,7 +156,7 @@ def test_servers_join_and_leave_while_others_write(cluster):
         wait_removed(grown.at(leader))
         left = [server for server in grown.servers if server.number not in (follower, leader)]
         wait_voters(stays, {server.number for server in left})
-        expect(wait_leader(stays) != leader, "the removed server leads")
+        assert wait_leader(stays) != leader, "the removed server leads"
         writers.finish(left)
 
 
@@ -176,7 +175,7 @@ def test_no_live_server_is_removed_just_after_another_has_died(cluster):
             return status if status in (202, 409) else None
 
         status = wait_until("a decision", request_removal)
-        expect_equal(status, 409, "the removal")
+        assert status == 409, "the removal"
         wait_until("writes go on", lambda: leader.put("x"))
         dead.start()
         remove(leader, live.number)
@@ -198,26 +197,19 @@ def test_a_dead_server_is_replaced_in_one_command(cluster):
             return [alarm["subject"] for alarm in alarms if alarm["code"] == "server_unreachable"]
 
         wait_until("the dead server alone raises an alarm", lambda: missed() == ["3"], every=0.05)
-        expect_equal(
-            living[0].api("DELETE", "/v1/cluster/servers/2")[0],
-            409,
-            "removing one of two that live",
-        )
-        expect_equal(
-            [
-                living[0].api("DELETE", f"/v1/cluster/servers/{number}?dry_run")[0]
-                for number in (2, 3)
-            ],
-            [409, 204],
-            "dry runs of removing a live server, and the dead one",
-        )
+        assert (
+            living[0].api("DELETE", "/v1/cluster/servers/2")[0] == 409
+        ), "removing one of two that live"
+        assert [
+            living[0].api("DELETE", f"/v1/cluster/servers/{number}?dry_run")[0] for number in (2, 3)
+        ] == [409, 204], "dry runs of removing a live server, and the dead one"
         fourth = grown.join(4)
         command = subprocess.run(
             [
                 cluster.brood,
                 "--server",
                 f"http://{living[0].http}",
-                "cluster",
+                "server",
                 "replace",
                 "3",
                 "4",
@@ -229,7 +221,7 @@ def test_a_dead_server_is_replaced_in_one_command(cluster):
             timeout=60 * cluster.slow,
             check=False,
         )
-        expect_equal(command.returncode, 0, f"exit code of brood server replace: {command.stderr}")
+        assert command.returncode == 0, f"exit code of brood server replace: {command.stderr}"
         wait_voters(living[1], (1, 2, 4))
         dead.start()
         wait_removed(dead)
@@ -250,19 +242,15 @@ def test_a_server_id_cannot_be_reused(cluster):
         fourth.end()
         shutil.rmtree(fourth.directory)
         fourth.start()
-        expect_equal(
-            fourth.process.wait(20 * cluster.slow),
-            1,
-            "exit code of a server that lost its directory",
-        )
-        expect("a new id" in fourth.log_text(), "it did not say that it needs a new id")
+        assert (
+            fourth.process.wait(20 * cluster.slow) == 1
+        ), "exit code of a server that lost its directory"
+        assert "a new id" in fourth.log_text(), "it did not say that it needs a new id"
         remove(first, 4)
         wait_voters(first, (1, 2, 3))
         fourth.start()
-        expect_equal(
-            fourth.process.wait(20 * cluster.slow), 1, "exit code of a server with a used id"
-        )
-        expect("cannot be reused" in fourth.log_text(), "it did not say that the id was used")
+        assert fourth.process.wait(20 * cluster.slow) == 1, "exit code of a server with a used id"
+        assert "cannot be reused" in fourth.log_text(), "it did not say that the id was used"
         fifth = grown.join(5)
         wait_voters(fifth, (1, 2, 3, 5))
 
@@ -305,19 +293,19 @@ def test_a_change_of_membership_has_taken_effect_when_its_wait_ends(cluster):
             wait_until("it is announced", lambda: 2 in roles(first))
             early = ask(first, "POST", "?wait&timeout_ms=100", body)
             second.start()
-        expect_equal(early, (504, None), "before it is started")
-        expect_equal(added.result(), (201, "succeeded"), "the addition")
-        expect_equal(roles(first), {1: "voter", 2: "voter"}, "the roles")
-        expect_equal(ask(first, "GET", "/2/outcome?wait=removed"), (200, "conflict"), "a member")
-        expect_equal(ask(first, "GET", "/9/outcome?wait=removed"), (200, "not_found"), "no member")
+        assert early == (504, None), "before it is started"
+        assert added.result() == (201, "succeeded"), "the addition"
+        assert roles(first) == {1: "voter", 2: "voter"}
+        assert ask(first, "GET", "/2/outcome?wait=removed") == (200, "conflict"), "a member"
+        assert ask(first, "GET", "/9/outcome?wait=removed") == (200, "not_found"), "no member"
 
         old = grown.at(wait_leader(first))
         stays = second if old is first else first
-        expect_equal(ask(old, "DELETE", f"/{old.number}?wait"), (504, None), "the leader")
+        assert ask(old, "DELETE", f"/{old.number}?wait") == (504, None), "the leader"
         outcome = f"/{old.number}/outcome?wait="
-        expect_equal(ask(stays, "GET", outcome + "removed"), (200, "succeeded"), "the removal")
-        expect_equal(roles(stays), {stays.number: "voter"}, "the roles")
-        expect_equal(ask(stays, "GET", outcome + "joined"), (200, "superseded"), "a used id")
+        assert ask(stays, "GET", outcome + "removed") == (200, "succeeded"), "the removal"
+        assert roles(stays) == {stays.number: "voter"}
+        assert ask(stays, "GET", outcome + "joined") == (200, "superseded"), "a used id"
 
 
 @pytest.mark.timeout(90)
@@ -330,8 +318,8 @@ def test_cluster_remove_outlasts_the_leader_and_the_server_that_it_asks(cluster,
         leader = wait_leader(grown.servers[0])
         servers = sorted(grown.servers, key=lambda server: server.number != leader)
         number, url = servers[removed].number, f"http://{servers[asked].http}"
-        command = [cluster.brood, "--server", url, "cluster", "remove", str(number), "-o", "json"]
+        command = [cluster.brood, "--server", url, "server", "rm", str(number), "-o", "json"]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
-        expect_equal(done.returncode, 0, f"the exit code of {done}")
+        assert done.returncode == 0, f"the exit code of {done}"
         members = {server["id"] for server in json.loads(done.stdout)["servers"]}
-        expect_equal(members, {1, 2, 3} - {number}, "the members")
+        assert members == {1, 2, 3} - {number}

@@ -11,7 +11,7 @@ import pytest
 from tests.lib import programs
 from tests.lib.closed import make_credentials
 from tests.lib.cluster import STEADY_LEADER, Cluster
-from tests.lib.harness import expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import process_alive, wait_until
 from tests.lib.programs import Server
 from tests.system.e2e.servers.test_membership import remove, wait_removed, wait_voters
 
@@ -28,8 +28,8 @@ def server_at(cluster, number, place, join=None, name=None):
 
 
 def expect_refusal(server, reason):
-    expect_equal(server.start().process.wait(20 * server.cluster.slow), 1, "exit code")
-    expect(reason in server.log_text().splitlines()[-1], server.log_text())
+    assert server.start().process.wait(20 * server.cluster.slow) == 1, "exit code"
+    assert reason in server.log_text().splitlines()[-1], server.log_text()
 
 
 def as_interrupted_join(server, leader):
@@ -40,7 +40,7 @@ def as_interrupted_join(server, leader):
     pathlib.Path(server.directory, "server.json").write_text(json.dumps(member | {"cluster": name}))
     mark = pathlib.Path(server.directory, "raft.mark")
     mark.write_text(f"{mark.read_text()}id={server.number}\naddress={server.raft}\n")
-    expect_equal(leader.api("POST", "/v1/cluster/servers", member, 30)[0] // 100, 2, "the addition")
+    assert leader.api("POST", "/v1/cluster/servers", member, 30)[0] // 100 == 2, "the addition"
 
 
 def reconfigure(cluster, *options):
@@ -59,9 +59,9 @@ def test_an_open_server_is_secured_at_another_address_and_no_child_restarts(clus
     expect_node_works(cluster, 1, "db")
     before = cluster.api("GET", "/v1/cluster")
     refused = reconfigure(cluster, "--name", "other")
-    expect(refused.returncode == 1 and "only a restart" in refused.stderr, refused.stderr)
+    assert refused.returncode == 1 and "only a restart" in refused.stderr, refused.stderr
     refused = reconfigure(cluster, "--http", "192.0.2.1:4702", "--insecure")
-    expect(refused.returncode == 1 and "192.0.2.1" in refused.stderr, refused.stderr)
+    assert refused.returncode == 1 and "192.0.2.1" in refused.stderr, refused.stderr
 
     cluster.server(1).end()
     make_credentials(cluster)
@@ -70,24 +70,24 @@ def test_an_open_server_is_secured_at_another_address_and_no_child_restarts(clus
     programs.CLOSED[moved.http] = cluster
     wait_voters(moved.start(), [1])
     done = reconfigure(cluster, "--servers", moved.http, *cluster.authority.flags("agent", "n1"))
-    expect_equal(done.returncode, 0, done.stderr)
+    assert done.returncode == 0, done.stderr
     # An agent that crashes is started again with the new settings.
     with open(f"{cluster.data}/agent-n1/agent.pid", encoding="ascii") as file:
         os.kill(int(file.read()), signal.SIGKILL)
     expect_node_works(cluster, 2, "after")
 
     after = cluster.api("GET", "/v1/cluster", server=2)
-    expect_equal(after["cluster_id"], before["cluster_id"], "the cluster")
-    expect_equal(after["era"], before["era"], "the era")
-    expect_equal([after["servers"][0][k] for k in ("http", "raft")], [moved.http, moved.raft], "at")
-    expect_equal([process_alive(start[2]) for start in cluster.starts("db")], [True], "db")
+    assert after["cluster_id"] == before["cluster_id"]
+    assert after["era"] == before["era"]
+    assert [after["servers"][0][k] for k in ("http", "raft")] == [moved.http, moved.raft], "at"
+    assert [process_alive(start[2]) for start in cluster.starts("db")] == [True]
 
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(agents=0, **ALONE)
 def test_only_a_sole_server_with_its_original_directory_moves(cluster):
     first = cluster.server(1)
-    expect(first.put("kept", timeout=30), "the write failed")
+    assert first.put("kept", timeout=30), "the write failed"
     first.end()
     copy = server_at(cluster, 1, 2, name="copy")
     shutil.copytree(first.directory, copy.directory)

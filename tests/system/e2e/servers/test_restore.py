@@ -11,15 +11,7 @@ import time
 import pytest
 
 from tests.lib.cluster import STEADY_LEADER, Cluster
-from tests.lib.harness import (
-    call,
-    expect,
-    expect_equal,
-    isolate_mounts,
-    process_alive,
-    remark,
-    wait_until,
-)
+from tests.lib.harness import call, isolate_mounts, process_alive, remark, skip_part, wait_until
 from tests.lib.programs import Agent, Server
 from tests.system.e2e.servers.test_bootstrap import FirstServers, extra_server, wait_one_cluster
 from tests.system.e2e.servers.test_membership import names_at, tolerant_writer, wait_voters
@@ -98,6 +90,8 @@ class Lost:
         if os.path.exists("/etc/hosts") and isolate_mounts():
             call("mount", "--bind", self.hosts, "/etc/hosts")
             addresses = ",".join(f"http://{NAME}:{server.port}" for server in self.first.servers)
+        else:
+            skip_part("finding servers by name needs the right to mount /etc/hosts")
         for number in range(1, 4):
             data = os.path.join(self.cluster.directory, f"agent-m{number}")
             self.agents.append(Agent(self.cluster, f"m{number}", data, addresses).start())
@@ -175,7 +169,7 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
             "they are witnesses",
             lambda: (server.api("GET", "/v1/cluster")[1] or {}).get("lease_settled"),
         )
-        expect_equal(server.api("POST", "/v1/apply", {"children": witnesses})[0], 200, "apply")
+        assert server.api("POST", "/v1/apply", {"children": witnesses})[0] == 200
         before = wait_until("all run", lambda: running(server, CHILDREN), 60 * cluster.slow, 0.1)
         wait_until("they have recorded their start", lambda: all(map(cluster.starts, changed)))
         saved = subprocess.run(
@@ -184,19 +178,17 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
             text=True,
             check=False,
         )
-        expect_equal(saved.returncode, 0, f"save: {saved.stderr}")
+        assert saved.returncode == 0, f"save: {saved.stderr}"
 
         # Life goes on after it: the servers are lost in the middle of writes and of a move.
-        expect_equal(server.api("POST", f"/v1/children/{restarted}/restart")[0], 200, "a restart")
-        expect_equal(server.api("DELETE", f"/v1/children/{removed}")[0], 202, "a removal")
+        assert server.api("POST", f"/v1/children/{restarted}/restart")[0] == 200
+        assert server.api("DELETE", f"/v1/children/{removed}")[0] == 202, "a removal"
         moves = keep_moving(server, moved, AGE_S)
         writer = tolerant_writer(lost.first.servers, "since")
         since = dict(cluster.witness_spec("later", "beat=50"), count=3)
-        expect_equal(
-            server.api("POST", "/v1/apply", {"children": [since]})[0],
-            200,
-            "apply after the snapshot",
-        )
+        assert (
+            server.api("POST", "/v1/apply", {"children": [since]})[0] == 200
+        ), "apply after the snapshot"
         wait_until(
             "what was moved runs again", lambda: running(server, CHILDREN - 1), 60 * cluster.slow
         )
@@ -207,7 +199,7 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
         )
         fences = {name: cluster.starts(name)[-1][1] for name in changed}
         index = server.api("GET", "/v1/cluster")[1]["index"]
-        expect_equal(server.api("POST", f"/v1/children/{moving}/move")[0], 200, "the last move")
+        assert server.api("POST", f"/v1/children/{moving}/move")[0] == 200, "the last move"
         lost.lose()
         writer.finish()
 
@@ -215,15 +207,14 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
             lost.skip_a_month()
         age_s = time.time() - os.path.getmtime(file)
         done = restore(cluster, file, lost.next)
-        expect_equal(done.returncode, 0, f"restore: {done.stdout}{done.stderr}")
+        assert done.returncode == 0, f"restore: {done.stdout}{done.stderr}"
         lost.next.start()
         lost.point_name_at(NEXT_HOST)
         wait_voters(lost.next, {7})
         restored_index = lost.next.api("GET", "/v1/cluster")[1]["index"]
-        expect(
-            restored_index > index + 1000 * (AGE_S or MONTH_S),
-            f"the index went from {index} to {restored_index} only",
-        )
+        assert restored_index > index + 1000 * (
+            AGE_S or MONTH_S
+        ), f"the index went from {index} to {restored_index} only"
         for joined in lost.joining:
             joined.start()
             wait_voters(lost.next, range(7, joined.number + 1), 40)
@@ -240,19 +231,17 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
         )
         for name, child in before.items():
             if name in changed:
-                expect(
-                    child["pid"] == after[name]["pid"] or after[name]["fence"] >= fences[name],
-                    f"{name}: fence {after[name]['fence']} after {fences[name]}",
-                )
+                assert (
+                    child["pid"] == after[name]["pid"] or after[name]["fence"] >= fences[name]
+                ), f"{name}: fence {after[name]['fence']} after {fences[name]}"
             else:
-                expect_equal(
-                    (after[name]["pid"], after[name]["node"]),
-                    (child["pid"], child["node"]),
-                    f"the process of {name}",
-                )
+                assert (after[name]["pid"], after[name]["node"]) == (
+                    child["pid"],
+                    child["node"],
+                ), f"the process of {name}"
         for number in range(3):
             pid = cluster.starts(f"later-{number}")[-1][2]
-            expect(process_alive(pid), f"later-{number} was ended unasked")
+            assert process_alive(pid), f"later-{number} was ended unasked"
             stop = {"stop_stray": f"later-{number}"}
             wait_until(
                 "its stop is accepted",
@@ -294,72 +283,68 @@ def test_a_node_keeps_its_newer_specs_until_the_operator_decides(cluster):
         os.kill(starts[-1][2], signal.SIGKILL)
         pid = wait_until("it is restarted", lambda: cluster.starts(name)[count:])[0][2]
         with open(f"/proc/{pid}/environ", "rb") as variables:
-            expect({b"VERSION=2", b"KEY=value"} <= set(variables.read().split(b"\0")), name)
+            assert {b"VERSION=2", b"KEY=value"} <= set(variables.read().split(b"\0")), name
         return pid
 
     cluster.put(spec("db", "1"))
-    expect_equal(cluster.run("snapshot", "save", "--plain-secrets", file).returncode, 0, "save")
+    assert cluster.run("snapshot", "save", "--plain-secrets", file).returncode == 0
     for name in "db", "extra":
         pid = cluster.put(spec(name, "2"))["pid"]
         wait_until("it has started", lambda: pid in [each[2] for each in cluster.starts(name)])
     cluster.restore(file)
-    expect_equal(differences(), ["unexpected_process", "spec_differs"], "the problems")
-    expect_equal(cluster.run("restart", "db").returncode, 4, "exit code of a downgrade")
+    assert differences() == ["unexpected_process", "spec_differs"], "the problems"
+    assert cluster.run("restart", "db").returncode == 4, "exit code of a downgrade"
     cluster.kill("agent-n1")
     pid = crash("db")
     wait_until("it is reported", lambda: cluster.child("db")["pid"] == pid)
     stray = crash("extra")
-    expect_equal(cluster.put(spec("db", "2"))["pid"], pid, "the pid after the current spec")
-    expect_equal(
-        cluster.run("nodes", "stop-process", "db").returncode, 4, "stop-process of a child"
-    )
-    expect_equal(cluster.run("nodes", "stop-process", "extra").returncode, 0, "stop-process")
+    assert cluster.put(spec("db", "2"))["pid"] == pid, "the pid after the current spec"
+    assert cluster.run("nodes", "stop-process", "db").returncode == 4, "stop-process of a child"
+    assert cluster.run("nodes", "stop-process", "extra").returncode == 0
     wait_until("the stray has ended", lambda: not process_alive(stray))
-    expect_equal(differences(), [], "the remaining problems")
+    assert differences() == [], "the remaining problems"
     crash("db")
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_restore_overwrites_nothing(cluster):
     file = os.path.join(cluster.directory, "kept")
-    expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
+    assert cluster.run("snapshot", "save", file).returncode == 0
     server = extra_server(cluster, "next", 1, [1])
     os.makedirs(server.directory)
     with open(os.path.join(server.directory, "mine"), "w", encoding="ascii"):
         pass
     refused = restore(cluster, file, server)
-    expect(
-        refused.returncode == 1 and "is not empty: it contains 'mine'" in refused.stderr,
-        f"restore beside something: {refused}",
-    )
+    assert (
+        refused.returncode == 1 and "is not empty: it contains 'mine'" in refused.stderr
+    ), f"restore beside something: {refused}"
     os.unlink(os.path.join(server.directory, "mine"))
     with open(file, "r+b") as cut:
         cut.truncate(200)
     refused = restore(cluster, file, server)
-    expect(
-        refused.returncode == 1 and "it was truncated" in refused.stderr,
-        f"restore of one that was cut: {refused}",
-    )
-    expect(set(os.listdir(server.directory)) <= {"lock"}, "a refused restore has left something")
-    expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
-    expect_equal(
-        restore(cluster, file, server).returncode, 0, "exit code of restore into an empty directory"
-    )
+    assert (
+        refused.returncode == 1 and "it was truncated" in refused.stderr
+    ), f"restore of one that was cut: {refused}"
+    assert set(os.listdir(server.directory)) <= {"lock"}, "a refused restore has left something"
+    assert cluster.run("snapshot", "save", file).returncode == 0
+    assert (
+        restore(cluster, file, server).returncode == 0
+    ), "exit code of restore into an empty directory"
     again = restore(cluster, file, server)
-    expect(again.returncode == 1 and "is not empty" in again.stderr, f"a second restore: {again}")
+    assert again.returncode == 1 and "is not empty" in again.stderr, f"a second restore: {again}"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_restore_prints_tls_options_for_a_non_loopback_address(cluster):
     file = os.path.join(cluster.directory, "kept")
-    expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
+    assert cluster.run("snapshot", "save", file).returncode == 0
     server = extra_server(cluster, "next", 1, [1])
     for raft, secret in (
         ("127.0.0.1:4701", ""),
         ("192.0.2.1:4701", " --tls-ca FILE --tls-cert FILE --tls-key FILE"),
     ):
         done = restore(cluster, file, server, "--raft", raft)
-        expect(f"--raft {raft}{secret}\n" in done.stdout, f"the command to start it with: {done}")
+        assert f"--raft {raft}{secret}\n" in done.stdout, f"the command to start it with: {done}"
         shutil.rmtree(server.directory)
 
 
@@ -368,13 +353,9 @@ def test_an_interrupted_restore_is_finished_by_recover_at_the_address_that_it_wa
     """The state has another address of the server; server.json has the one that it was restored
     with."""
     file = os.path.join(cluster.directory, "kept")
-    expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
+    assert cluster.run("snapshot", "save", file).returncode == 0
     server = extra_server(cluster, "next", 1, [1])
-    expect_equal(
-        restore(cluster, file, server, "--http", "127.0.0.1:1").returncode,
-        0,
-        "exit code of restore",
-    )
+    assert restore(cluster, file, server, "--http", "127.0.0.1:1").returncode == 0
     with open(os.path.join(server.directory, "server.json"), "r+", encoding="utf-8") as document:
         text = document.read().replace('127.0.0.1:1"', f'{server.http}"')
         document.seek(0)
@@ -389,12 +370,12 @@ def test_an_interrupted_restore_is_finished_by_recover_at_the_address_that_it_wa
         timeout=60 * cluster.slow,
         check=False,
     )
-    expect_equal(done.returncode, 0, f"exit code of recover: {done.stdout}{done.stderr}")
+    assert done.returncode == 0, f"exit code of recover: {done.stdout}{done.stderr}"
     server.start()
     try:
         wait_voters(server, {1})
-        expect_equal(
-            server.api("GET", "/v1/cluster")[1]["servers"][0]["http"], server.http, "its address"
-        )
+        assert (
+            server.api("GET", "/v1/cluster")[1]["servers"][0]["http"] == server.http
+        ), "its address"
     finally:
         server.end()

@@ -5,7 +5,7 @@ import pathlib
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.harness import remark, wait_until
 
 SNAPSHOT_BOUND = 2 * 1024 * 1024
 BATCH = 100
@@ -65,7 +65,7 @@ def churn(cluster, prefix, names, previews, nodes):
 
 def shorten_retention(cluster):
     done = cluster.run("cluster", "set", "--retention", "1s", "--node-retention", "1s")
-    expect_equal(done.returncode, 0, f"the exit code ({done.stderr})")
+    assert done.returncode == 0, f"the exit code ({done.stderr})"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -81,10 +81,10 @@ def test_the_events_of_a_child_outlast_those_of_others(cluster):
     for _ in range(5):
         cluster.apply([{"name": "many", "count": 1000, "command": ["true"]}])
         cluster.api("DELETE", "/v1/services/many", status=(200, 202, 204))
-    expect_equal(cluster.get(f"/v1/events?follow=false&after={index}").status, 410, "resuming")
+    assert cluster.get(f"/v1/events?follow=false&after={index}").status == 410, "resuming"
     events = cluster.api("GET", "/v1/children/quiet/events")["items"]
-    expect_equal(events[0]["type"], "created", "its first event")
-    expect_equal(cluster.run("events", "--name", "quiet").stdout.count("created"), 1, "in the CLI")
+    assert events[0]["type"] == "created", "its first event"
+    assert cluster.run("events", "--name", "quiet").stdout.count("created") == 1, "in the CLI"
 
 
 @pytest.mark.manual
@@ -102,7 +102,7 @@ def test_churn_leaves_a_bounded_snapshot_and_no_series_or_inodes(cluster, option
             every=1,
         )
         snapshot = cluster.get("/v1/cluster/snapshot")
-        expect_equal(snapshot.status, 200, "the status of the snapshot")
+        assert snapshot.status == 200
         lines = cluster.get("/metrics").text.splitlines()
         return {
             "snapshot bytes": len(snapshot.body),
@@ -116,4 +116,4 @@ def test_churn_leaves_a_bounded_snapshot_and_no_series_or_inodes(cluster, option
     churn(cluster, "b", options.names, options.previews, options.nodes)
     found = measure()
     remark(f"{found}; the bounds are {bounds}")
-    expect(all(found[key] <= 1.1 * bounds[key] for key in bounds), f"{found} exceeds {bounds}")
+    assert all(found[key] <= 1.1 * bounds[key] for key in bounds), f"{found} exceeds {bounds}"

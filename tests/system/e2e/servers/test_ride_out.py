@@ -10,7 +10,7 @@ import time
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import assert_stays, call, expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import assert_stays, call, process_alive, wait_until
 from tests.lib.programs import fetch
 from tests.system.e2e.security.test_tls import shifted
 
@@ -114,7 +114,7 @@ def test_a_node_that_loses_power_in_an_outage_starts_nothing_until_it_has_a_lead
     cluster.programs["agent-n4"].end()
     cluster.programs["agent-n4"].start()
     expect_alive(pids, 1.2 * lease_s(cluster))
-    expect_equal(len(cluster.starts("waits")), 1, "starts on the node without a lease")
+    assert len(cluster.starts("waits")) == 1, "starts on the node without a lease"
     cluster.server(1).start()
     expect_running(cluster, dict(pids, waits=wait_start(cluster, "waits", 2)))
 
@@ -147,14 +147,14 @@ def test_children_outlive_the_certificate_of_their_server(cluster):
     expect_alive(pids, lease_s(cluster) + 1.2)
     server.thaw()
     expect_alive(pids, 1.2 * lease_s(cluster) + 1)
-    expect_equal({last_renewer(cluster, node) for node in pids}, {EXTENDED}, "what extends leases")
+    assert {last_renewer(cluster, node) for node in pids} == {EXTENDED}, "what extends leases"
 
     cluster.authority.issue("server", 1)
     server.process.send_signal(signal.SIGHUP)
     wait_renewer(cluster, RENEWED, *pids)
     expect_running(cluster, pids)
     lost = [event for event in cluster.events(query="topic=node") if event["type"] == "lost"]
-    expect_equal(lost, [], "nodes that were declared lost")
+    assert lost == [], "nodes that were declared lost"
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
@@ -182,6 +182,6 @@ def test_the_only_node_vouches_for_itself_until_the_longest_outage_is_over(clust
     began = time.monotonic()
     wait_until("it is fenced", lambda: not process_alive(pid), bound_s + lease_s(cluster))
     took = time.monotonic() - began
-    expect(took > 1.3 * lease_s(cluster), f"it was fenced after {took:.2f} s of {bound_s:.2f} s")
+    assert took > 1.3 * lease_s(cluster), f"it was fenced after {took:.2f} s of {bound_s:.2f} s"
     cluster.server(1).start()
     expect_running(cluster, {"db": wait_start(cluster, "db", 2)})

@@ -13,7 +13,7 @@ import threading
 import pytest
 
 from tests.lib.cluster import STEADY_LEADER, Cluster
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import wait_until
 from tests.system.e2e.servers.test_bootstrap import FirstServers, wait_one_cluster
 from tests.system.e2e.servers.test_disk_failures import SmallDisk
 from tests.system.e2e.servers.test_membership import cluster_of, wait_leader
@@ -29,7 +29,7 @@ def path_of(cluster, name):
 def save(cluster, name, server=1):
     """What the saved file says of itself."""
     done = cluster.run("snapshot", "save", path_of(cluster, name), "-o", "json", server=server)
-    expect_equal(done.returncode, 0, f"exit code of snapshot save: {done}")
+    assert done.returncode == 0, f"exit code of snapshot save: {done}"
     return json.loads(done.stdout)
 
 
@@ -64,22 +64,22 @@ class Pairs(threading.Thread):
 def test_a_snapshot_is_consistent_and_contains_all_acknowledged_writes(cluster):
     """Whichever server is asked, under writes."""
     pairs = Pairs(cluster)
-    revision = 0
+    index = 0
     for turn in range(12):
         wait_until(
             "writes go on",
             lambda seen=pairs.acknowledged: pairs.fault or pairs.acknowledged > seen + 3,
         )
-        expect(pairs.fault is None, f"a write failed: {pairs.fault}")
+        assert pairs.fault is None, f"a write failed: {pairs.fault}"
         before = pairs.acknowledged
         held = save(cluster, "kept", server=1 + turn % 3)
-        expect_equal(held["server_id"], 1 + turn % 3, "who saved it")
-        expect(
-            held["children"] >= 2 * before, f"{before} pairs were acknowledged, and it has {held}"
-        )
-        expect_equal(held["children"] % 2, 0, "half a pair is in it")
-        expect(held["revision"] > revision, f"revision {held['revision']} after {revision}")
-        revision = held["revision"]
+        assert held["server_id"] == 1 + turn % 3, "who saved it"
+        assert (
+            held["children"] >= 2 * before
+        ), f"{before} pairs were acknowledged, and it has {held}"
+        assert held["children"] % 2 == 0, "half a pair is in it"
+        assert held["index"] > index, f"index {held['index']} after {index}"
+        index = held["index"]
     pairs.ending.set()
     pairs.join()
 
@@ -89,11 +89,11 @@ def test_a_snapshot_says_what_it_holds_and_a_damaged_one_is_refused(cluster):
     cluster.apply([dict(NOWHERE, name="c", count=3)])
     held = save(cluster, "kept")
     file = path_of(cluster, "kept")
-    expect_equal((held["children"], held["nodes"], held["supervisors"]), (3, 1, 1), "what it holds")
-    expect_equal(held["cluster_id"], cluster.api("GET", "/v1/cluster")["cluster_id"], "whose it is")
-    expect_equal(stat.S_IMODE(os.stat(file).st_mode), 0o600, "who may read it")
+    assert (held["children"], held["nodes"], held["supervisors"]) == (3, 1, 1), "what it holds"
+    assert held["cluster_id"] == cluster.api("GET", "/v1/cluster")["cluster_id"], "whose it is"
+    assert stat.S_IMODE(os.stat(file).st_mode) == 0o600, "who may read it"
     shown = cluster.run("snapshot", "inspect", file)
-    expect(shown.returncode == 0 and "children     3\n" in shown.stdout, f"inspect: {shown}")
+    assert shown.returncode == 0 and "children     3\n" in shown.stdout, f"inspect: {shown}"
     with open(file, "rb") as whole:
         content = whole.read()
     for name, wrong, why in (
@@ -105,10 +105,9 @@ def test_a_snapshot_says_what_it_holds_and_a_damaged_one_is_refused(cluster):
         with open(path_of(cluster, name), "wb") as damaged:
             damaged.write(wrong)
         refused = cluster.run("snapshot", "inspect", path_of(cluster, name))
-        expect(
-            refused.returncode == 1 and why in refused.stderr,
-            f"inspect of one that is {name}: {refused}",
-        )
+        assert (
+            refused.returncode == 1 and why in refused.stderr
+        ), f"inspect of one that is {name}: {refused}"
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -119,7 +118,7 @@ def test_a_save_replaces_only_a_regular_file(cluster):
     os.symlink("kept", link)
     for arguments in (("save", "-"), ("save", pipe), ("save", link), ("inspect", pipe)):
         done = cluster.run("snapshot", *arguments)
-        expect(done.returncode == 2 and "not a regular file" in done.stderr, f"{done}")
+        assert done.returncode == 2 and "not a regular file" in done.stderr, f"{done}"
 
 
 @pytest.mark.root
@@ -134,8 +133,8 @@ def test_root_does_not_restore_into_the_directory_of_another_user(cluster):
     for arguments in (restoring, ("server", "recover", "--yes")):
         command = [cluster.brood, *arguments, "--data-dir", home]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
-        expect(done.returncode == 1 and "sudo -u '#1'" in done.stderr, f"{done}")
-        expect_equal(os.listdir(home), [], "what it has created")
+        assert done.returncode == 1 and "sudo -u '#1'" in done.stderr, f"{done}"
+        assert os.listdir(home) == [], "what it has created"
 
 
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
@@ -145,34 +144,36 @@ def test_a_save_that_fails_leaves_the_older_file_and_nothing_else(cluster):
         before = file.read()
     there = sorted(os.listdir(cluster.directory))
     nowhere = cluster.run("snapshot", "save", path_of(cluster, "missing/kept"))
-    expect(
-        nowhere.returncode == 1 and "missing/kept" in nowhere.stderr,
-        f"save into a folder that is not there: {nowhere}",
-    )
+    assert (
+        nowhere.returncode == 1 and "missing/kept" in nowhere.stderr
+    ), f"save into a folder that is not there: {nowhere}"
     folder = cluster.run("snapshot", "save", cluster.witness_dir)
-    expect_equal(
-        (folder.returncode, folder.stdout), (2, ""), f"save in the place of a folder: {folder}"
-    )
+    assert (folder.returncode, folder.stdout) == (2, ""), f"save in the place of a folder: {folder}"
     os.kill(cluster.pid("server-1"), signal.SIGSTOP)
     command = subprocess.Popen(
         [cluster.brood, "--server", cluster.url(), "snapshot", "save", path_of(cluster, "kept")]
     )
     wait_until("the save has begun", lambda: has_handler(command.pid, signal.SIGTERM))
     command.terminate()
-    expect_equal(
-        command.wait(30 * cluster.slow), -signal.SIGTERM, "end of a save that is interrupted"
-    )
+    assert command.wait(30 * cluster.slow) == -signal.SIGTERM, "end of a save that is interrupted"
     os.kill(cluster.pid("server-1"), signal.SIGCONT)
-    expect_equal(sorted(os.listdir(cluster.directory)), there, "what an interrupted save leaves")
+    assert sorted(os.listdir(cluster.directory)) == there, "what an interrupted save leaves"
     cluster.kill("server-1")
     failed = cluster.run("snapshot", "save", path_of(cluster, "kept"))
-    expect_equal(failed.returncode, 8, f"exit code without a server: {failed}")
+    assert failed.returncode == 8, f"exit code without a server: {failed}"
     with open(path_of(cluster, "kept"), "rb") as file:
-        expect(file.read() == before, "the older file was changed")
-    expect_equal(sorted(os.listdir(cluster.directory)), there, "what is in the folder")
+        assert file.read() == before, "the older file was changed"
+    assert sorted(os.listdir(cluster.directory)) == there, "what is in the folder"
 
 
 # ---------------------------------------------------------------- copies by themselves
+
+
+def set_policy(server, **policy):
+    wait_until(
+        "the backup policy is stored",
+        lambda: server.api("PATCH", "/v1/cluster", policy)[0] == 200,
+    )
 
 
 def copies_in(folder):
@@ -188,7 +189,7 @@ def alarms_of(server):
 
 def held_in(cluster, folder, name):
     done = cluster.run("snapshot", "inspect", os.path.join(folder, name), "-o", "json")
-    expect_equal(done.returncode, 0, f"inspect of {name}: {done}")
+    assert done.returncode == 0, f"inspect of {name}: {done}"
     return json.loads(done.stdout)
 
 
@@ -199,10 +200,10 @@ def test_the_leader_saves_and_rotates_periodic_snapshots(cluster):
     os.mkdir(folder)
     with FirstServers(cluster, "copied") as servers:
         for server in servers:
-            server.flags = ["--snapshot-dir", folder, "--snapshot-every", "1s", "--keep", "3"]
-            server.flags += STEADY_LEADER
+            server.flags = list(STEADY_LEADER)
             server.start()
         wait_one_cluster(servers, 20 * cluster.slow)
+        set_policy(server, snapshot_dir=folder, snapshot_every_ms=1000, snapshot_keep=3)
         for turn in range(2):
             leader = wait_leader(next(server for server in servers if server.alive()))
             teller = next(server for server in servers if server.number == leader)
@@ -213,16 +214,16 @@ def test_the_leader_saves_and_rotates_periodic_snapshots(cluster):
                 lambda wanted=count: len(copies_in(folder)) == 3
                 and held_in(cluster, folder, copies_in(folder)[-1])["children"] == wanted,
             )
-            expect_equal(
-                held_in(cluster, folder, copies_in(folder)[-1])["server_id"], leader, "who made it"
-            )
+            assert (
+                held_in(cluster, folder, copies_in(folder)[-1])["server_id"] == leader
+            ), "who made it"
             if turn == 0:
                 teller.end()
         modes = wait_until(
             "no copy is rotated away while they are listed",
             lambda: {os.stat(f"{folder}/{name}").st_mode & 0o777 for name in copies_in(folder)},
         )
-        expect_equal(modes, {0o600}, "who may read them")
+        assert modes == {0o600}, "who may read them"
 
 
 @pytest.mark.timeout(120)
@@ -230,19 +231,17 @@ def test_the_leader_saves_and_rotates_periodic_snapshots(cluster):
 def test_failed_periodic_snapshots_raise_an_alarm_and_do_not_block_writes(cluster):
     """The disk is not mounted, and then it is full: the copies that are there stay, and writes go
     on."""
-    if not SmallDisk.possible():
-        return
+    SmallDisk.require()
     folder = path_of(cluster, "copies")
     with FirstServers(cluster, "copied", count=1) as servers:
         (server,) = servers
-        server.flags = ["--snapshot-dir", folder, "--snapshot-every", "1s", "--keep", "2"]
-        server.start()
+        set_policy(server.start(), snapshot_dir=folder, snapshot_every_ms=1000, snapshot_keep=2)
         wait_until(
             "it says that the folder is missing",
             lambda: folder in alarms_of(server).get("backup_failed", ""),
         )
-        expect(server.put("before"), "a write")
-        expect(not os.path.exists(folder), "the folder was made")
+        assert server.put("before"), "a write"
+        assert not os.path.exists(folder), "the folder was made"
         disk = SmallDisk(folder, 16)
         try:
             wait_until(
@@ -254,8 +253,8 @@ def test_failed_periodic_snapshots_raise_an_alarm_and_do_not_block_writes(cluste
                 "it says that there is no room",
                 lambda: "MiB reserved" in alarms_of(server).get("backup_failed", ""),
             )
-            expect_equal(len(copies_in(folder)), 2, "copies that are left")
-            expect(server.put("meanwhile"), "a write")
+            assert len(copies_in(folder)) == 2, "copies that are left"
+            assert server.put("meanwhile"), "a write"
             disk.empty()
             wait_until(
                 "copies are kept again",
@@ -299,35 +298,35 @@ def test_a_saved_backup_has_its_blobs_and_an_incomplete_one_is_refused(cluster):
     blobs = pathlib.Path(file + ".blobs")
     blob, spare = add_blob(server, PROGRAM), add_blob(server, b"spare", used=False)
     listed = {each["sha256"]: each["used"] for each in save(cluster, "kept")["blobs"]}
-    expect_equal(listed, {blob: True, spare: False}, "the listed blobs")
-    expect_equal(set(os.listdir(blobs)), {blob, spare}, "the saved blobs")
+    assert listed == {blob: True, spare: False}
+    assert set(os.listdir(blobs)) == {blob, spare}, "the saved blobs"
     os.unlink(f"{server.directory}/blobs/{spare}")
     warned = cluster.run("snapshot", "save", path_of(cluster, "warned"))
-    expect(warned.returncode == 0 and f"skipped blob {spare}" in warned.stderr, f"unused: {warned}")
+    assert warned.returncode == 0 and f"skipped blob {spare}" in warned.stderr, f"unused: {warned}"
     cluster.api("DELETE", f"/v1/blobs/{spare}", None, (204,))
     (blobs / blob).write_bytes(b"damaged")
     save(cluster, "kept")
-    expect_equal(os.listdir(blobs), [blob], "the blobs after a second save")
+    assert os.listdir(blobs) == [blob], "the blobs after a second save"
 
     def expect_refused(done):
-        expect(done.returncode == 1 and blob in done.stderr, f"without the blob: {done}")
+        assert done.returncode == 1 and blob in done.stderr, f"without the blob: {done}"
 
     partial = path_of(cluster, "partial")
     os.unlink(f"{server.directory}/blobs/{blob}")
     expect_refused(cluster.run("snapshot", "save", partial))
-    expect(not os.path.exists(partial), "an incomplete backup was saved")
+    assert not os.path.exists(partial), "an incomplete backup was saved"
     forced = cluster.run("snapshot", "save", partial, "--allow-missing-blobs")
-    expect(forced.returncode == 0 and "incomplete" in forced.stderr, f"a forced save: {forced}")
+    assert forced.returncode == 0 and "incomplete" in forced.stderr, f"a forced save: {forced}"
     expect_refused(cluster.run("snapshot", "inspect", partial))
     lose_disk(server)
     pathlib.Path(partial + ".blobs", blob).write_bytes(b"damaged")
     expect_refused(restore(cluster, partial, server))
     forced = restore(cluster, partial, server, "--allow-missing-blobs")
-    expect_equal(forced.returncode, 0, f"a forced restore: {forced}")
-    expect_equal(os.listdir(f"{server.directory}/blobs"), [], "restored blobs that are damaged")
+    assert forced.returncode == 0, f"a forced restore: {forced}"
+    assert os.listdir(f"{server.directory}/blobs") == [], "restored blobs that are damaged"
 
     lose_disk(server)
-    expect_equal(restore(cluster, file, server).returncode, 0, "exit code of snapshot restore")
+    assert restore(cluster, file, server).returncode == 0, "exit code of snapshot restore"
     cluster.start()
     wait_blob(server, blob, PROGRAM)
 
@@ -341,14 +340,15 @@ def test_periodic_backups_have_their_blobs_and_are_pruned_only_by_their_owner(cl
     def expect_spared(foreign):
         own = wait_until("it saves a backup", lambda: set(copies_in(folder)) - foreign)
         wait_until("it prunes that backup", lambda: not own & set(copies_in(folder)))
-        expect(foreign <= set(copies_in(folder)), "foreign backups were deleted")
+        assert foreign <= set(copies_in(folder)), "foreign backups were deleted"
         warnings = wait_until("it responds", lambda: cluster_of(server))["problems"]
         (detail,) = (each["detail"] for each in warnings if each["code"] == "foreign_backups")
-        expect(f"({len(foreign)}, " in detail, f"the warning counts them: {detail}")
+        assert f"({len(foreign)}, " in detail, f"the warning counts them: {detail}"
 
     with FirstServers(cluster, "copied", count=1) as (server,):
-        server.flags = ["--snapshot-dir", str(folder), "--snapshot-every", "1s", "--keep", "2"]
+        policy = {"snapshot_dir": str(folder), "snapshot_every_ms": 1000, "snapshot_keep": 2}
         blob = add_blob(server.start(), PROGRAM)
+        set_policy(server, **policy)
 
         def copies():
             return [folder / f"{name}.blobs" / blob for name in copies_in(folder)]
@@ -358,20 +358,13 @@ def test_periodic_backups_have_their_blobs_and_are_pruned_only_by_their_owner(cl
         wait_until("the shared copy is damaged", lambda: copies()[-1].write_bytes(b"damaged"))
         wait_until("an alarm", lambda: blob in alarms_of(server).get("backup_failed", ""))
         wait_until("incomplete backups replace nothing", lambda: len(copies()) > 3)
+        set_policy(server, snapshot_every_ms=3600000)
         server.end()
-        flags, server.flags = server.flags, [
-            "--snapshot-dir",
-            str(folder),
-            "--snapshot-every",
-            "1h",
-        ]
         server.start()
         wait_until(
             "a new leader reports it", lambda: blob in alarms_of(server).get("backup_failed", "")
         )
-        server.end()
-        server.flags = flags
-        server.start()
+        set_policy(server, **policy)
         add_blob(server, PROGRAM)
         wait_until(
             "pruning resumes",
@@ -380,12 +373,12 @@ def test_periodic_backups_have_their_blobs_and_are_pruned_only_by_their_owner(cl
 
         lose_disk(server)
         real = copies_in(folder)
-        server.start()
+        set_policy(server.start(), **policy)
         expect_spared(set(real))
 
         lose_disk(server)
         earlier = set(copies_in(folder))
         restored = restore(cluster, folder / real[-1], server)
-        expect_equal(restored.returncode, 0, f"snapshot restore: {restored}")
+        assert restored.returncode == 0, f"snapshot restore: {restored}"
         wait_blob(server.start(), blob, PROGRAM)
         expect_spared(earlier)

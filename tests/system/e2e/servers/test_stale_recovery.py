@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import DEADLINE_S, expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import DEADLINE_S, process_alive, wait_until
 
 
 def flags_of(pid):
@@ -35,7 +35,7 @@ def recover(cluster, copy, flags):
         timeout=60 * cluster.slow,
         check=False,
     )
-    expect_equal(done.returncode, 0, f"exit code of recover: {done.stdout} {done.stderr}")
+    assert done.returncode == 0, f"exit code of recover: {done.stdout} {done.stderr}"
     with open(os.path.join(cluster.directory, "recovered.log"), "ab") as log:
         return subprocess.Popen(flags, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
@@ -55,7 +55,7 @@ def test_a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
     cluster.put(cluster.witness_spec("comes"))
     for command in (["move", "moves"], ["rm", "goes"], ["restart", "comes"]):
         done = cluster.run(*command)
-        expect_equal(done.returncode, 0, f"exit code of {command}: {done.stderr}")
+        assert done.returncode == 0, f"exit code of {command}: {done.stderr}"
     kept = {name: cluster.child(name)["pid"] for name in ("stays", "moves", "comes")}
     before = cluster.get("/v1/children").index
     flags = flags_of(cluster.pid("server-1"))
@@ -71,17 +71,15 @@ def test_a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
             )
 
         wait_until("both agents have registered", agents_are_back, every=0.1)
-        expect_equal(cluster.get("/v1/cluster").json["era"], 2, "era")
-        expect(cluster.get("/v1/children").index > before, "the index has gone back")
+        assert cluster.get("/v1/cluster").json["era"] == 2
+        assert cluster.get("/v1/children").index > before, "the index has gone back"
         lost = cluster.get(f"/v1/children?index={before}&wait_ms=20000", timeout=DEADLINE_S)
-        expect_equal(
-            (lost.status, lost.json["code"]), (409, "conflict"), "answer to an index of before"
-        )
+        assert (lost.status, lost.json["code"]) == (409, "conflict"), "answer to an index of before"
         cluster.put(cluster.witness_spec("comes"))
         cluster.api("PATCH", "/v1/cluster", {"confirm_nodes": True})
         cluster.wait_all_running(4)
-        expect_equal({name: cluster.child(name)["pid"] for name in kept}, kept, "the pids")
-        expect_equal(len(cluster.starts("stays")), 1, "starts of it")
+        assert {name: cluster.child(name)["pid"] for name in kept} == kept
+        assert len(cluster.starts("stays")) == 1, "starts of it"
         cluster.check_witness_logs()
     finally:
         server.send_signal(signal.SIGTERM)

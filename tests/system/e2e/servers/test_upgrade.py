@@ -10,7 +10,7 @@ import time
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import call, expect, expect_equal, remark, wait_until
+from tests.lib.harness import call, remark, wait_until
 from tests.lib.writer import Load
 
 CHILDREN, RATE = 12, 100
@@ -37,7 +37,7 @@ def restart_agents(cluster):
     for number in range(1, cluster.agent_count + 1):
         before = cluster.pid(f"agent-n{number}")
         call(cluster.brood, "agent", "reload", "--data-dir", f"{cluster.data}/agent-n{number}")
-        expect(cluster.pid(f"agent-n{number}") not in (None, before), "the agent was not replaced")
+        assert cluster.pid(f"agent-n{number}") not in (None, before), "the agent was not replaced"
         wait_until(
             f"n{number} is ready", lambda n=number: cluster.node(f"n{n}")["state"] == "ready"
         )
@@ -71,7 +71,7 @@ def wardens_said(cluster, word):
 
 
 def expect_one_state(cluster):
-    """What two releases have made of the same log, one after the other, is the same on every
+    """What two versions have made of the same log, one after the other, is the same on every
     server."""
 
     def shown(server):
@@ -111,7 +111,7 @@ def test_a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
 
     def index():
         answer = cluster.get("/v1/children?limit=1", server=leader)
-        expect_equal(answer.status, 200, "a read")
+        assert answer.status == 200, "a read"
         return answer.index
 
     wait_until("it has missed much", lambda: index() > MISSED, 60 * cluster.slow, 0.1)
@@ -126,10 +126,10 @@ def test_a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
     first = wait_until("it knows its leader", has_leader, every=0.001)
     alarms = [alarm["code"] for alarm in back.get("/v1/cluster?stale").json["problems"]]
     if "[-] log" in back.get("/readyz").text:
-        expect("catching_up" in alarms, f"the alarms of a server that is not ready: {alarms}")
+        assert "catching_up" in alarms, f"the alarms of a server that is not ready: {alarms}"
     wait_until("it is ready", lambda: back.get("/readyz").status == 200, every=0.001)
     found = back.get("/v1/children?stale&limit=1").index
-    expect(found >= missed, f"it is ready at index {found} of {missed}")
+    assert found >= missed, f"it is ready at index {found} of {missed}"
     remark(
         "seen catching up" if "[-] log" in first.text else "it had caught up before it was asked"
     )
@@ -166,24 +166,20 @@ def test_a_rolling_upgrade_and_downgrade_lose_no_write_and_restart_no_child(clus
             wait_for_renewals(cluster)
         expect_one_state(cluster)
     for number in range(CHILDREN):
-        expect_equal(
-            len(cluster.starts(f"w{number}")),
-            1,
-            f"starts of w{number} ({wardens_said(cluster, f'w{number}: ')})",
-        )
+        assert (
+            len(cluster.starts(f"w{number}")) == 1
+        ), f"starts of w{number} ({wardens_said(cluster, f'w{number}: ')})"
     found = load.finish(end=True)
-    expect(
-        found["acknowledged"] and not found["failed"] and not found["unanswered"],
-        f"the writes: {found}",
-    )
+    assert (
+        found["acknowledged"] and not found["failed"] and not found["unanswered"]
+    ), f"the writes: {found}"
     written = sorted(
         (int(child["spec"]["env"]["COUNT"]), child["revision"])
         for child in cluster.children("prefix=p")
     )
-    expect(
-        written == [(number, 1) for number in range(int(found["acknowledged"]))],
+    assert written == [(number, 1) for number in range(int(found["acknowledged"]))], (
         f"{len(written)} children are not what {found['acknowledged']:.0f} acknowledged writes "
-        "made, once each",
+        "made, once each"
     )
     remark(
         f"{len(written)} writes acknowledged, {found['rate']:.0f} a second, none lost; "
@@ -209,11 +205,10 @@ def test_a_spec_is_not_assigned_to_an_agent_that_is_too_old_for_it(cluster):
     }
     cluster.put(spec("settled", stop_mode="all"))
     session = register()
-    expect(
+    assert (
         too_old
-        in cluster.api("POST", "/v1/children/settled/move", {"node": "old"}, status=409)["detail"],
-        "a move there",
-    )
+        in cluster.api("POST", "/v1/children/settled/move", {"node": "old"}, status=409)["detail"]
+    ), "a move there"
     cluster.api("PATCH", "/v1/nodes/n1", {"eligible": False})
     for field, value in newer.items():
         cluster.put(spec(field, **{field: value}), wait=None)
@@ -232,27 +227,20 @@ def test_a_spec_is_not_assigned_to_an_agent_that_is_too_old_for_it(cluster):
     }
     cluster.api("POST", "/v1/agents/old/reports", {"session": session, "children": [status]})
     cluster.put(spec("plain", reload=newer["reload"]), wait=None)
-    expect(
-        too_old in cluster.api("POST", "/v1/children/plain/reload", status=409)["detail"],
-        "a reload that nobody would do",
-    )
-    expect(
-        too_old
-        in cluster.apply([spec("plain", artifacts=newer["artifacts"])])["plan"][0]["reason"],
-        "the plan",
-    )
-    expect_equal(cluster.child("plain")["state"], "running", "a rollout checks before it stops")
+    assert (
+        too_old in cluster.api("POST", "/v1/children/plain/reload", status=409)["detail"]
+    ), "a reload that nobody would do"
+    assert (
+        too_old in cluster.apply([spec("plain", artifacts=newer["artifacts"])])["plan"][0]["reason"]
+    ), "the plan"
+    assert cluster.child("plain")["state"] == "running", "a rollout checks before it stops"
     cluster.api("PUT", "/v1/children/plain?adopt", spec("plain", artifacts=newer["artifacts"]))
-    expect_equal(
-        cluster.child("plain")["state"], "stopping", "a child whose node would never fetch"
-    )
+    assert cluster.child("plain")["state"] == "stopping", "a child whose node would never fetch"
 
     register(spec_level=1)
     for field in newer:
         cluster.wait_state(field, "starting")
     register()
-    expect_equal(
-        {(child["state"], child["reason"]) for child in map(cluster.child, newer)},
-        {("stopping", too_old)},
-        "after a downgrade",
-    )
+    assert {(child["state"], child["reason"]) for child in map(cluster.child, newer)} == {
+        ("stopping", too_old)
+    }, "after a downgrade"

@@ -39,7 +39,7 @@ public class Deploy {
             .addChildrenItem(new ManifestEntry().name("web").count(2).command(SLEEP));
         Plan plan = api.applyManifest(manifest, true, null, null, null, null, null, null, null, null, null);
         Plan done = api.applyManifest(manifest, null, null, null, null, plan.getPlanId(), null, null, null, "running", null);
-        assert done.getResult().getState() == Deployment.StateEnum.SUCCEEDED : done;
+        assert done.getResult().getState() == Rollout.StateEnum.SUCCEEDED : done;
     }
 
     public static void main(String[] arguments) throws ApiException {

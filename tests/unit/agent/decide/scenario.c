@@ -15,24 +15,24 @@ static const struct lease long_lease = {
 struct scenario *scenario_before_list(void)
 {
     struct scenario *s = g_new0(struct scenario, 1);
-    s->supervisor = supervisor_new();
+    s->manager = manager_new();
     s->text = g_string_new(NULL);
-    supervisor_effects_open(&s->effects);
+    manager_effects_open(&s->effects);
     return s;
 }
 
 struct scenario *scenario_new(void)
 {
     struct scenario *s = scenario_before_list();
-    step(s, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = long_lease});
+    step(s, &(struct manager_event){.kind = EVENT_LEASE, .lease = long_lease});
     listed(s);
     return s;
 }
 
 void scenario_free(struct scenario *s)
 {
-    supervisor_free(s->supervisor);
-    supervisor_effects_close(&s->effects);
+    manager_free(s->manager);
+    manager_effects_close(&s->effects);
     g_string_free(s->text, TRUE);
     g_free(s);
 }
@@ -49,7 +49,7 @@ static void describe_handoff(GString *text, const Brood__ChildStatus *status)
         g_string_append_printf(text, " delivered=%" G_GUINT64_FORMAT, status->conflict_delivered);
 }
 
-static void describe(struct scenario *s, const struct supervisor_effect *effect)
+static void describe(struct scenario *s, const struct manager_effect *effect)
 {
     GString *text = s->text;
     if (effect->kind == EFFECT_CHECK || (effect->kind == EFFECT_SAVE && !s->show_saves)) return;
@@ -87,7 +87,7 @@ static void describe(struct scenario *s, const struct supervisor_effect *effect)
     case EFFECT_SAVE: g_string_append_printf(text, "save %s", effect->name); break;
     case EFFECT_FORGET: g_string_append_printf(text, "forget %s", effect->name); break;
     case EFFECT_REPORT: {
-        const Brood__ChildStatus *status = supervisor_status(s->supervisor, effect->name);
+        const Brood__ChildStatus *status = manager_status(s->manager, effect->name);
         ck_assert_ptr_nonnull(status);
         g_string_append_printf(text, "report %s %s%s%s", effect->name,
                                json_enum_name(&brood__child_state__descriptor, (int)status->state),
@@ -99,16 +99,16 @@ static void describe(struct scenario *s, const struct supervisor_effect *effect)
     }
 }
 
-bool step(struct scenario *s, const struct supervisor_event *event)
+bool step(struct scenario *s, const struct manager_event *event)
 {
     g_autoptr(GError) error = NULL;
     g_array_set_size(s->effects.items, 0);
-    bool accepted = supervisor_step(s->supervisor, s->now_ms, SCENARIO_WALL_MS + s->now_ms, event,
-                                    &s->effects, &error);
+    bool accepted = manager_step(s->manager, s->now_ms, SCENARIO_WALL_MS + s->now_ms, event,
+                                 &s->effects, &error);
     ck_assert(accepted == (error == NULL));
     if (!accepted) ck_assert_uint_eq(s->effects.items->len, 0);
     for (guint i = 0; i < s->effects.items->len; i++)
-        describe(s, &g_array_index(s->effects.items, struct supervisor_effect, i));
+        describe(s, &g_array_index(s->effects.items, struct manager_effect, i));
     return accepted;
 }
 
@@ -243,7 +243,7 @@ static void set_assignment(Brood__Assignment *assignment, const char *key, const
     else if (strcmp(key, "reload_index") == 0) SET(assignment, reload_index, (uint64_t)number);
     else if (strcmp(key, "ordered") == 0) SET(assignment, ordered, number != 0);
     else if (strcmp(key, "streak") == 0) SET(assignment, streak, (uint32_t)number);
-    else if (strcmp(key, "ends") == 0) SET(assignment, ends, (uint32_t)number);
+    else if (strcmp(key, "ends") == 0) SET(assignment, failed_exits, (uint32_t)number);
     else ck_abort_msg("unknown word '%s'", key);
 }
 
@@ -284,8 +284,7 @@ static bool want(struct scenario *s, const char *words, Brood__Assignment__Want 
     Brood__Assignment *assignment = assignment_of(words, ++s->index);
     assignment->want = wanted;
     s->index = MAX(s->index, assignment->index);
-    bool accepted =
-        step(s, &(struct supervisor_event){.kind = EVENT_WANT, .assignment = assignment});
+    bool accepted = step(s, &(struct manager_event){.kind = EVENT_WANT, .assignment = assignment});
     brood__assignment__free_unpacked(assignment, NULL);
     return accepted;
 }
@@ -302,13 +301,13 @@ bool want_down(struct scenario *s, const char *words)
 
 bool disown(struct scenario *s, const char *name, uint64_t epoch)
 {
-    return step(s, &(struct supervisor_event){.kind = EVENT_DISOWN, .name = name, .epoch = epoch});
+    return step(s, &(struct manager_event){.kind = EVENT_DISOWN, .name = name, .epoch = epoch});
 }
 
 bool acknowledged(struct scenario *s, const char *name, uint64_t epoch)
 {
-    return step(
-        s, &(struct supervisor_event){.kind = EVENT_ACKNOWLEDGED, .name = name, .epoch = epoch});
+    return step(s,
+                &(struct manager_event){.kind = EVENT_ACKNOWLEDGED, .name = name, .epoch = epoch});
 }
 
 struct newest {
@@ -317,7 +316,7 @@ struct newest {
     uint32_t incarnation;
 };
 
-static void find_newest(const struct supervisor_child_view *view, void *data)
+static void find_newest(const struct manager_child_view *view, void *data)
 {
     struct newest *newest = data;
     if (strcmp(view->name, newest->name) != 0) return;
@@ -325,36 +324,36 @@ static void find_newest(const struct supervisor_child_view *view, void *data)
     newest->incarnation = view->incarnation;
 }
 
-static struct supervisor_event about(struct scenario *s, enum supervisor_event_kind kind,
-                                     const char *name)
+static struct manager_event about(struct scenario *s, enum manager_event_kind kind,
+                                  const char *name)
 {
     struct newest newest = {.name = name};
-    EACH_LOCAL_CHILD (view, s->supervisor)
+    EACH_LOCAL_CHILD (view, s->manager)
         find_newest(view, &newest);
-    return (struct supervisor_event){
+    return (struct manager_event){
         .kind = kind, .name = name, .epoch = newest.epoch, .incarnation = newest.incarnation};
 }
 
 bool started(struct scenario *s, const char *name, int32_t pid)
 {
-    struct supervisor_event event = about(s, EVENT_STARTED, name);
+    struct manager_event event = about(s, EVENT_STARTED, name);
     event.pid = pid;
     return step(s, &event);
 }
 
 bool not_started(struct scenario *s, const char *name, const char *why, bool retry)
 {
-    struct supervisor_event event = about(s, EVENT_NOT_STARTED, name);
+    struct manager_event event = about(s, EVENT_NOT_STARTED, name);
     event.failure = start_failure_of(retry ? BROOD__CHILD_STATUS__FAILURE__START_FAILED
                                            : BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND,
                                      retry, "%s", why);
     return step(s, &event);
 }
 
-static bool end_with(struct scenario *s, enum supervisor_event_kind kind, const char *name,
+static bool end_with(struct scenario *s, enum manager_event_kind kind, const char *name,
                      const struct child_exit *exit)
 {
-    struct supervisor_event event = about(s, kind, name);
+    struct manager_event event = about(s, kind, name);
     event.exit = *exit;
     event.exit.known = event.exit.started = true;
     return step(s, &event);
@@ -367,8 +366,9 @@ bool main_ended(struct scenario *s, const char *name, int code)
 
 bool left_others(struct scenario *s, const char *name, int code, const char *others)
 {
-    return end_with(s, EVENT_EXITED, name,
-                    &(struct child_exit){.code = code, .left = 1, .left_names = others});
+    return end_with(
+        s, EVENT_EXITED, name,
+        &(struct child_exit){.code = code, .leftover_count = 1, .leftover_names = others});
 }
 
 bool emptied(struct scenario *s, const char *name, const struct child_exit *exit)
@@ -378,7 +378,7 @@ bool emptied(struct scenario *s, const char *name, const struct child_exit *exit
 
 bool needs_longer(struct scenario *s, const char *name, int64_t more_ms)
 {
-    struct supervisor_event event = about(s, EVENT_EXTEND, name);
+    struct manager_event event = about(s, EVENT_EXTEND, name);
     event.limit_ms = more_ms;
     return step(s, &event);
 }
@@ -411,34 +411,34 @@ bool fenced(struct scenario *s, const char *name)
 
 bool ready(struct scenario *s, const char *name)
 {
-    struct supervisor_event event = about(s, EVENT_READY, name);
+    struct manager_event event = about(s, EVENT_READY, name);
     return step(s, &event);
 }
 
 bool unhealthy(struct scenario *s, const char *name, const char *why)
 {
-    struct supervisor_event event = about(s, EVENT_UNHEALTHY, name);
+    struct manager_event event = about(s, EVENT_UNHEALTHY, name);
     event.failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__HEALTH, true, "%s", why);
     return step(s, &event);
 }
 
 bool sends_status(struct scenario *s, const char *name, const char *text)
 {
-    struct supervisor_event event = about(s, EVENT_STATUS_TEXT, name);
+    struct manager_event event = about(s, EVENT_STATUS_TEXT, name);
     event.text = text;
     return step(s, &event);
 }
 
 void timer(struct scenario *s)
 {
-    step(s, &(struct supervisor_event){.kind = EVENT_TIMER});
+    step(s, &(struct manager_event){.kind = EVENT_TIMER});
 }
 
 void lease_until(struct scenario *s, uint64_t end_ms)
 {
     struct lease lease = long_lease;
     lease.end_ms = end_ms;
-    step(s, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = lease});
+    step(s, &(struct manager_event){.kind = EVENT_LEASE, .lease = lease});
 }
 
 void no_lease(struct scenario *s)
@@ -448,18 +448,18 @@ void no_lease(struct scenario *s)
 
 void leave(struct scenario *s, int64_t limit_ms)
 {
-    step(s, &(struct supervisor_event){.kind = EVENT_LEAVE, .limit_ms = limit_ms});
+    step(s, &(struct manager_event){.kind = EVENT_LEAVE, .limit_ms = limit_ms});
 }
 
 void listed(struct scenario *s)
 {
-    step(s, &(struct supervisor_event){.kind = EVENT_LISTED});
+    step(s, &(struct manager_event){.kind = EVENT_LISTED});
 }
 
 bool alive(struct scenario *s, const char *name, uint64_t epoch, uint32_t incarnation,
            const char *words)
 {
-    struct supervisor_event event = {
+    struct manager_event event = {
         .kind = EVENT_ALIVE,
         .name = name,
         .epoch = epoch,
@@ -488,12 +488,12 @@ void expect_nothing(struct scenario *s)
 
 void expect_wake(struct scenario *s, uint64_t at_ms)
 {
-    ck_assert_uint_eq(supervisor_deadline_ms(s->supervisor), at_ms);
+    ck_assert_uint_eq(manager_deadline_ms(s->manager), at_ms);
 }
 
 const Brood__ChildStatus *status_of(struct scenario *s, const char *name)
 {
-    const Brood__ChildStatus *status = supervisor_status(s->supervisor, name);
+    const Brood__ChildStatus *status = manager_status(s->manager, name);
     ck_assert_msg(status != NULL, "'%s' is not known", name);
     return status;
 }
@@ -503,31 +503,31 @@ void expect_reason(struct scenario *s, const char *name, const char *reason)
     ck_assert_str_eq(status_of(s, name)->reason, reason);
 }
 
-static void keep_record(const struct supervisor_child_view *view, void *data)
+static void keep_record(const struct manager_child_view *view, void *data)
 {
     struct {
-        struct supervisor *from, *to;
+        struct manager *from, *to;
         bool same_boot;
     } *move = data;
     size_t size = 0;
-    g_autofree uint8_t *bytes = supervisor_pack_record(move->from, view->name, &size);
+    g_autofree uint8_t *bytes = manager_pack_record(move->from, view->name, &size);
     if (bytes == NULL) return;
     Brood__AgentRecord *record = brood__agent_record__unpack(NULL, size, bytes);
     ck_assert_ptr_nonnull(record);
-    ck_assert(supervisor_recall(move->to, record, move->same_boot));
+    ck_assert(manager_recall(move->to, record, move->same_boot));
     brood__agent_record__free_unpacked(record, NULL);
 }
 
 void agent_restarts(struct scenario *s, bool same_boot)
 {
     struct {
-        struct supervisor *from, *to;
+        struct manager *from, *to;
         bool same_boot;
-    } move = {s->supervisor, supervisor_new(), same_boot};
+    } move = {s->manager, manager_new(), same_boot};
     EACH_LOCAL_CHILD (view, move.from)
         keep_record(view, &move);
-    supervisor_free(move.from);
-    s->supervisor = move.to;
+    manager_free(move.from);
+    s->manager = move.to;
     g_string_truncate(s->text, 0);
-    step(s, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = long_lease});
+    step(s, &(struct manager_event){.kind = EVENT_LEASE, .lease = long_lease});
 }

@@ -1,4 +1,4 @@
-/* scenario.h — a supervisor in the hands of a test: events as short calls, effects as text.
+/* scenario.h — a manager in the hands of a test: events as short calls, effects as text.
  *
  *     struct scenario *s = scenario_new();
  *     want_up(s, "web epoch=5 restart=permanent"), expect(s, "start web 5.1; report web starting");
@@ -11,13 +11,13 @@
 #ifndef BROOD_TESTS_UNIT_AGENT_DECIDE_SCENARIO_H
 #define BROOD_TESTS_UNIT_AGENT_DECIDE_SCENARIO_H
 
-#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/manager/manager.h"
 
 #define SCENARIO_WALL_MS UINT64_C(1700000000000) /* the time of day at now = 0 */
 
 struct scenario {
-    struct supervisor *supervisor;
-    struct supervisor_effects effects;
+    struct manager *manager;
+    struct manager_effects effects;
     GString *text;
     uint64_t now_ms;
     uint64_t index;
@@ -34,8 +34,8 @@ void scenario_free(struct scenario *s);
 Brood__Assignment *assignment_of(const char *words, uint64_t index);
 
 void at(struct scenario *s, uint64_t now_ms);
-/* False: the supervisor refused it. */
-bool step(struct scenario *s, const struct supervisor_event *event);
+/* False: the manager refused it. */
+bool step(struct scenario *s, const struct manager_event *event);
 
 bool want_up(struct scenario *s, const char *words);
 bool want_down(struct scenario *s, const char *words);
@@ -71,7 +71,7 @@ void expect_nothing(struct scenario *s);
 void expect_wake(struct scenario *s, uint64_t at_ms);
 void expect_reason(struct scenario *s, const char *name, const char *reason);
 const Brood__ChildStatus *status_of(struct scenario *s, const char *name);
-/* The records as they would stand on disk, taken over by a new supervisor. */
+/* The records as they would stand on disk, taken over by a new manager. */
 void agent_restarts(struct scenario *s, bool same_boot);
 
 #endif

@@ -30,9 +30,9 @@ static void carry_out(const char *const *wanted, bool whole)
     response.assignments = assignments;
     struct assignment_events batch;
     assignment_events_open(&batch);
-    assignment_events_from_assignments(&batch, s->supervisor, &response, whole);
+    assignment_events_from_assignments(&batch, s->manager, &response, whole);
     for (guint i = 0; i < batch.events->len; i++)
-        step(s, &g_array_index(batch.events, struct supervisor_event, i));
+        step(s, &g_array_index(batch.events, struct manager_event, i));
     assignment_events_close(&batch);
     for (size_t i = 0; i < response.n_assignments; i++)
         brood__assignment__free_unpacked(assignments[i], NULL);
@@ -106,7 +106,7 @@ START_TEST(registration_disowns_the_children_on_the_kill_list)
     assignment_events_open(&batch);
     assignment_events_from_registration(&batch, &response);
     ck_assert_uint_eq(batch.events->len, 1);
-    step(s, &g_array_index(batch.events, struct supervisor_event, 0));
+    step(s, &g_array_index(batch.events, struct manager_event, 0));
     expect(s, "forget a; kill a");
     assignment_events_close(&batch);
 }
@@ -127,7 +127,7 @@ START_TEST(a_conflicting_child_is_not_disowned_before_its_handoff)
     assignment_events_open(&batch);
     assignment_events_from_registration(&batch, &response);
     ck_assert_uint_eq(batch.events->len, 1);
-    step(s, &g_array_index(batch.events, struct supervisor_event, 0));
+    step(s, &g_array_index(batch.events, struct manager_event, 0));
     expect(s, "tell a");
     assignment_events_close(&batch);
     carry_out(WANTED("b"), true), expect(s, "start b 1.1; report b starting");
@@ -145,7 +145,7 @@ START_TEST(assignments_without_a_name_are_skipped)
     response.n_assignments = 1;
     struct assignment_events batch;
     assignment_events_open(&batch);
-    assignment_events_from_assignments(&batch, s->supervisor, &response, true);
+    assignment_events_from_assignments(&batch, s->manager, &response, true);
     ck_assert_uint_eq(batch.events->len, 0);
     assignment_events_close(&batch);
 }

@@ -1,6 +1,6 @@
 /* What is said of an end: its class, and words that help. */
 #include "agent/decide/exit_reason.h"
-#include "agent/decide/supervisor/supervisor_child.h"
+#include "agent/decide/manager/manager_child.h"
 #include "tests/unit/agent/suites.h"
 #include <signal.h>
 
@@ -15,23 +15,23 @@ static const struct {
     {{.known = true, .started = true, .code = 3},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
      "exited with code 3"},
-    {{.known = true, .started = true, .code = 3, .last_words = "no database"},
+    {{.known = true, .started = true, .code = 3, .error_line = "no database"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
      "exited with code 3: no database"},
     {{.known = true,
       .started = true,
       .code = 127,
-      .last_words = "/usr/bin/env: ‘python3\\r’: No such file or directory"},
+      .error_line = "/usr/bin/env: ‘python3\\r’: No such file or directory"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
      "exited with code 127: /usr/bin/env: ‘python3\\r’: No such file or directory (the script has "
      "Windows line endings)"},
-    {{.known = true, .started = true, .code = 0, .last_words = "bye"},
+    {{.known = true, .started = true, .code = 0, .error_line = "bye"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
      "exited with code 0"},
-    {{.known = true, .started = true, .code = -1, .signal = SIGABRT, .last_words = "x > 0"},
+    {{.known = true, .started = true, .code = -1, .signal = SIGABRT, .error_line = "x > 0"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
      "killed by signal SIGABRT: x > 0"},
-    {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .last_words = "ready"},
+    {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .error_line = "ready"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
      "killed by signal SIGKILL"},
     {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .oom = WARDEN_OOM_LIMIT},
@@ -47,7 +47,7 @@ static const struct {
       .started = true,
       .code = 1,
       .taken_port = "port 80 ('http') is in use by pid 7 (nginx)",
-      .last_words = "bind: Address already in use"},
+      .error_line = "bind: Address already in use"},
      BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN,
      "exited with code 1 (port 80 ('http') is in use by pid 7 (nginx)): bind: Address already in "
      "use"},
@@ -55,7 +55,7 @@ static const struct {
       .started = true,
       .code = 1,
       .taken_port = "port 80 ('http') is in use by pid 7 (nginx)",
-      .last_words = "no database"},
+      .error_line = "no database"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
      "exited with code 1 (port 80 ('http') is in use by pid 7 (nginx)): no database"},
     {{.known = true, .started = true, .code = 1, .oom = WARDEN_OOM_LIMIT},

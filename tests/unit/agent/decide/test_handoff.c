@@ -1,4 +1,4 @@
-/* What the supervisor does about a child's state when it is moved. */
+/* What the manager does about a child's state when it is moved. */
 #include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 
@@ -26,17 +26,17 @@ static bool responded(uint64_t index, Brood__HandoffResponse__Kind kind, const c
     response.index = index;
     response.kind = kind;
     response.state = (char *)text;
-    return step(s, &(struct supervisor_event){
+    return step(s, &(struct manager_event){
                        .kind = EVENT_HANDOFF_RESPONSE, .name = "web", .response = &response});
 }
 
 static bool given(uint32_t incarnation, uint64_t state_index)
 {
-    return step(s, &(struct supervisor_event){.kind = EVENT_CONFLICT_DELIVERED,
-                                              .name = "web",
-                                              .epoch = 1,
-                                              .incarnation = incarnation,
-                                              .conflict_index = state_index});
+    return step(s, &(struct manager_event){.kind = EVENT_CONFLICT_DELIVERED,
+                                           .name = "web",
+                                           .epoch = 1,
+                                           .incarnation = incarnation,
+                                           .conflict_index = state_index});
 }
 
 #define RESUME BROOD__HANDOFF_RESPONSE__KIND__RESUME
@@ -139,7 +139,7 @@ END_TEST
 
 static bool admits(void)
 {
-    return supervisor_admits_calls(s->supervisor, "web");
+    return manager_admits_calls(s->manager, "web");
 }
 
 START_TEST(the_gate_closes_after_the_delay_and_reopens_if_the_stop_is_cancelled)
@@ -184,7 +184,7 @@ END_TEST
 
 static bool conflict(void)
 {
-    return step(s, &(struct supervisor_event){.kind = EVENT_CONFLICT, .name = "web", .epoch = 1});
+    return step(s, &(struct manager_event){.kind = EVENT_CONFLICT, .name = "web", .epoch = 1});
 }
 
 static bool conflict_responded(Brood__HandoffResponse__Kind kind, const char *text)
@@ -193,7 +193,7 @@ static bool conflict_responded(Brood__HandoffResponse__Kind kind, const char *te
     response.kind = kind;
     response.state = (char *)text;
     return step(
-        s, &(struct supervisor_event){
+        s, &(struct manager_event){
                .kind = EVENT_CONFLICT_RESPONSE, .name = "web", .epoch = 1, .response = &response});
 }
 
@@ -204,7 +204,7 @@ START_TEST(an_overlapping_instance_is_killed_after_its_state_is_reported)
     ck_assert(conflict_responded(RESUME, "5")), expect(s, "report web running conflict");
     ck_assert(acknowledged(s, "web", 1)), expect(s, "forget web; kill web");
     killed(s, "web", 9), expect_nothing(s);
-    ck_assert_uint_eq(supervisor_count(s->supervisor), 0);
+    ck_assert_uint_eq(manager_count(s->manager), 0);
 }
 END_TEST
 

@@ -1,14 +1,14 @@
 #include "agent/decide/lease.h"
 #include "agent/decide/vouch_log.h"
-#include "tests/lib/terms.h"
+#include "tests/lib/lease_parameters.h"
 #include "tests/unit/agent/suites.h"
 
 /* T is 12 s: renewals are 600 ms apart, and overdue after 2600 ms. */
 static struct lease granted_at(uint64_t sent_ms)
 {
-    message_autofree Brood__LeaseTerms *terms = terms_new(12000, "abc", NULL);
+    message_autofree Brood__LeaseParameters *parameters = parameters_new(12000, "abc", NULL);
     struct lease lease;
-    lease_set_terms(&lease, terms);
+    lease_set_parameters(&lease, parameters);
     lease_granted(&lease, sent_ms, 12000);
     return lease;
 }
@@ -24,11 +24,11 @@ START_TEST(a_lease_counts_from_its_request_and_never_moves_back)
 }
 END_TEST
 
-START_TEST(new_terms_can_shorten_the_lease)
+START_TEST(new_parameters_can_shorten_the_lease)
 {
-    message_autofree Brood__LeaseTerms *terms = terms_new(2000, NULL, NULL);
+    message_autofree Brood__LeaseParameters *parameters = parameters_new(2000, NULL, NULL);
     struct lease lease = granted_at(1000);
-    lease_set_terms(&lease, terms);
+    lease_set_parameters(&lease, parameters);
     lease_granted(&lease, 1600, 2000);
     ck_assert_uint_eq(lease.end_ms, 3600);
     ck_assert_uint_eq(lease.lease_ms, 2000);
@@ -56,7 +56,7 @@ START_TEST(a_failed_request_is_repeated_soon)
 }
 END_TEST
 
-START_TEST(nothing_is_started_near_the_end)
+START_TEST(no_start_near_lease_expiry)
 {
     ck_assert(!lease_may_start(&(struct lease){.end_ms = 0}, 0, false));
     struct lease lease = granted_at(8000);
@@ -186,10 +186,10 @@ Suite *suite_lease(void)
     Suite *suite = suite_create("lease");
     TCase *tests = tcase_create("lease");
     tcase_add_test(tests, a_lease_counts_from_its_request_and_never_moves_back);
-    tcase_add_test(tests, new_terms_can_shorten_the_lease);
+    tcase_add_test(tests, new_parameters_can_shorten_the_lease);
     tcase_add_test(tests, renewals_return_to_their_phase_and_are_never_put_off_for_it);
     tcase_add_test(tests, a_failed_request_is_repeated_soon);
-    tcase_add_test(tests, nothing_is_started_near_the_end);
+    tcase_add_test(tests, no_start_near_lease_expiry);
     tcase_add_test(tests, witnesses_extend_only_a_lease_that_still_runs);
     tcase_add_test(tests, witnesses_extend_it_no_further_than_the_longest_outage);
     tcase_add_test(tests, during_maintenance_witnesses_are_needed_only_for_its_last_lease);

@@ -9,35 +9,35 @@
 static Brood__Witness witnesses[] = {BROOD__WITNESS__INIT, BROOD__WITNESS__INIT};
 static Brood__Witness *members[] = {&witnesses[0], &witnesses[1]};
 static Brood__WitnessSet set = BROOD__WITNESS_SET__INIT;
-static Brood__LeaseTerms terms;
+static Brood__LeaseParameters parameters;
 static struct lease lease;
 static struct vouches vouches;
-static struct supervisor *supervisor;
+static struct manager *manager;
 static struct local_status_input input;
 
 static void set_up(void)
 {
     set.members = members;
     set.n_members = G_N_ELEMENTS(members);
-    brood__lease_terms__init(&terms);
-    terms.lease_ms = 10000;
-    terms.renew_ms = 500;
-    terms.max_outage_ms = 60000;
-    terms.witnesses = &set;
+    brood__lease_parameters__init(&parameters);
+    parameters.lease_ms = 10000;
+    parameters.renew_ms = 500;
+    parameters.max_outage_ms = 60000;
+    parameters.witnesses = &set;
     vouches = (struct vouches){0};
-    lease_set_terms(&lease, &terms);
+    lease_set_parameters(&lease, &parameters);
     lease_granted(&lease, GRANTED_MS, 10000);
-    supervisor = supervisor_new();
+    manager = manager_new();
     input = (struct local_status_input){.node = "n1",
-                                        .supervisor = supervisor,
+                                        .manager = manager,
                                         .lease = &lease,
-                                        .terms = &terms,
+                                        .parameters = &parameters,
                                         .vouches = &vouches};
 }
 
 static void tear_down(void)
 {
-    supervisor_free(supervisor);
+    manager_free(manager);
 }
 
 static void expect_lease(uint64_t now_ms, Brood__LocalLease__State state, int64_t remaining_ms,
@@ -56,14 +56,14 @@ START_TEST(a_lease_is_granted_then_extended_then_ended)
     expect_lease(GRANTED_MS + 4000, STATE(EXTENDED), 9000, 56000);
     expect_lease(GRANTED_MS + 13000, STATE(ENDED), 0, 0);
     lease = (struct lease){0};
-    input.terms = NULL;
+    input.parameters = NULL;
     expect_lease(GRANTED_MS, STATE(NONE), 0, 0);
 }
 END_TEST
 
 START_TEST(a_long_grant_during_maintenance_is_not_an_extension)
 {
-    terms.maintenance_ms = 30000;
+    parameters.maintenance_ms = 30000;
     lease_granted(&lease, GRANTED_MS, 30000);
     expect_lease(GRANTED_MS, STATE(GRANTED), 30000, 60000);
     input.in_outage = lease_vouched(&lease, GRANTED_MS + 25000, GRANTED_MS + 25000);
@@ -73,7 +73,7 @@ END_TEST
 
 START_TEST(a_witness_that_has_never_responded_is_not_reached)
 {
-    vouches_note_response(&vouches, 0, GRANTED_MS, false);
+    vouches_record_response(&vouches, 0, GRANTED_MS, false);
     message_autofree Brood__LocalStatus *status = local_status_new(&input, GRANTED_MS + 700);
     ck_assert_uint_eq(status->lease->witnesses_needed, 2);
     ck_assert(status->witnesses[0]->reachable);
@@ -85,8 +85,8 @@ END_TEST
 START_TEST(a_witness_that_stops_responding_in_an_outage_is_not_reached)
 {
     uint64_t now_ms = GRANTED_MS + 2 * lease_overdue_ms(&lease) + 1;
-    vouches_note_response(&vouches, 0, GRANTED_MS, false);
-    vouches_note_response(&vouches, 1, now_ms, true);
+    vouches_record_response(&vouches, 0, GRANTED_MS, false);
+    vouches_record_response(&vouches, 1, now_ms, true);
     vouches.slots[0].sent_ms = vouches.slots[1].sent_ms = now_ms;
     message_autofree Brood__LocalStatus *status = local_status_new(&input, now_ms);
     ck_assert(!status->witnesses[0]->reachable && status->witnesses[1]->reachable);

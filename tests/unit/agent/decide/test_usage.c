@@ -31,9 +31,10 @@ START_TEST(the_name_of_a_process_cannot_forge_its_fields)
         "42 (a) Z 9 9\n9) S 7 41 40 0 -1 4194304 1 2 3 4 100 20 3000 400 20 0 1 0 99 1\n", &stat));
     ck_assert(stat.pid == 42 && stat.parent == 7 && stat.session == 40 && !stat.is_zombie);
     ck_assert(stat.own_ticks == 120 && stat.reaped_ticks == 3400);
-    ck_assert(kernel_text_process_stat("1 (a) Z 7 1 1 0 -1 0 0 0 0 0 1 1 0 0 20 0 1 0\n", &stat));
+    ck_assert_uint_eq(stat.start_ticks, 99);
+    ck_assert(kernel_text_process_stat("1 (a) Z 7 1 1 0 -1 0 0 0 0 0 1 1 0 0 20 0 1 0 9\n", &stat));
     ck_assert(stat.is_zombie);
-    ck_assert(kernel_text_process_stat("1 (a) Z 7 1 1 0 -1 0 0 0 0 0 1 1 0 0 20 0 3 0\n", &stat));
+    ck_assert(kernel_text_process_stat("1 (a) Z 7 1 1 0 -1 0 0 0 0 0 1 1 0 0 20 0 3 0 9\n", &stat));
     ck_assert(!stat.is_zombie);
     ck_assert(!kernel_text_process_stat("42 (a) S 7 41 40 0", &stat));
     ck_assert(!kernel_text_process_stat("", &stat));
@@ -51,10 +52,12 @@ END_TEST
 
 START_TEST(a_cgroup_is_found_by_its_controller)
 {
-    static const char text[] = "3:cpuset:/a\n2:cpuacct,cpu:/b:c\n0::/d\n";
-    g_autofree char *path = kernel_text_cgroup1_path(text, "cpu");
-    ck_assert_str_eq(path, "/b:c");
-    ck_assert_ptr_null(kernel_text_cgroup1_path(text, "memory"));
+    ck_assert_ptr_null(kernel_text_cgroup_path((char[]){"3:cpuset:/a"}, "cpu"));
+    ck_assert_ptr_null(kernel_text_cgroup_path((char[]){"3:cpuset:/a"}, NULL));
+    ck_assert_ptr_null(kernel_text_cgroup_path((char[]){"0::/d"}, "memory"));
+    char v1[] = "2:cpuacct,cpu:/b:c", v2[] = "0::/d";
+    ck_assert_str_eq(kernel_text_cgroup_path(v1, "cpu"), "/b:c");
+    ck_assert_str_eq(kernel_text_cgroup_path(v2, NULL), "/d");
 }
 END_TEST
 

@@ -1,5 +1,5 @@
 #include "agent/decide/formats/witness_packet.h"
-#include "tests/lib/terms.h"
+#include "tests/lib/lease_parameters.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <string.h>
@@ -9,17 +9,17 @@
 
 enum { FIRST_WITNESS, SECOND_WITNESS, NODE, OTHER_NODE, NODES };
 static struct witness_keys keys[NODES];
-static Brood__LeaseTerms *terms;
+static Brood__LeaseParameters *parameters;
 static uint8_t bytes[WITNESS_PACKET_BYTES + 1];
 static struct witness_packet packet;
 
 static void set_up(void)
 {
-    terms = terms_new(7500, "ab", NULL);
+    parameters = parameters_new(7500, "ab", NULL);
     for (unsigned i = 0; i < NODES; i++) {
         memset(keys[i].secret, (int)i, sizeof keys[i].secret);
         witness_keys_complete(&keys[i]);
-        Brood__Witness *witness = lease_terms_witness(terms, i);
+        Brood__Witness *witness = lease_parameters_witness(parameters, i);
         if (witness == NULL) continue;
         g_free(witness->key);
         witness->key = g_base64_encode(keys[i].public, WITNESS_KEY_BYTES);
@@ -28,18 +28,18 @@ static void set_up(void)
 
 static void tear_down(void)
 {
-    message_free(terms);
+    message_free(parameters);
 }
 
 static void write_request(enum witness_packet_kind kind, unsigned slot)
 {
     witness_packet_write_request(&(struct witness_packet){kind, slot, SENT_MS, 1000}, &keys[NODE],
-                                 terms, bytes);
+                                 parameters, bytes);
 }
 
 static bool is_accepted_by(unsigned node)
 {
-    return witness_packet_read(bytes, WITNESS_PACKET_BYTES, &keys[node], terms, &packet);
+    return witness_packet_read(bytes, WITNESS_PACKET_BYTES, &keys[node], parameters, &packet);
 }
 
 START_TEST(a_response_repeats_its_request)
@@ -66,7 +66,7 @@ static void expect_changes_refused(unsigned reader, size_t size)
     }
     ck_assert(is_accepted_by(reader));
     for (size_t other = WITNESS_PACKET_BYTES - 1; other <= sizeof bytes; other += 2)
-        ck_assert(!witness_packet_read(bytes, other, &keys[reader], terms, &packet));
+        ck_assert(!witness_packet_read(bytes, other, &keys[reader], parameters, &packet));
     ck_assert(!witness_packet_read(bytes, WITNESS_PACKET_BYTES, &keys[reader], NULL, &packet));
 }
 
@@ -82,9 +82,9 @@ END_TEST
 START_TEST(a_request_needs_the_key_of_the_cluster)
 {
     write_request(WITNESS_REQUEST, FIRST_WITNESS);
-    terms->request_key[0] = 'x';
+    parameters->request_key[0] = 'x';
     ck_assert(!is_accepted_by(FIRST_WITNESS));
-    g_clear_pointer(&terms->request_key, g_free);
+    g_clear_pointer(&parameters->request_key, g_free);
     ck_assert(!is_accepted_by(FIRST_WITNESS));
 }
 END_TEST

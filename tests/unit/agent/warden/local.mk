@@ -3,7 +3,7 @@ if HAVE_CHECK
 check_PROGRAMS += tests/unit/agent/warden/test_warden_parts
 tests_unit_agent_warden_test_warden_parts_SOURCES = \
 	tests/unit/agent/warden/test_warden_parts.c \
-	agent/warden/lease_clock.c agent/warden/kernel/kernel_files.c agent/warden/kernel/node_memory.c agent/warden/kernel/own_cgroup.c lib/base/log/log_format.c agent/warden/warden_log.c agent/warden/kernel/spawn.c agent/warden/kernel/process_tag.c agent/warden/request_check.c agent/warden/process_table.c
+	agent/warden/lease_clock.c agent/warden/kernel/node_memory.c $(PROC_SOURCES) lib/base/log/log_format.c agent/warden/warden_log.c agent/warden/kernel/spawn.c agent/warden/kernel/process_tag.c agent/warden/request_check.c agent/warden/process_table.c
 tests_unit_agent_warden_test_warden_parts_LDADD = $(CHECK_LIBS)
 
 # Its stops, without processes.

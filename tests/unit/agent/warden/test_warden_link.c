@@ -310,7 +310,7 @@ END_TEST
 
 static char *arguments[] = {(char[]){"sleep"}, (char[]){"1"}, NULL};
 static char *variables[] = {(char[]){"A=b"}, NULL};
-static const struct launch_order example = {
+static const struct launch_request example = {
     .message = {.identity = {.name = "web", .epoch = 7, .incarnation = 2, .slot = 3},
                 .set_user = 1,
                 .uid = 5,
@@ -371,7 +371,7 @@ END_TEST
 START_TEST(an_oversized_start_request_is_rejected)
 {
     GError *error = NULL;
-    struct launch_order start = example;
+    struct launch_request start = example;
     g_autofree char *large = g_strnfill(WARDEN_MESSAGE_SIZE_MAX, 'x');
     start.arguments = (char *[]){arguments[0], large, NULL};
     ck_assert(!warden_link_start(test.link, &start, &error));

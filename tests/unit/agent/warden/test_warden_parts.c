@@ -1,5 +1,4 @@
 /* The warden's arithmetic, its table, and its checks of what an agent sends. */
-#include "agent/warden/kernel/kernel_files.h"
 #include "agent/warden/kernel/limits.h"
 #include "agent/warden/kernel/node_memory.h"
 #include "agent/warden/kernel/spawn.h"
@@ -7,6 +6,8 @@
 #include "agent/warden/loop.h"
 #include "agent/warden/process_table.h"
 #include "agent/warden/request_check.h"
+#include "lib/base/proc/kernel_files.h"
+#include "lib/base/proc/kernel_text.h"
 #include "lib/model/limits.h"
 #include <check.h>
 #include <signal.h>
@@ -141,7 +142,7 @@ END_TEST
 
 static struct process *evicted;
 
-static void note_eviction(struct process *process)
+static void record_eviction(struct process *process)
 {
     evicted = process;
 }
@@ -150,7 +151,7 @@ static struct process *add(const char *name, uint64_t epoch)
 {
     struct warden_identity identity = {.epoch = epoch, .incarnation = 1};
     snprintf(identity.name, sizeof identity.name, "%s", name);
-    return table_add(&identity, note_eviction);
+    return table_insert(&identity, record_eviction);
 }
 
 START_TEST(a_child_is_found_by_name_identity_pid_and_slot)

@@ -72,7 +72,7 @@ void loop_wake_at(uint64_t time_ms)
 /* Its main process has ended, and has left `pid`, which leads the group. */
 static struct process *add_left(pid_t pid)
 {
-    struct process *process = table_add(&(struct warden_identity){.name = "web"}, NULL);
+    struct process *process = table_insert(&(struct warden_identity){.name = "web"}, NULL);
     process->state = PROCESS_EXITED;
     process->pid = pid;
     process->ends_with_lease = true;

@@ -319,7 +319,7 @@ END_TEST
 
 static const struct {
     const char *source, *message;
-} mistakes[] = {
+} diagnostics[] = {
     {"{{separator}}", "must be inside a section"},
     {"{{#group a}}{{else}}{{separator}}", "in this order"},
     {"{{#group a}}{{separator}}{{name}}", "a field must be inside"},
@@ -336,8 +336,9 @@ static const struct {
 START_TEST(a_mistake_in_a_template_is_explained)
 {
     g_autoptr(GError) error = NULL;
-    ck_assert_ptr_null(template_new(mistakes[_i].source, strlen(mistakes[_i].source), &error));
-    ck_assert_msg(strstr(error->message, mistakes[_i].message) != NULL, "%s", error->message);
+    ck_assert_ptr_null(
+        template_new(diagnostics[_i].source, strlen(diagnostics[_i].source), &error));
+    ck_assert_msg(strstr(error->message, diagnostics[_i].message) != NULL, "%s", error->message);
 }
 END_TEST
 
@@ -353,7 +354,7 @@ int main(void)
     tcase_add_test(all, a_host_is_looked_up_in_the_background);
     tcase_add_loop_test(all, a_template_is_rendered, 0, G_N_ELEMENTS(renderings));
     tcase_add_test(all, a_template_needs_all_its_services);
-    tcase_add_loop_test(all, a_mistake_in_a_template_is_explained, 0, G_N_ELEMENTS(mistakes));
+    tcase_add_loop_test(all, a_mistake_in_a_template_is_explained, 0, G_N_ELEMENTS(diagnostics));
     suite_add_tcase(suite, all);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

@@ -5,6 +5,8 @@
 #include "lib/base/clock.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/new_file.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/state_internal.h"
 
 #include <check.h>
 #include <glib/gstdio.h>
@@ -14,6 +16,7 @@
 static GMutex disk; /* held: it hangs */
 static struct backup_status published;
 static struct state *state;
+static uint64_t recorded_ms;
 
 bool __real_new_file_keep(struct new_file *file, GError **error);
 bool __wrap_new_file_keep(struct new_file *file, GError **error);
@@ -43,14 +46,27 @@ const struct state *shared_state_peek(const struct shared_state *shared)
     return state;
 }
 
+void proposals_submit_detached(struct proposals *proposals, Brood__Command *command)
+{
+    (void)proposals;
+    recorded_ms = command->put_cluster->backup_at;
+}
+
+static void set_policy(const char *folder, int64_t every_ms)
+{
+    state->server_settings->snapshot_dir = g_strdup(folder);
+    MESSAGE_SET(state->server_settings, snapshot_every_ms, every_ms);
+    MESSAGE_SET(state->server_settings, snapshot_keep, 1);
+}
+
 START_TEST(a_disk_that_hangs_is_reported_until_a_backup_is_stored)
 {
     g_autofree char *folder = g_dir_make_tmp("brood-backups-XXXXXX", NULL);
-    const struct backup_options options = {
-        .folder = folder, .data_dir = folder, .every_ms = 1000, .keep = 1, .version = "1"};
+    const struct backup_options options = {.data_dir = folder, .version = "1"};
     struct controlplane plane = {0};
     uv_loop_t loop;
     state = state_new();
+    set_policy(folder, 1000);
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     g_mutex_lock(&disk);
     struct backups *backups = backups_open(&loop, &plane, 1, &options);
@@ -60,8 +76,7 @@ START_TEST(a_disk_that_hangs_is_reported_until_a_backup_is_stored)
               strstr(published.error, "' has not responded") != NULL);
     g_mutex_unlock(&disk);
     /* Until the next backup is not due yet, so that no job is left running. */
-    while (published.error[0] != '\0' ||
-           clock_wall_ms() - published.found.newest_ms >= options.every_ms)
+    while (published.error[0] != '\0' || clock_wall_ms() - published.found.newest_ms >= 1000)
         uv_run(&loop, UV_RUN_ONCE);
     backups_close(backups);
     uv_run(&loop, UV_RUN_DEFAULT);
@@ -76,13 +91,13 @@ START_TEST(a_failure_to_prune_is_not_a_failed_backup)
 {
     g_autofree char *folder = g_dir_make_tmp("brood-backups-XXXXXX", NULL);
     g_autofree char *old = g_build_filename(folder, "brood--era1-20200101T000000Z.snapshot", NULL);
-    const struct backup_options options = {
-        .folder = folder, .data_dir = folder, .every_ms = 3600000, .keep = 1, .version = "1"};
+    const struct backup_options options = {.data_dir = folder, .version = "1"};
     struct controlplane plane = {0};
     uv_loop_t loop;
     struct backup_survey stored;
     uint64_t start_ms = clock_wall_ms();
     state = state_new();
+    set_policy(folder, 3600000);
     published = (struct backup_status){0};
     ck_assert_int_eq(g_mkdir(old, 0700), 0); /* unlink fails on a directory, even for root */
     ck_assert_int_eq(uv_loop_init(&loop), 0);
@@ -90,6 +105,7 @@ START_TEST(a_failure_to_prune_is_not_a_failed_backup)
     while (published.found.newest_ms < start_ms)
         uv_run(&loop, UV_RUN_ONCE);
     ck_assert_str_eq(published.error, ""); /* an error here would cause another backup */
+    ck_assert_uint_eq(recorded_ms, published.found.newest_ms);
     ck_assert(strstr(published.prune_error, old) != NULL);
     ck_assert(backups_survey(folder, "-era1", &stored, NULL)); /* the cluster id is empty */
     ck_assert_uint_eq(stored.newest_ms / 1000, published.found.newest_ms / 1000);

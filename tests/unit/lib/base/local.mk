@@ -6,7 +6,6 @@ tests_unit_lib_base_test_base_SOURCES = \
 	tests/unit/lib/base/test_address.c \
 	tests/unit/lib/base/test_background.c \
 	tests/unit/lib/base/test_deadline.c \
-	tests/unit/lib/base/test_delta.c \
 	tests/unit/lib/base/test_error.c \
 	tests/unit/lib/base/test_folder.c \
 	tests/unit/lib/base/test_hash.c \

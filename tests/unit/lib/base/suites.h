@@ -7,7 +7,6 @@
 TCase *address_tests(void);
 TCase *background_tests(void);
 TCase *deadline_tests(void);
-TCase *delta_tests(void);
 TCase *error_tests(void);
 TCase *folder_tests(void);
 TCase *hash_tests(void);

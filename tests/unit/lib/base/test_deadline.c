@@ -3,7 +3,7 @@
 #include "tests/unit/lib/base/suites.h"
 #include <glib.h>
 
-static void note_time(void *at_ms)
+static void track_time(void *at_ms)
 {
     *(uint64_t *)at_ms = clock_boot_ms();
 }
@@ -15,7 +15,7 @@ static uint64_t expiry_ms(uint64_t first_ms, uint64_t second_ms)
     struct deadline deadline;
     uint64_t at_ms = 0;
     ck_assert_int_eq(uv_loop_init(&loop), 0);
-    deadline_open(&deadline, &loop, note_time, &at_ms);
+    deadline_open(&deadline, &loop, track_time, &at_ms);
     deadline_set(&deadline, first_ms);
     deadline_set(&deadline, second_ms);
     ck_assert_uint_eq(at_ms, 0); /* only the loop calls back */

@@ -7,7 +7,6 @@ int main(void)
     suite_add_tcase(suite, address_tests());
     suite_add_tcase(suite, background_tests());
     suite_add_tcase(suite, deadline_tests());
-    suite_add_tcase(suite, delta_tests());
     suite_add_tcase(suite, error_tests());
     suite_add_tcase(suite, folder_tests());
     suite_add_tcase(suite, hash_tests());

@@ -1,6 +1,7 @@
 /* Only root can give files away, so these run only for root. */
 #include "lib/base/files/folder.h"
 #include "lib/base/files/ownership.h"
+#include "tests/lib/skip.h"
 #include "tests/unit/lib/base/suites.h"
 #include <fcntl.h>
 #include <stdio.h>
@@ -110,11 +111,17 @@ TCase *ownership_tests(void)
     bool has_attributes = setxattr(probe, ATTRIBUTE, "", 0, 0) == 0;
     bool may_give = geteuid() == 0 && chown(probe, 5, 5) == 0;
     rmdir(probe);
-    if (!may_give) return tests;
+    if (!may_give) {
+        REPORT_SKIP("changing owners needs root");
+        return tests;
+    }
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, links_lead_to_nothing_outside);
     tcase_add_test(tests, files_that_another_user_could_have_planted_keep_their_owner);
-    if (!has_attributes) return tests;
+    if (!has_attributes) {
+        REPORT_SKIP("needs trusted extended attributes");
+        return tests;
+    }
     tcase_add_test(tests, ownership_is_reverted_only_for_the_same_holder);
     tcase_add_test(tests, the_directory_of_another_holder_is_left_alone);
     tcase_add_test(tests, an_interrupted_change_can_be_reversed);

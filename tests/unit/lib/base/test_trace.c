@@ -29,9 +29,9 @@ static GPtrArray *read_lines(void)
 
 START_TEST(each_topic_keeps_its_newest_lines_in_order)
 {
-    trace_note(TRACE_LEASE, "n1 lost");
+    trace_record(TRACE_LEASE, "n1 lost");
     for (int i = 0; i < 1000 + TRACE_LINES; i++)
-        trace_note(TRACE_CHILD, "%d", i);
+        trace_record(TRACE_CHILD, "%d", i);
     g_autoptr(GPtrArray) lines = read_lines();
     ck_assert_uint_eq(lines->len, 1 + TRACE_LINES);
     ck_assert_str_eq(lines->pdata[0], "lease n1 lost");
@@ -48,7 +48,7 @@ static void *write_letters(void *over)
     char text[2 * TRACE_LINE_SIZE] = "";
     for (unsigned i = 0; !g_atomic_int_get((int *)over); i++) {
         memset(text, 'a' + (int)(i % 26), sizeof text - 1);
-        trace_note(TRACE_CHILD, "%s", text);
+        trace_record(TRACE_CHILD, "%s", text);
     }
     return NULL;
 }
@@ -88,7 +88,7 @@ static int run(void (*act)(void))
         sigaction(SIGSEGV, &former, NULL);
         signal(SIGABRT, SIG_DFL);
         log_start("test");
-        trace_note(TRACE_CHILD, "web running");
+        trace_record(TRACE_CHILD, "web running");
         act();
         log_flush();
         _exit(0);

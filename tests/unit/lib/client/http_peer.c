@@ -122,7 +122,9 @@ static enum MHD_Result handle_request(struct MHD_Connection *connection, const c
     if (strcmp(url, "/v1/children/late/logs") == 0) return respond_late_output(connection);
     if (strcmp(url, "/v1/children/late") == 0)
         return respond(connection, 200,
-                       late_requests < 4 ? "{\"node\":\"n1\",\"epoch\":5}" : "{\"epoch\":5}");
+                       late_requests < 4
+                           ? "{\"name\":\"late\",\"spec\":{},\"node\":\"n1\",\"epoch\":5}"
+                           : "{\"name\":\"late\",\"spec\":{},\"epoch\":5}");
     if (strcmp(url, "/v1/names/late/outcome") == 0)
         return respond(connection, 200,
                        "{\"outcome\":\"succeeded\",\"detail\":\"\",\"epoch\":5,"

@@ -45,7 +45,7 @@ Suite *signals_suite(void);
 Suite *pattern_suite(void);
 Suite *secrets_suite(void);
 Suite *message_check_suite(void);
-Suite *lease_terms_suite(void);
+Suite *lease_parameters_suite(void);
 Suite *arena_suite(void);
 Suite *json_text_suite(void);
 Suite *json_tree_suite(void);

@@ -104,6 +104,12 @@ static void random_repeated(GRand *random, const ProtobufCFieldDescriptor *field
     JSON_MEMBER(char *, message, field->offset) = values;
 }
 
+static bool is_shown(const ProtobufCMessageDescriptor *type, const ProtobufCFieldDescriptor *field)
+{
+    if (type != &brood__secret__descriptor) return !json_field_hidden(field);
+    return g_str_equal(field->name, "set") || g_str_equal(field->name, "name");
+}
+
 ProtobufCMessage *random_message(GRand *random, const ProtobufCMessageDescriptor *type)
 {
     if (type == &brood__json_value__descriptor)
@@ -112,7 +118,7 @@ ProtobufCMessage *random_message(GRand *random, const ProtobufCMessageDescriptor
     protobuf_c_message_init(type, message);
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
-        if (json_field_hidden(field)) continue;
+        if (!is_shown(type, field)) continue;
         if (field->label == PROTOBUF_C_LABEL_REPEATED) {
             random_repeated(random, field, message);
             continue;

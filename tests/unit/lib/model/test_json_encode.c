@@ -55,7 +55,7 @@ END_TEST
 START_TEST(a_string_pointer_that_was_cleared_shows_the_default)
 {
     Brood__SnapshotProposer none = BROOD__SNAPSHOT_PROPOSER__INIT;
-    expect_text(&none.base, "{'session':null,'sequence':null,'revision':null}");
+    expect_text(&none.base, "{'session':null,'sequence':null,'index':null}");
     Brood__Ready ready = BROOD__READY__INIT;
     ready.has_type = 1;
     ready.type = (Brood__Ready__Type)77; /* from a newer version */
@@ -168,8 +168,8 @@ START_TEST(hidden_fields_are_left_out)
 {
     Brood__Command command = BROOD__COMMAND__INIT;
     expect_text(&command.base,
-                "{'at_ms':null,'idempotency_key':null,'received_revision':null,'caller':null,"
-                "'steady_ms':null}");
+                "{'at_ms':null,'idempotency_key':null,'received_index':null,'caller':null,"
+                "'steady_ms':null,'protects_releases':null}");
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     expect_text(&record.base, "{}");
 }

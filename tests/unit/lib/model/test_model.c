@@ -55,7 +55,7 @@ int main(void)
     srunner_add_suite(runner, pattern_suite());
     srunner_add_suite(runner, secrets_suite());
     srunner_add_suite(runner, message_check_suite());
-    srunner_add_suite(runner, lease_terms_suite());
+    srunner_add_suite(runner, lease_parameters_suite());
     srunner_add_suite(runner, arena_suite());
     srunner_add_suite(runner, json_text_suite());
     srunner_add_suite(runner, json_tree_suite());

@@ -48,12 +48,13 @@ static const struct refusal refusals[] = {
     {SPEC("{'A':['471147']}"), "/secrets/A", "a secret must be a string"},
     {SPEC("{'A':{'471147':null}}"), "/secrets/A", "a secret must be a string"},
     {SPEC("{'A':{'set_at':'471147'}}"), "/secrets/A", "a secret must be a string"},
-    {SPEC("{'A':{'value':'471147'}}"), "/secrets/A", "a secret must be a string"},
+    {SPEC("{'A':{'value':471147}}"), "/secrets/A", "a secret must be a string"},
+    {SPEC("{'A':{'value':'471147','withheld':true}}"), "/secrets/A", "withheld"},
+    {SPEC("{'A':{'name':'B=471147'}}"), "/secrets/A/name", "'='"},
     {SPEC("'A=471147'"), "/secrets", "an object"},
     {SPEC("{'A=471147':null}"), "/secrets", "'='"},
     {SPEC("{'BROOD_A':'471147'}"), "/secrets/BROOD_A", "reserved"},
     {SPEC("{'A':'471147'},'env':{'A':'x'}"), "/env/A", "also a secret"},
-    {SPEC("{'A':{'set':true}}"), "/secrets/A", "no stored secret 'A' to keep"},
 };
 
 START_TEST(a_refusal_names_the_field_and_quotes_no_value)
@@ -62,26 +63,9 @@ START_TEST(a_refusal_names_the_field_and_quotes_no_value)
     g_autofree char *text = json_of(refusals[_i].text);
     message_autofree Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_text(
         &brood__child_spec__descriptor, text, strlen(text), &fault);
-    ck_assert(spec == NULL || !spec_check(spec, "", &fault) ||
-              !secrets_merge(spec, NULL, 1, &fault));
+    ck_assert(spec == NULL || !spec_check(spec, "", &fault));
     expect_fault(&fault, &refusals[_i]);
     ck_assert_ptr_null(strstr(fault.detail, "471147"));
-}
-END_TEST
-
-START_TEST(a_write_changes_only_the_secrets_that_it_gives_or_removes)
-{
-    message_autofree Brood__ChildSpec *stored =
-        good_spec(SPEC("{'A':'1','B':'2','C':'3','D':'4','E':'5'}"));
-    message_autofree Brood__ChildSpec *next =
-        good_spec(SPEC("{'B':{'set':true},'C':'3','D':'new','E':null,'F':'6','G':null}"));
-    ck_assert(secrets_merge(stored, NULL, 10, NULL) && secrets_merge(next, stored, 20, NULL));
-    expect_values(next, "{'A':'1','B':'2','C':'3','D':'new','F':'6'}");
-    for (size_t i = 0; i < next->n_secrets; i++)
-        ck_assert_uint_eq(next->secrets[i]->value->set_at, i < 3 ? 10 : 20);
-
-    message_autofree Brood__ChildSpec *clash = good_spec(SPEC("{},'env':{'A':'x'}"));
-    ck_assert(!secrets_merge(clash, stored, 20, NULL));
 }
 END_TEST
 
@@ -127,7 +111,6 @@ Suite *secrets_suite(void)
     tcase_add_test(cases, the_compact_encoding_for_agents_decodes_to_the_same_message);
     tcase_add_loop_test(cases, a_refusal_names_the_field_and_quotes_no_value, 0,
                         (int)G_N_ELEMENTS(refusals));
-    tcase_add_test(cases, a_write_changes_only_the_secrets_that_it_gives_or_removes);
     tcase_add_test(cases, a_sealed_value_opens_with_its_key_under_its_name_and_undamaged);
     tcase_add_test(cases, a_key_file_needs_a_key_that_is_long_enough);
     suite_add_tcase(suite, cases);

@@ -166,7 +166,7 @@ static const struct decision {
     {"backoff.reset_after_ms", "", "'backoff':{'reset_after_ms':1}", false},
     {"restart_limit.max", "", "'restart_limit':{'max':1}", false},
     {"restart_limit.within_ms", "", "'restart_limit':{'within_ms':1000}", false},
-    /* Readiness judges a start: one that is under way, or the next one. */
+    /* Readiness evaluates a start: one that is under way, or the next one. */
     {"ready.type", "", "'ready':{'type':'tcp','port':80}", false},
     {"ready.type", "", "'ready':{'type':'notify'}", true}, /* it needs a socket */
     {"ready.timeout_ms", "", "'ready':{'timeout_ms':1000}", false},

@@ -1,0 +1,225 @@
+#include "agent/artifacts/artifact_refs.h"
+#include "lib/base/clock.h"
+#include "lib/base/deadline.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/artifact.h"
+
+#define RETRY_FIRST_MS 2000
+#define RETRY_LAST_MS 300000
+/* Between two epochs the agent forgets a child, but will soon need its directories again. */
+#define LINGER_MS 60000
+#define NEVER UINT64_MAX
+
+struct need {
+    struct artifact_refs *refs;
+    char *name;
+    GHashTable *folders;
+    bool gone;       /* the agent has forgotten the child */
+    uint64_t due_ms; /* when to fetch; if `gone`, when to release the directories */
+
+    uint64_t fetch_index; /* of its assignment */
+    struct artifact_wait *wait;
+    bool tried;
+    char *error_text;  /* of the last attempt */
+    uint64_t retry_ms; /* delay before the next attempt */
+};
+
+struct artifact_refs {
+    uv_loop_t *loop;
+    const struct agent_options *options;
+    const struct manager *manager;
+    struct artifact_refs_hooks hooks;
+    struct artifact_cache *cache; /* NULL until a child has artifacts */
+    GHashTable *children;         /* name → struct need */
+    struct deadline timer;
+    uint64_t due_ms;
+};
+
+static void set_due(struct need *need, uint64_t due_ms)
+{
+    struct artifact_refs *refs = need->refs;
+    need->due_ms = due_ms;
+    refs->due_ms = MIN(refs->due_ms, due_ms);
+    deadline_set(&refs->timer, refs->due_ms);
+}
+
+static void end_prefetch(struct need *need)
+{
+    g_clear_pointer(&need->wait, artifact_wait_cancel);
+    g_clear_pointer(&need->error_text, g_free);
+    need->fetch_index = need->retry_ms = 0;
+    need->tried = false;
+    need->due_ms = NEVER;
+}
+
+static void need_free(void *data)
+{
+    struct need *need = data;
+    end_prefetch(need);
+    g_hash_table_unref(need->folders);
+    g_free(need->name);
+    g_free(need);
+}
+
+static struct need *need_of(const struct artifact_refs *refs, const char *name)
+{
+    return g_hash_table_lookup(refs->children, name);
+}
+
+static struct artifact_wait *fetch(struct artifact_refs *refs, Brood__Artifact *const *artifacts,
+                                   size_t count, artifact_fetched *done, void *data)
+{
+    struct artifact_request *request = g_new0(struct artifact_request, 1);
+    request->artifacts = g_ptr_array_new_with_free_func(message_free);
+    for (size_t i = 0; i < count; i++)
+        g_ptr_array_add(request->artifacts, message_copy(&artifacts[i]->base));
+    request->blob_urls = refs->hooks.blob_urls(refs->hooks.data);
+    request->credentials.tls = refs->options->tls;
+    return artifact_cache_fetch(refs->cache, request, done, data);
+}
+
+static void on_prefetched(const GError *error, void *data)
+{
+    struct need *need = data;
+    const char *error_text = error != NULL ? error->message : NULL;
+    bool changed = !need->tried || g_strcmp0(error_text, need->error_text) != 0;
+    need->wait = NULL;
+    need->tried = true;
+    g_free(need->error_text);
+    need->error_text = g_strdup(error_text);
+    need->retry_ms = CLAMP(2 * need->retry_ms, RETRY_FIRST_MS, RETRY_LAST_MS);
+    if (error != NULL) set_due(need, clock_boot_ms() + need->retry_ms);
+    if (changed) need->refs->hooks.prefetched(need->name, need->refs->hooks.data);
+}
+
+/* Returns whether the entry should be removed. */
+static gboolean do_if_due(gpointer name, gpointer value, gpointer refs)
+{
+    struct need *need = value;
+    if (need->due_ms > clock_boot_ms()) {
+        set_due(need, need->due_ms);
+        return FALSE;
+    }
+    const Brood__Assignment *assignment = manager_assignment(need->refs->manager, name);
+    need->due_ms = NEVER;
+    if (!need->gone && assignment != NULL && assignment->n_fetch > 0)
+        need->wait = fetch(refs, assignment->fetch, assignment->n_fetch, on_prefetched, need);
+    return need->gone;
+}
+
+static void on_timer(void *data)
+{
+    struct artifact_refs *refs = data;
+    refs->due_ms = NEVER;
+    if (g_hash_table_foreach_remove(refs->children, do_if_due, data) > 0)
+        artifact_cache_trim(refs->cache);
+}
+
+static void list_needed(GHashTable *folders, void *data)
+{
+    const struct artifact_refs *refs = data;
+    EACH_HASH_VALUE (const struct need, need, refs->children)
+        EACH_HASH_KEY (char, folder, need->folders)
+            g_hash_table_add(folders, folder);
+}
+
+static void open_cache(struct artifact_refs *refs)
+{
+    struct artifact_cache_options options = {.data_dir = refs->options->data_dir,
+                                             .unpacker = refs->options->unpacker,
+                                             .bytes_max = refs->options->artifact_cache_bytes,
+                                             .list_needed = list_needed,
+                                             .data = refs};
+    refs->cache = artifact_cache_open(refs->loop, &options);
+}
+
+static struct need *need_add(struct artifact_refs *refs, const char *name)
+{
+    if (refs->cache == NULL) open_cache(refs);
+    struct need *need = g_new(struct need, 1);
+    *need = (struct need){.refs = refs, .name = g_strdup(name), .due_ms = NEVER};
+    need->folders = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    g_hash_table_insert(refs->children, need->name, need);
+    return need;
+}
+
+static void record_folders(struct need *need, const Brood__Assignment *assignment)
+{
+    const Brood__ChildSpec *spec = assignment->spec;
+    guint before = g_hash_table_size(need->folders);
+    /* An assignment to stop has the new spec already, while the process still uses the old files.
+     */
+    if (assignment->want == BROOD__ASSIGNMENT__WANT__UP) g_hash_table_remove_all(need->folders);
+    if (spec->n_artifacts > 0)
+        g_hash_table_add(need->folders, artifacts_folder(spec->artifacts, spec->n_artifacts));
+    if (assignment->n_fetch > 0)
+        g_hash_table_add(need->folders, artifacts_folder(assignment->fetch, assignment->n_fetch));
+    for (size_t i = 0; i < assignment->n_keep; i++)
+        g_hash_table_add(need->folders, g_strdup(assignment->keep[i]));
+    if (g_hash_table_size(need->folders) < before) artifact_cache_trim(need->refs->cache);
+}
+
+void artifact_refs_update(struct artifact_refs *refs, const char *name)
+{
+    const Brood__Assignment *assignment = manager_assignment(refs->manager, name);
+    struct need *need = need_of(refs, name);
+    if (assignment == NULL) {
+        if (need == NULL) return;
+        end_prefetch(need);
+        need->gone = true;
+        set_due(need, clock_boot_ms() + LINGER_MS);
+        return;
+    }
+    if (need == NULL &&
+        assignment->spec->n_artifacts + assignment->n_fetch + assignment->n_keep == 0)
+        return;
+    if (need == NULL) need = need_add(refs, name);
+    record_folders(need, assignment);
+    if (!need->gone && need->fetch_index == assignment->fetch_index) return;
+    end_prefetch(need);
+    need->gone = false;
+    need->fetch_index = assignment->fetch_index;
+    if (assignment->n_fetch > 0) set_due(need, clock_boot_ms());
+}
+
+void artifact_refs_evict(struct artifact_refs *refs)
+{
+    if (refs->cache == NULL) open_cache(refs);
+    artifact_cache_evict(refs->cache);
+}
+
+struct artifact_wait *artifact_refs_await(struct artifact_refs *refs, const Brood__ChildSpec *spec,
+                                          artifact_fetched *done, void *data)
+{
+    artifact_refs_update(refs, spec->name);
+    g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
+    if (folder == NULL || artifact_cache_has(refs->cache, folder)) return NULL;
+    return fetch(refs, spec->artifacts, spec->n_artifacts, done, data);
+}
+
+void artifact_refs_show(const struct artifact_refs *refs, Brood__ChildStatus *status)
+{
+    const struct need *need = need_of(refs, status->name);
+    if (need == NULL || !need->tried) return;
+    MESSAGE_SET(status, fetched, need->fetch_index);
+    status->fetch_error = need->error_text;
+}
+
+struct artifact_refs *artifact_refs_open(uv_loop_t *loop, const struct agent_options *options,
+                                         const struct manager *manager,
+                                         const struct artifact_refs_hooks *hooks)
+{
+    struct artifact_refs *refs = g_new(struct artifact_refs, 1);
+    *refs = (struct artifact_refs){
+        .loop = loop, .options = options, .manager = manager, .hooks = *hooks, .due_ms = NEVER};
+    refs->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, need_free);
+    deadline_open(&refs->timer, loop, on_timer, refs);
+    return refs;
+}
+
+void artifact_refs_close(struct artifact_refs *refs)
+{
+    g_hash_table_unref(refs->children);
+    if (refs->cache != NULL) artifact_cache_close(refs->cache);
+    deadline_close_and_free(&refs->timer);
+}

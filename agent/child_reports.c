@@ -1,0 +1,132 @@
+/* child_reports.c — completes the manager's status of a child with what the rest of the agent
+ * knows, and queues it for the servers. */
+#include "agent/agent_internal.h"
+#include "agent/decide/user_report.h"
+#include "lib/base/each.h"
+#include "lib/base/log/trace.h"
+#include "lib/model/json/json.h"
+#include <inttypes.h>
+
+#define STARTING_REPORT_MS 20
+#define BURST_REPORT_MS 50
+
+/* Report the end of an epoch only after it is on disk. The leader may place the child elsewhere
+ * immediately, and with the old record the next agent would start it here too. */
+static bool may_report(struct agent *agent, const Brood__ChildStatus *status)
+{
+    if (!status->ended || !g_hash_table_contains(agent->unsaved, status->name)) return true;
+    return agent_save_or_retry(agent, status->name);
+}
+
+/* A start that has not reached the warden may still release its incarnation. Reporting that number
+ * now would make later reports look stale. */
+static void put_report(struct agent *agent, const Brood__ChildStatus *status)
+{
+    Brood__ChildStatus reported = *status;
+    if (starts_is_unsent(agent->starts, status->name)) reported.incarnation -= 1;
+    reported.pid = reports_shown_pid(status);
+    enum start_state start = starts_state(agent->starts, status->name);
+    if (start == START_AWAITS_ARTIFACTS) reported.reason = (char *)"fetching artifacts";
+    if (start == START_AWAITS_CLEANUP)
+        reported.reason = (char *)"waiting for the clean-up of an earlier start";
+    artifact_refs_show(agent->artifacts, &reported);
+    reported.has_keeps_files = reported.keeps_files =
+        data_watch_has_files(agent->data_watch, status);
+    reported.replaced_file = (char *)process_watch_replaced_file(agent->process_watch, status);
+    const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
+    g_autoptr(GPtrArray) texts = g_ptr_array_new_with_free_func(g_free);
+    if (assignment != NULL)
+        user_report_fill(&reported, assignment->spec, launch_default_user(agent->launch),
+                         agent->options->default_user != NULL, texts);
+    reports_put(agent->reports, &reported);
+}
+
+/* Like put_report, but a child whose end cannot be reported yet is shown as `stopping`. */
+static void put_recorded_report(struct agent *agent, const Brood__ChildStatus *status)
+{
+    Brood__ChildStatus reported = *status;
+    if (!may_report(agent, status)) {
+        reported.state = BROOD__CHILD_STATE__STOPPING;
+        reported.reason =
+            (char *)"exited, but the node cannot record the exit: check the node's disk";
+        reported.ended = reported.limit_reached = reported.has_failure = FALSE;
+        reported.last_exit = NULL; /* it is counted with the end */
+    }
+    put_report(agent, &reported);
+}
+
+/* Each report causes a write on every server. A report therefore waits briefly for the result of
+ * this start, or for the other starts of a burst. The last starts of a burst see no backlog and do
+ * not wait. */
+static uint64_t report_wait_ms(const struct agent *agent, const Brood__ChildStatus *status)
+{
+    bool starting = status->state == BROOD__CHILD_STATE__STARTING;
+    if (!starting && status->state != BROOD__CHILD_STATE__RUNNING) return 0;
+    if (starts_have_backlog(agent->starts)) return BURST_REPORT_MS;
+    return starting && !status->has_pid ? STARTING_REPORT_MS : 0;
+}
+
+/* The servers count a child as starting from its assignment on. */
+static bool is_redundant(const struct agent *agent, const Brood__ChildStatus *status)
+{
+    enum start_state start = starts_state(agent->starts, status->name);
+    return agent->in_burst && status->incarnation == 1 && start_state_is_queued(start);
+}
+
+void agent_report(struct agent *agent, const char *name)
+{
+    const Brood__ChildStatus *status = manager_status(agent->manager, name);
+    if (status == NULL || is_redundant(agent, status)) return;
+    const char *state = json_enum_name(&brood__child_state__descriptor, (int)status->state);
+    trace_record(TRACE_CHILD, "%s %s epoch=%" PRIu64 " incarnation=%u pid=%d", name, state,
+                 status->epoch, status->incarnation, reports_shown_pid(status));
+    g_message("child name=%s epoch=%" PRIu64 " state=%s incarnation=%u pid=%d reason=%s", name,
+              status->epoch, state, status->incarnation, reports_shown_pid(status),
+              status->reason != NULL ? status->reason : "");
+    put_recorded_report(agent, status);
+    session_report(agent->session, report_wait_ms(agent, status));
+}
+
+void agent_report_idle(struct agent *agent, const Brood__ChildStatus *status)
+{
+    Brood__ChildStatus idle = *status;
+    idle.has_idle = idle.idle = true;
+    put_recorded_report(agent, &idle);
+    session_report(agent->session, 0);
+}
+
+void agent_report_unwanted(struct agent *agent, const char *name, uint64_t epoch, bool dead)
+{
+    Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
+    status.name = (char *)name;
+    status.has_epoch = status.has_state = status.has_ended = TRUE;
+    status.epoch = epoch;
+    status.state = dead ? BROOD__CHILD_STATE__STOPPED : BROOD__CHILD_STATE__STOPPING;
+    status.ended = dead;
+    status.has_unkillable = status.unkillable = !dead;
+    reports_put(agent->reports, &status);
+    session_report(agent->session, 0);
+}
+
+void agent_save_again(void *data)
+{
+    struct agent *agent = data;
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    EACH_HASH_KEY (const char, name, agent->unsaved)
+        g_ptr_array_add(names, g_strdup(name));
+    agent->records_stale = false;
+    EACH_POINTER (const char, saved, names) {
+        const Brood__ChildStatus *status = manager_status(agent->manager, saved);
+        if (status == NULL) agent_forget_record(agent, saved);
+        else if (agent_save_or_retry(agent, saved)) put_report(agent, status);
+    }
+    renewer_set_records_stale(session_renewer(agent->session), agent->records_stale);
+    session_report(agent->session, 0);
+}
+
+void agent_report_all(struct agent *agent)
+{
+    EACH_LOCAL_CHILD (view, agent->manager)
+        if (view->status != NULL) put_recorded_report(agent, view->status);
+    session_report(agent->session, 0);
+}

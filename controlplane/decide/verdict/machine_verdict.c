@@ -1,0 +1,75 @@
+/* machine_verdict.c — the verdict on removing a machine. */
+#include "controlplane/decide/token_review.h"
+#include "controlplane/decide/verdict/evaluation.h"
+#include "raft_fsm/store/data_claims.h"
+#include "raft_fsm/store/key_rotation.h"
+#include "raft_fsm/store/machines.h"
+#include "raft_fsm/store/sealed_secrets.h"
+
+static void evaluate_lease(struct evaluation *evaluation, const struct node_record *node)
+{
+    if (node_is_gone(node))
+        evaluation_find(evaluation, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
+                        "%s is locked out, but may still run children; if it is off, run 'brood "
+                        "machine rm %s --dead'",
+                        node->name, node->name);
+    else if (node->state == BROOD__NODE_STATE__NODE_READY)
+        evaluation_find(evaluation, OUTCOME(PENDING), 0,
+                        "%s still holds its lease; in a cluster without TLS, stop its agent",
+                        node->name);
+    else
+        evaluation_find(evaluation, OUTCOME(PENDING), 0,
+                        "the lease of %s is not known to have expired; if the machine is off, run "
+                        "'brood machine rm %s --dead'",
+                        node->name, node->name);
+}
+
+/* What the operator still has to do. */
+static void record_remaining_work(struct evaluation *evaluation)
+{
+    const struct state *state = evaluation->state;
+    g_autofree char *data = claims_describe_node(state, evaluation->expected->name);
+    if (data != NULL) evaluation_note(evaluation, "%s", data);
+    const Brood__KeyRotation *rotation = state_key_rotation(state);
+    if (rotation != NULL && rotation->index >= evaluation->expected->since)
+        evaluation_note(evaluation, "The cluster has new keys. Back up the secrets key file of a "
+                                    "server again, and save a new snapshot.");
+    if (state_authority(state) == NULL)
+        evaluation_note(evaluation, "If the machine has a server certificate from your own CA, "
+                                    "replace that CA and the keys that the servers share.");
+    g_autoptr(GPtrArray) tokens = tokens_valid(state, state_date_of(state, evaluation->steady_ms));
+    EACH_POINTER (const Brood__Token, token, tokens) {
+        if (token->kind == BROOD__TOKEN__KIND__USER) continue;
+        evaluation_note(evaluation, "A machine that knows a valid join token can join again. See "
+                                    "'brood token ls', and revoke those with 'brood token rm'.");
+        break;
+    }
+}
+
+void evaluate_machine_removed(struct evaluation *evaluation)
+{
+    const struct state *state = evaluation->state;
+    const char *name = evaluation->expected->name;
+    Brood__MachineRecord__Removal removal = state_machine_removal(state, name);
+    const Brood__ServerRecord *server = state_machine_server(state, name);
+    const struct node_record *node = state_node(state, name);
+    g_autofree char *awaited = key_rotation_describe(state);
+    if (!state_has_machine(state, name)) {
+        record_remaining_work(evaluation);
+    } else if (removal == REMOVAL(NONE) || (server != NULL && !server->leaving)) {
+        evaluation_find(evaluation, OUTCOME(SUPERSEDED), 0,
+                        "%s is not being removed: it was uncordoned, or has joined again", name);
+    } else if (server != NULL) {
+        evaluation_find(evaluation, OUTCOME(PENDING), 0, "the server of %s is being removed", name);
+    } else if (node == NULL) {
+        evaluation_find(evaluation, OUTCOME(PENDING), 0,
+                        "the replacement of the keys is waiting for %s",
+                        awaited != NULL ? awaited : "the leader");
+    } else if (removal == REMOVAL(REVOKED) || node->state != BROOD__NODE_STATE__NODE_READY) {
+        evaluate_lease(evaluation, node);
+    } else {
+        if (state_node_child_count(state, name) > 0) evaluate_drain(evaluation);
+        if (outcome_is_reached(evaluation->verdict->outcome))
+            evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s is being drained", name);
+    }
+}

@@ -1,0 +1,225 @@
+/* rollout_verdict.c — the verdict on a rollout. */
+#include "controlplane/decide/verdict/evaluation.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/access.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/step_index.h"
+#include "raft_fsm/store/worker_health.h"
+#include "raft_fsm/store/workload.h"
+
+/* A stopped workload accepts a new revision without running it, so that revision may be broken. */
+static bool is_untried(const struct state *state, const struct change *change)
+{
+    if (change->count == COUNT_ON_DEMAND) return false; /* see lacks_proof */
+    struct workload workload;
+    if (change->target == NULL || change->target->scheduled ||
+        !state_workload(state, change->name, &workload) || workload.newest.lineage.ran_well ||
+        !spec_equal(workload.newest.spec, change->target))
+        return false;
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    EACH_POINTER (const struct child_record, child, children) {
+        if (child->has_run || child->desired == BROOD__DESIRED__DESIRED_RUNNING) return false;
+    }
+    /* The first spec is exempt, because only its own manifest can have created it stopped. */
+    if (children->len == 0 || workload.newest.number == 1) return false;
+    return change->revision_before != 1 || change->before == NULL ||
+           spec_change_disrupts(change->before, change->target);
+}
+
+/* Whether it is a per-node service whose revision has never had a node. */
+static bool has_no_node(const struct state *state, const struct change *change)
+{
+    const struct service_record *service = state_service(state, change->name);
+    return service != NULL && service->count == COUNT_PER_NODE && !service->lineage.ran_well &&
+           change->step_count == 0 && state_service_counts(state, service).replicas == 0;
+}
+
+/* The name of the first untried workload, or NULL. A service without nodes counts only if the
+ * release has nothing else, because it may be meant for nodes that join later. */
+static const char *first_untried(const struct state *state, const struct rollout *rollout)
+{
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+        if (change->canary_state.lacks_proof) return change->name;
+    if (rollout->head->kind != ROLLOUT_KIND(APPLY)) return NULL;
+    bool is_empty = rollout->change_count > 0;
+    for (size_t i = 0; i < rollout->change_count; i++) {
+        if (is_untried(state, &rollout->changes[i])) return rollout->changes[i].name;
+        is_empty = is_empty && has_no_node(state, &rollout->changes[i]);
+    }
+    return is_empty ? rollout->changes[0].name : NULL;
+}
+
+/* A request to stop or restart processes has an outcome for a kill. To a release, the end of the
+ * old processes is incidental. */
+static bool only_warns_of_kill(const Brood__Rollout *head)
+{
+    return head->kind == ROLLOUT_KIND(APPLY) || head->kind == ROLLOUT_KIND(ROLLBACK) ||
+           head->kind == ROLLOUT_KIND(SECRETS);
+}
+
+static Brood__Verdict__Outcome outcome_of_stops(const Brood__Rollout *head)
+{
+    if (head->state_lost != NULL) return OUTCOME(STATE_LOST);
+    return head->killed != NULL && !only_warns_of_kill(head) ? OUTCOME(KILLED) : OUTCOME(SUCCEEDED);
+}
+
+Brood__Verdict__Outcome rollout_outcome(const struct state *state, const struct rollout *rollout)
+{
+    const Brood__Rollout *head = rollout->head;
+    if (head->state == ROLLOUT(RUNNING)) return OUTCOME(PENDING);
+    if (head->state == ROLLOUT(ROLLED_BACK)) return OUTCOME(ROLLED_BACK);
+    if (head->state == ROLLOUT(SUCCEEDED)) {
+        if (head->state_lost == NULL && first_untried(state, rollout) != NULL)
+            return OUTCOME(NOT_TRIED);
+        return outcome_of_stops(head);
+    }
+    if (head->halt != HALT(NONE)) return OUTCOME(ROLLOUT_FAILED);
+    if (head->state == ROLLOUT(PAUSED) && head->n_failing == 0)
+        return head->awaits_promotion ? OUTCOME(AWAITS_PROMOTION) : OUTCOME(PENDING);
+    if (head->superseded_by != NULL) return OUTCOME(SUPERSEDED);
+    for (size_t i = 0; i < head->n_failing; i++)
+        if (!head->failing[i]->unplaced) return OUTCOME(ROLLOUT_FAILED);
+    return head->n_failing > 0 ? OUTCOME(UNPLACED) : OUTCOME(ROLLOUT_FAILED);
+}
+
+const char *rollout_status_text(const Brood__Rollout *head, Brood__Verdict__Outcome outcome)
+{
+    if (outcome == OUTCOME(SUPERSEDED)) return "superseded";
+    if (outcome == OUTCOME(AWAITS_PROMOTION)) return "awaits promotion";
+    if (outcome == OUTCOME(NOT_TRIED)) return "not tried";
+    if (head->state == ROLLOUT(ROLLED_BACK)) return "rolled back";
+    if (head->state == ROLLOUT(RUNNING) && head->rolling_back) return "rolling back";
+    return json_enum_name(&brood__rollout__state__descriptor, (int)head->state);
+}
+
+/* Whether all steps in progress wait for a node. */
+static bool only_lacks_nodes(const struct state *state, const struct rollout *rollout)
+{
+    if (rollout->by_state[STEP(WATCHING)] > 0) return false;
+    EACH_STEP (step, rollout, STEPS_STARTING) {
+        g_autofree char *name = step_subject(step);
+        const struct child_record *child = state_child(state, name);
+        if (child == NULL || !child_is_unplaced(child)) return false;
+    }
+    return rollout->by_state[STEP(STARTING)] > 0 || rollout->head->unplaced != NULL;
+}
+
+/* For g_free. */
+static char *explain(const struct state *state, const struct rollout *rollout,
+                     Brood__Verdict__Outcome outcome)
+{
+    const Brood__Rollout *head = rollout->head;
+    if (outcome == OUTCOME(STATE_LOST))
+        return g_strdup_printf("%s is complete, but the state of %s was lost", head->id,
+                               head->state_lost);
+    if (outcome == OUTCOME(KILLED))
+        return g_strdup_printf("%s is complete, but %s did not stop in time and was killed",
+                               head->id, head->killed);
+    if (outcome == OUTCOME(NOT_TRIED)) {
+        const char *name = first_untried(state, rollout);
+        if (has_no_node(state, &(struct change){.name = (char *)name}))
+            return g_strdup_printf("%s was stored, but has not run because no node matches it",
+                                   name);
+        const struct service_record *service = state_service(state, name);
+        if (service != NULL && service->count == COUNT_ON_DEMAND && !service->stopped)
+            return g_strdup_printf("%s was updated, but the new release is unverified because its "
+                                   "workers were already failing or cannot reach their data",
+                                   name);
+        return g_strdup_printf("%s was updated, but the new release has not run because it is "
+                               "stopped; run 'brood start %s'",
+                               name, name);
+    }
+    return g_strdup_printf("%s: %s%s%s", head->id, rollout_status_text(head, outcome),
+                           head->reason[0] != '\0' ? ": " : "", head->reason);
+}
+
+/* Notes what a successful apply has not verified, and evaluates its jobs if they are waited for. */
+static void review_entries(struct evaluation *evaluation, const struct rollout *rollout)
+{
+    unsigned unchecked = 0, jobs = 0;
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        if (change->target == NULL || change->target->scheduled) continue;
+        const struct service_record *service = state_service(evaluation->state, change->name);
+        g_autoptr(GPtrArray) children = workload_children(evaluation->state, change->name);
+        if (change->count == COUNT_ON_DEMAND && service != NULL && !service->lineage.ran_well &&
+            !service_has_working_key(evaluation->state, change->name, 0) &&
+            access_service(evaluation->expected->token, BROOD__RULE__RIGHT__READ, service, NULL))
+            evaluation_note(evaluation,
+                            "%s has no working key; the next request tries this release",
+                            change->name);
+        for (guint k = 0; k < children->len; k++) {
+            const struct child_record *child = children->pdata[k];
+            if (!access_child(evaluation->expected->token, BROOD__RULE__RIGHT__READ, child, NULL))
+                continue;
+            bool is_job = spec_is_job(child->spec), runs = child->state == CHILD_STATE(RUNNING);
+            bool is_whole = service != NULL && service->stopped;
+            const char *name = is_whole ? service->name : child->name;
+            jobs += runs && is_job;
+            unchecked += runs && !is_job && !child->spec->has_readiness;
+            if (is_job && evaluation->expected->goal == GOAL_COMPLETED &&
+                !change_expects_idle(change, child))
+                evaluate_child(evaluation, child, GOAL_COMPLETED);
+            if (child->state == CHILD_STATE(STOPPED) && (k == 0 || !is_whole))
+                evaluation_note(evaluation, "%s remains stopped; run 'brood start %s' to start it",
+                                name, name);
+            if (child->state == CHILD_STATE(COMPLETED) &&
+                child->modify_index < evaluation->expected->since)
+                evaluation_note(evaluation, "%s is unchanged, and was not run again", child->name);
+        }
+    }
+    if (unchecked > 0)
+        evaluation_note(
+            evaluation,
+            "children without a 'ready' or 'health' check (running, but readiness is unknown): %u",
+            unchecked);
+    if (jobs > 0)
+        evaluation_note(evaluation,
+                        "running jobs, which will not be restarted or moved: %u (--wait=completed "
+                        "waits for them)",
+                        jobs);
+}
+
+void evaluate_rollout(struct evaluation *evaluation)
+{
+    const struct state *state = evaluation->state;
+    const struct expectation *expected = evaluation->expected;
+    Brood__Verdict *verdict = evaluation->verdict;
+    const struct rollout *rollout = state_rollout(state, expected->rollout);
+    if (rollout == NULL) {
+        evaluation_find(evaluation, OUTCOME(NOT_FOUND), 0,
+                        "rollout 'd-%" G_GUINT64_FORMAT "' not found", expected->rollout);
+        return;
+    }
+    const Brood__Rollout *head = rollout->head;
+    Brood__Verdict__Outcome outcome = rollout_outcome(state, rollout);
+    if (outcome == OUTCOME(ROLLED_BACK) && expected->goal == GOAL_ROLLED_BACK)
+        outcome = outcome_of_stops(head);
+    /* A repeated apply has stopped nothing. */
+    bool is_repeated = head->kind != ROLLOUT_KIND(RESTART) && head->modify_index < expected->since;
+    if (outcome_is_reached(outcome) && is_repeated)
+        outcome = first_untried(state, rollout) != NULL ? OUTCOME(NOT_TRIED) : OUTCOME(SUCCEEDED);
+    /* A request to one service can join a rollout that also changes others. */
+    bool is_visible =
+        access_rollout(state, expected->token, BROOD__RULE__RIGHT__READ, expected->rollout, NULL);
+    g_autofree char *detail =
+        is_visible ? explain(state, rollout, outcome) : g_strconcat("see rollout ", head->id, NULL);
+    evaluation_find(evaluation, outcome, 0, "%s", detail);
+    if (is_visible && head->state_lost != NULL && !outcome_is_reached(outcome) &&
+        outcome != OUTCOME(PENDING))
+        evaluation_note(evaluation, "the state of %s was lost", head->state_lost);
+    if (outcome == OUTCOME(NOT_TRIED)) evaluation_warn(evaluation, "%s", detail);
+    if (is_visible && head->killed != NULL && only_warns_of_kill(head) && !is_repeated)
+        evaluation_warn(evaluation, "%s did not stop in time and was killed", head->killed);
+    if (is_visible && head->stop_failure != NULL && !is_repeated)
+        evaluation_warn(evaluation, "%s", head->stop_failure);
+    verdict->bounded = head->state == ROLLOUT(RUNNING); /* by its deadline_ms */
+    if (outcome == OUTCOME(PENDING) && only_lacks_nodes(state, rollout))
+        verdict->on_timeout = OUTCOME(UNPLACED);
+    if (!outcome_is_reached(outcome) || head->kind != ROLLOUT_KIND(APPLY) || head->rolling_back)
+        return;
+    review_entries(evaluation, rollout);
+    if (verdict->outcome == OUTCOME(FAILED) || verdict->outcome == OUTCOME(CONFLICT))
+        verdict->outcome = OUTCOME(ROLLOUT_FAILED); /* a job is part of its release */
+}

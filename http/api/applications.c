@@ -1,0 +1,211 @@
+/* applications.c — reads of /v1/applications: the list, one application, and its releases. */
+#include "http/api/children.h"
+#include "http/api/handlers.h"
+#include "http/list.h"
+#include "http/render.h"
+#include "http/request_input.h"
+#include "http/response.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/application_views.h"
+
+#include <string.h>
+
+#define TOPIC(name) (1u << BROOD__EVENT__TOPIC__##name)
+
+/* Events do not name their application, so any change of a workload ends a blocking query. */
+bool applications_interest(struct request *request, struct waiter_interest *interest)
+{
+    (void)request;
+    *interest = (struct waiter_interest){.kind = WAITER_EVENTS,
+                                         .state = -1,
+                                         .topics = TOPIC(CHILD) | TOPIC(SERVICE) |
+                                                   TOPIC(SUPERVISOR) | TOPIC(ROLLOUT)};
+    return true;
+}
+
+/* ------------------------------------------------------------------ the list */
+
+struct filter {
+    const char *supervisor; /* or NULL */
+    bool with_jobs, with_removed;
+    struct application_query query;
+};
+
+/* Returns false after responding with a problem. */
+static bool read_filter(struct request *request, struct filter *filter)
+{
+    *filter = (struct filter){.supervisor = request_parameter(request, "supervisor"),
+                              .with_jobs = true,
+                              .query.owner = request_parameter(request, "owner")};
+    if (!request_flag(request, "removed", &filter->with_removed)) return false;
+    if (request_parameter(request, "jobs") == NULL) return true;
+    return request_flag(request, "jobs", &filter->with_jobs);
+}
+
+/* Returns NULL if the application is not listed. */
+static Brood__Application *describe_listed(const struct application_view *view,
+                                           const struct filter *filter)
+{
+    const char *supervisor = view->is_supervisor ? view->name : "default";
+    if (filter->supervisor != NULL && strcmp(filter->supervisor, supervisor) != 0) return NULL;
+    message_autofree Brood__Application *shown = application_describe(view, &filter->query);
+    if (shown->n_workloads == 0)
+        return shown->removed && filter->with_removed ? g_steal_pointer(&shown) : NULL;
+    bool is_job = !view->is_supervisor && strcmp(shown->workloads[0]->kind, "job") == 0;
+    return is_job && !filter->with_jobs ? NULL : g_steal_pointer(&shown);
+}
+
+static bool list_next(struct request *request)
+{
+    struct list *list = request->data;
+    struct filter filter;
+    if (!read_filter(request, &filter)) return false;
+
+    struct application_view view;
+    message_autofree Brood__Application *shown = NULL;
+    const struct state *state = request_read_lock_again(request);
+    g_autofree char *name = g_strdup(application_candidate_after(state, list->after));
+    if (name != NULL && application_view_init(&view, state, request->caller.rules, name))
+        shown = describe_listed(&view, &filter);
+    request_read_unlock(request);
+
+    if (shown != NULL) {
+        if (!list_has_capacity(list)) return false;
+        list_add_message(list, name, &shown->base);
+    }
+    list_advance(list, name);
+    return name != NULL;
+}
+
+void applications_list(struct request *request)
+{
+    if (children_check_supervisor(request)) list_run(request, list_next);
+}
+
+/* ------------------------------------------------------------------ one application */
+
+/* Finds the application in the path, and keeps the read lock. Otherwise releases the lock, responds
+ * with a problem, and returns false. */
+static bool lock_application(struct request *request, struct application_view *view)
+{
+    struct fault fault = {.code = FAULT_NONE};
+    const struct state *state = request_read_lock(request);
+    if (application_view_find(view, state, request->caller.rules, request->arguments[0], &fault))
+        return true;
+    request_read_unlock(request);
+    response_fault(request, &fault);
+    return false;
+}
+
+void applications_get(struct request *request)
+{
+    struct application_query query = {.owner = request_parameter(request, "owner"),
+                                      .workloads_after =
+                                          request_parameter(request, "workloads_after"),
+                                      .with_details = true};
+    struct application_view view;
+    if (!lock_application(request, &view)) return;
+    message_autofree Brood__Application *shown = application_describe(&view, &query);
+    request_read_unlock(request);
+    response_message(request, MHD_HTTP_OK, &shown->base);
+}
+
+void releases_list(struct request *request)
+{
+    struct application_view view;
+    if (!lock_application(request, &view)) return;
+    g_autoptr(GPtrArray) releases = application_describe_releases(&view, 0);
+    request_read_unlock(request);
+    struct list list;
+    list_init(&list, request);
+    EACH_POINTER (const Brood__ApplicationRelease, release, releases)
+        list_add_message(&list, NULL, &release->base);
+    list_respond(&list);
+}
+
+/* ------------------------------------------------------------------ one release */
+
+/* Specs are compared in slices and without the lock, because a release can change thousands. */
+struct comparison {
+    Brood__ApplicationRelease *release;
+    GPtrArray *before, *after; /* a reference to a spec, or NULL, for each of its changes */
+    size_t compared;
+};
+
+static void comparison_free(void *data)
+{
+    struct comparison *comparison = data;
+    message_free(comparison->release);
+    g_ptr_array_unref(comparison->before);
+    g_ptr_array_unref(comparison->after);
+    g_free(comparison);
+}
+
+static struct spec *readable_spec(const struct application_view *view,
+                                  const struct release_entry *entry)
+{
+    if (entry == NULL || entry->spec == NULL) return NULL;
+    return entry_is_readable(view->record, entry, view->token) ? spec_ref(entry->spec) : NULL;
+}
+
+/* Takes ownership of `release`. */
+static struct comparison *comparison_new(const struct application_view *view,
+                                         Brood__ApplicationRelease *release)
+{
+    struct comparison *comparison = g_new0(struct comparison, 1);
+    comparison->release = release;
+    comparison->before = g_ptr_array_new_with_free_func((GDestroyNotify)spec_unref);
+    comparison->after = g_ptr_array_new_with_free_func((GDestroyNotify)spec_unref);
+    EACH_REPEATED (const Brood__ReleaseChange, change, release, changes) {
+        const struct release_entry *entry =
+            application_entry(view->record, change->name, release->number);
+        const struct release_entry *earlier =
+            entry != NULL ? entry_predecessor(view->record, entry) : NULL;
+        g_ptr_array_add(comparison->before, readable_spec(view, earlier));
+        g_ptr_array_add(comparison->after, readable_spec(view, entry));
+    }
+    return comparison;
+}
+
+static bool compare_next(struct request *request)
+{
+    struct comparison *comparison = request->data;
+    size_t i = comparison->compared;
+    if (i == comparison->release->n_changes) return false;
+    comparison->compared += 1;
+    if (comparison->before->pdata[i] == NULL || comparison->after->pdata[i] == NULL) return true;
+    message_autofree Brood__ChildSpec *before = spec_unpack(comparison->before->pdata[i]);
+    message_autofree Brood__ChildSpec *after = spec_unpack(comparison->after->pdata[i]);
+    comparison->release->changes[i]->diff = render_diff(before, after);
+    return true;
+}
+
+static void respond_compared(struct request *request)
+{
+    const struct comparison *comparison = request->data;
+    response_message(request, MHD_HTTP_OK, &comparison->release->base);
+}
+
+void releases_get(struct request *request)
+{
+    const char *text = request->arguments[1];
+    guint64 number = 0;
+    if (!g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT64, &number, NULL)) {
+        response_problem(request, FAULT_NOT_FOUND, "", "'%s' is not a release number", text);
+        return;
+    }
+    struct application_view view;
+    if (!lock_application(request, &view)) return;
+    g_autoptr(GPtrArray) found = application_describe_releases(&view, number);
+    struct comparison *comparison =
+        found->len > 0 ? comparison_new(&view, g_ptr_array_steal_index(found, 0)) : NULL;
+    request_read_unlock(request);
+    if (comparison == NULL) {
+        response_problem(request, FAULT_NOT_FOUND, "",
+                         "release %s of '%s' does not exist, or is no longer kept", text,
+                         request->arguments[0]);
+        return;
+    }
+    request_set_data(request, comparison, comparison_free);
+    slices_run(request, compare_next, respond_compared);
+}

@@ -1,0 +1,72 @@
+/* machines.c — machines: list, read, remove. */
+#include "raft_fsm/store/machines.h"
+#include "http/api/blobs/server_removal.h"
+#include "http/api/handlers.h"
+#include "http/api/nodes.h"
+#include "http/list.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
+#include "http/response.h"
+#include "http/waiting.h"
+#include "lib/base/message.h"
+
+void machines_list(struct request *request)
+{
+    struct list list;
+    if (!list_open(&list, request)) return;
+    g_autoptr(GPtrArray) found = g_ptr_array_new_with_free_func(message_free);
+    const struct state *state = request_read_lock(request);
+    g_autoptr(GPtrArray) names = state_machine_names(state);
+    EACH_POINTER (const char, name, names) {
+        if (found->len > list.limit) break;
+        if (g_strcmp0(name, list.after) > 0) g_ptr_array_add(found, machine_render(state, name));
+    }
+    request_read_unlock(request);
+    EACH_POINTER (const Brood__ClusterMachine, machine, found) {
+        if (!list_has_capacity(&list)) break;
+        list_add_message(&list, machine->name, &machine->base);
+    }
+    list_respond(&list);
+}
+
+void machines_get(struct request *request)
+{
+    const char *name = request->arguments[0];
+    const struct state *state = request_read_lock(request);
+    message_autofree Brood__ClusterMachine *machine = NULL;
+    if (state_has_machine(state, name)) machine = machine_render(state, name);
+    request_read_unlock(request);
+    if (machine != NULL) response_message(request, MHD_HTTP_OK, &machine->base);
+    else response_problem(request, FAULT_NOT_FOUND, "", "machine '%s' not found", name);
+}
+
+static void remove_done(struct request *request, struct apply_result *result)
+{
+    if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (!wait_begin(request, result, MHD_HTTP_OK, NULL))
+        response_empty(request, MHD_HTTP_ACCEPTED);
+}
+
+static void propose_removal(struct request *request)
+{
+    bool force = false, dead = false;
+    if (!request_flag(request, "force", &force)) return;
+    if (!request_flag(request, "dead", &dead)) return;
+    if (dead && !nodes_check_not_renewing(request)) return;
+    Brood__RemoveMachine remove = BROOD__REMOVE_MACHINE__INIT;
+    remove.name = (char *)request->arguments[0];
+    MESSAGE_SET(&remove, server, request->server_id);
+    MESSAGE_SET(&remove, force, force);
+    MESSAGE_SET(&remove, dead, dead);
+    request_write(request, COMMAND(REMOVE_MACHINE, .remove_machine = &remove), remove_done);
+}
+
+void machines_remove(struct request *request)
+{
+    if (!request_check_empty(request)) return;
+    const struct state *state = request_read_lock(request);
+    const Brood__ServerRecord *server = state_machine_server(state, request->arguments[0]);
+    request->server_id = server != NULL ? server->id : 0;
+    request_read_unlock(request);
+    blobs_check_server_removal(request, request->server_id, propose_removal);
+}

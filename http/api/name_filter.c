@@ -1,0 +1,130 @@
+#include "http/api/name_filter.h"
+#include "http/api/handlers.h"
+#include "http/request_input.h"
+#include "http/response.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "raft_fsm/store/dependents.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/workload.h"
+
+bool name_filter_read(struct request *request, enum about_need need)
+{
+    const char *text = request_parameter(request, "about");
+    if (text == NULL)
+        return need != ABOUT_REQUIRED || response_problem(request, FAULT_INVALID, "/about",
+                                                          "query parameter 'about' is required");
+    struct fault fault = {.code = FAULT_NONE};
+    const struct state *state = request_read_lock(request);
+    selection_free(request->about);
+    request->about = selection_new(state, text);
+    if (selection_is_readable(request->about, state, request->caller.rules, &fault) &&
+        need != ABOUT_HISTORY && !selection_exists(request->about, state))
+        fault_set(&fault, FAULT_NOT_FOUND, "",
+                  "service, child, rollout, supervisor or node '%s' not found", text);
+    request_read_unlock(request);
+    if (fault.code == FAULT_NONE) return true;
+    return response_fault(request, &fault);
+}
+
+/* The workloads of a supervisor, while they are written: first those without a count. */
+struct workloads {
+    GPtrArray *children;
+    guint next_child;
+    char *last_service;
+    GHashTable *ranks; /* for stop_rank_of */
+    bool has_begun, has_items;
+};
+
+static void workloads_free(void *data)
+{
+    struct workloads *workloads = data;
+    g_ptr_array_unref(workloads->children);
+    g_hash_table_unref(workloads->ranks);
+    g_free(workloads->last_service);
+    g_free(workloads);
+}
+
+static void write_workload(GString *out, struct workloads *workloads, const struct state *state,
+                           const char *name, const struct spec *spec)
+{
+    Brood__Selection__Workload workload = BROOD__SELECTION__WORKLOAD__INIT;
+    workload.name = (char *)name;
+    workload.job = spec_is_job(spec) || spec->scheduled;
+    workload.finished = spec_is_job(spec) && !spec->scheduled;
+    g_autoptr(GPtrArray) children = workload_children(state, name);
+    EACH_POINTER (const struct child_record, child, children)
+        workload.finished &= child->state == BROOD__CHILD_STATE__COMPLETED ||
+                             child->state == BROOD__CHILD_STATE__FAILED;
+    workload.finished &= children->len > 0;
+    workload.stop_rank = stop_rank_of(workloads->ranks, state, name);
+    workload.has_stop_rank = workload.stop_rank > 0;
+    g_autofree char *text = json_encode_text(&workload.base, NULL);
+    if (workloads->has_items) g_string_append_c(out, ',');
+    g_string_append(out, text);
+    workloads->has_items = true;
+}
+
+/* Returns false if no workload is left. */
+static bool write_next_workload(struct request *request, const struct state *state, GString *out)
+{
+    struct workloads *workloads = request->data;
+    if (workloads->next_child < workloads->children->len) {
+        const struct child_record *child = workloads->children->pdata[workloads->next_child];
+        workloads->next_child++;
+        if (child->spec->service != NULL) return true;
+        struct workload workload;
+        if (state_workload(state, child->name, &workload) && workload.child != NULL)
+            write_workload(out, workloads, state, child->name, child->spec);
+        return true;
+    }
+    EACH_SERVICE (service, state, workloads->last_service) {
+        if (!selection_has_service(request->about, service)) continue;
+        write_workload(out, workloads, state, service->name, service->spec);
+        g_free(workloads->last_service);
+        workloads->last_service = g_strdup(service->name);
+        return true;
+    }
+    return false;
+}
+
+static bool write_supervisor(struct request *request, GString *out)
+{
+    struct workloads *workloads = request->data;
+    if (!workloads->has_begun)
+        g_string_append_printf(out, "{\"kind\":\"supervisor\",\"name\":\"%s\",\"workloads\":[",
+                               request->about->name);
+    workloads->has_begun = true;
+    bool more = true;
+    const struct state *state = request_read_lock_again(request);
+    for (unsigned i = 0; i < SLICES_STEP_RECORDS && more; i++)
+        more = write_next_workload(request, state, out);
+    request_read_unlock(request);
+    if (!more) g_string_append(out, "]}");
+    return more;
+}
+
+void name_filter_resolve(struct request *request)
+{
+    if (!name_filter_read(request, ABOUT_REQUIRED)) return;
+    if (request->about->kind != SELECTS(SUPERVISOR)) {
+        Brood__Selection response = BROOD__SELECTION__INIT;
+        response.kind = request->about->kind;
+        response.name = (char *)request->about->name;
+        if (response.kind == SELECTS(SERVICE) || response.kind == SELECTS(CHILD)) {
+            g_autoptr(GHashTable) ranks = stop_ranks_new();
+            response.stop_rank = stop_rank_of(ranks, request_read_lock(request), response.name);
+            request_read_unlock(request);
+        }
+        response.has_stop_rank = response.stop_rank > 0;
+        response_message(request, MHD_HTTP_OK, &response.base);
+        return;
+    }
+    /* Names are not secret. Omitting some would make an operation on all of them look complete. */
+    struct workloads *workloads = g_new0(struct workloads, 1);
+    workloads->ranks = stop_ranks_new();
+    workloads->children = state_supervised(request_read_lock(request), request->about->name);
+    request_read_unlock(request);
+    request_set_data(request, workloads, workloads_free);
+    slices_respond(request, "application/json", write_supervisor);
+}

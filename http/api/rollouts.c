@@ -1,0 +1,225 @@
+/* rollouts.c — /v1/rollouts: list, read, pause, resume, promote, abort. */
+#include "http/api/rollouts.h"
+#include "controlplane/decide/verdict/verdict.h"
+#include "http/api/handlers.h"
+#include "http/api/log_source.h"
+#include "http/api/name_filter.h"
+#include "http/http_thread.h"
+#include "http/list.h"
+#include "http/render.h"
+#include "http/request_input.h"
+#include "http/request_write.h"
+#include "http/response.h"
+#include "http/waiting.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/rollout/canary.h"
+#include "raft_fsm/store/release_views.h"
+#include "raft_fsm/store/step_records.h"
+
+#define WORKLOADS_NAMED 10
+#define RELEASES_NAMED 10
+#define TAIL_LINES 20
+#define TAIL_BYTES 4096
+#define BYTES_PER_STEP 256 /* an estimate of its memory in a message */
+#define TAILS_MS 2000      /* for all of one response: a dead node must not hold it up */
+
+/* ------------------------------------------------------------------ rendering */
+
+static Brood__Rollout *summary_of(const struct state *state, const struct rollout *rollout)
+{
+    Brood__Rollout *message = message_copy(&rollout->head->base);
+    MESSAGE_SET(message, outcome, rollout_outcome(state, rollout));
+    message->status_text = g_strdup(rollout_status_text(message, message->outcome));
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        if (!change->unchanged && message->n_workloads < WORKLOADS_NAMED)
+            MESSAGE_APPEND(message, workloads, g_strdup(change->name));
+    }
+    g_autoptr(GPtrArray) releases = rollout_releases(state, rollout->head->create_index);
+    EACH_POINTER (const Brood__ReleaseRecord, release, releases)
+        if (message->n_releases < RELEASES_NAMED)
+            MESSAGE_APPEND(message, releases, label_of_release(release));
+    struct step_progress progress = rollout_count_steps(rollout);
+    MESSAGE_SET(message, done, (uint32_t)progress.done);
+    MESSAGE_SET(message, total, (uint32_t)progress.total);
+    return message;
+}
+
+static Brood__Rollout *message_of(const struct state *state, const struct rollout *rollout)
+{
+    Brood__Rollout *message = summary_of(state, rollout);
+    GPtrArray *steps = rollout_describe_steps(state, rollout);
+    message->n_children = steps->len;
+    message->children = (Brood__RolloutStep **)g_ptr_array_free(steps, FALSE);
+    return message;
+}
+
+/* ------------------------------------------------------------------ one rollout */
+
+struct showing {
+    rollout_shown shown;
+    void *data; /* for `shown`; or NULL */
+    GDestroyNotify data_free;
+    Brood__Rollout *message;
+    size_t next_tail;  /* an index into its failing children */
+    uint64_t until_ms; /* the deadline for reading output */
+};
+
+static void showing_free(void *data)
+{
+    struct showing *showing = data;
+    message_free(showing->message);
+    if (showing->data != NULL) showing->data_free(showing->data);
+    g_free(showing);
+}
+
+static void read_next_tail(struct request *request);
+
+static void on_tail(const struct client_response *response, void *data)
+{
+    struct request *request = data;
+    if (g_steal_pointer(&request->wait.call) == NULL) return; /* cancelled */
+    const struct showing *showing = request->data;
+    size_t size = MIN(response->size, TAIL_BYTES);
+    if (response->outcome == CLIENT_RESPONDED && response->status == MHD_HTTP_OK) {
+        showing->message->failing[showing->next_tail - 1]->log_tail =
+            g_utf8_make_valid(response->body + response->size - size, (gssize)size);
+    }
+    read_next_tail(request);
+}
+
+static void read_next_tail(struct request *request)
+{
+    struct showing *showing = request->data;
+    uint64_t now_ms = http_thread_now_ms(request->thread);
+    while (showing->next_tail < showing->message->n_failing && now_ms < showing->until_ms) {
+        const Brood__FailingChild *failing = showing->message->failing[showing->next_tail++];
+        g_autofree char *path =
+            g_strdup_printf("/v1/children/%s/logs?stream=both&tail=%d&epoch=%" G_GUINT64_FORMAT,
+                            failing->name, TAIL_LINES, failing->epoch);
+        struct client_request call = {.timeout_ms = showing->until_ms - now_ms,
+                                      .body_size_max = LIMIT_OUTPUT_CHILD_BYTES,
+                                      .done = on_tail};
+        if (failing->node != NULL && logs_fetch_from_agent(request, failing->node, path, call))
+            return;
+    }
+    showing->shown(request, showing->message, showing->data);
+}
+
+static bool respond_not_found(struct request *request, const char *id)
+{
+    return response_problem(request, FAULT_NOT_FOUND, "", "rollout '%s' not found", id);
+}
+
+void rollout_show(struct request *request, uint64_t number, rollout_shown shown)
+{
+    const struct state *state = request_read_lock(request);
+    const struct rollout *rollout = state_rollout(state, number);
+    Brood__Rollout *message = rollout != NULL ? message_of(state, rollout) : NULL;
+    request_read_unlock(request);
+    if (message == NULL) {
+        g_autofree char *id = rollout_id(number);
+        respond_not_found(request, id);
+        return;
+    }
+    struct showing showing = {.shown = shown,
+                              .data = g_steal_pointer(&request->data),
+                              .data_free = request->data_free,
+                              .message = message,
+                              .until_ms = http_thread_now_ms(request->thread) + TAILS_MS};
+    request_set_data(request, g_memdup2(&showing, sizeof showing), showing_free);
+    /* Otherwise any number of responses could be prepared while an agent is slow. */
+    admission_hold_response(request, message->n_children * BYTES_PER_STEP);
+    read_next_tail(request);
+}
+
+static void respond(struct request *request, Brood__Rollout *rollout, void *data)
+{
+    (void)data;
+    response_message(request, MHD_HTTP_OK, &rollout->base);
+}
+
+static bool read_number(struct request *request, uint64_t *number)
+{
+    *number = rollout_number(request->arguments[0]);
+    if (*number != 0) return true;
+    return respond_not_found(request, request->arguments[0]);
+}
+
+void rollouts_get(struct request *request)
+{
+    uint64_t number;
+    if (read_number(request, &number)) rollout_show(request, number, respond);
+}
+
+/* ------------------------------------------------------------------ the list */
+
+static int state_from_name(const char *name)
+{
+    return json_enum_value(&brood__rollout__state__descriptor, name);
+}
+
+static bool check_state_filter(struct request *request)
+{
+    const char *wanted = request_parameter(request, "state");
+    if (wanted == NULL || state_from_name(wanted) >= 0) return true;
+    return response_problem(request, FAULT_INVALID, "/state",
+                            "query parameter 'state' must be running, paused, succeeded, failed, "
+                            "rolled_back or aborted");
+}
+
+static bool is_listed(const struct request *request, const struct state *state,
+                      const struct rollout *rollout)
+{
+    const char *wanted = request_parameter(request, "state");
+    return (wanted == NULL || state_from_name(wanted) == (int)rollout->head->state) &&
+           rollout_concerns(rollout, request_parameter(request, "owner"),
+                            request_parameter(request, "supervisor")) &&
+           selection_has_rollout(request->about, rollout) &&
+           access_rollout(state, request->caller.rules, BROOD__RULE__RIGHT__READ,
+                          rollout->head->create_index, NULL);
+}
+
+static bool list_next(struct request *request)
+{
+    struct list *list = request->data;
+    uint64_t below = list->after != NULL ? rollout_number(list->after) : UINT64_MAX;
+    size_t examined = 0;
+    const struct state *state = request_read_lock_again(request);
+    EACH_ROLLOUT (rollout, state, below) {
+        if (is_listed(request, state, rollout)) {
+            if (!list_has_capacity(list)) break;
+            message_autofree Brood__Rollout *message = summary_of(state, rollout);
+            list_add_message(list, message->id, &message->base);
+        }
+        list_advance(list, rollout->head->id);
+        examined += 1 + rollout->change_count + rollout->step_count;
+        if (examined >= SLICES_STEP_RECORDS) break;
+    }
+    request_read_unlock(request);
+    return examined >= SLICES_STEP_RECORDS;
+}
+
+void rollouts_list(struct request *request)
+{
+    if (!check_state_filter(request)) return;
+    if (name_filter_read(request, ABOUT_HISTORY)) list_run(request, list_next);
+}
+
+/* ------------------------------------------------------------------ requests */
+
+static void request_done(struct request *request, struct apply_result *result)
+{
+    if (!wait_begin(request, result, MHD_HTTP_OK, NULL))
+        rollout_show(request, result->rollout, respond);
+}
+
+void rollouts_act(struct request *request)
+{
+    Brood__RolloutRequest command = BROOD__ROLLOUT_REQUEST__INIT;
+    if (!request_check_empty(request)) return;
+    if (!read_number(request, &command.rollout)) return;
+    command.kind = request->route->action;
+    request_write(request, COMMAND(ROLLOUT_REQUEST, .rollout_request = &command), request_done);
+}

@@ -1,0 +1,14 @@
+/* rollouts.h — a rollout as the API shows it. HTTP thread only. */
+#ifndef BROOD_HTTP_API_ROLLOUTS_H
+#define BROOD_HTTP_API_ROLLOUTS_H
+
+#include "http/request.h"
+
+/* It must respond. `data` is what request->data was when rollout_show was called. Both pointers
+ * are borrowed. */
+typedef void (*rollout_shown)(struct request *request, Brood__Rollout *rollout, void *data);
+/* Reads the rollout, and the last output of its failing children from their nodes, and then
+ * calls `shown`; or responds with 404. */
+void rollout_show(struct request *request, uint64_t number, rollout_shown shown);
+
+#endif

@@ -1,0 +1,176 @@
+/* aborts.c — predicts which unfinished releases a command would end, so that its caller is told
+ * first. */
+#include "lib/base/message.h"
+#include "lib/model/advice.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/commands/secrets.h"
+#include "raft_fsm/rollout/removal.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/changes.h"
+
+/* Whether ending the active rollout early could leave old and new versions side by side. */
+static bool is_release_in_progress(const struct rollout *rollout)
+{
+    Brood__Rollout__Kind kind = rollout->head->kind;
+    if (kind == ROLLOUT_KIND(SCALE) || kind == ROLLOUT_KIND(REMOVE)) return false;
+    if (kind == ROLLOUT_KIND(SECRETS)) return true;
+    return !rollout_keeps_specs(rollout) && !rollout_only_watches(rollout);
+}
+
+/* How many workloads the rollout changes besides those in the set `names`. */
+static size_t count_others(const struct rollout *rollout, GHashTable *names)
+{
+    size_t others = 0;
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        if (change->unchanged && !change->rotates) continue;
+        if (!g_hash_table_contains(names, change->name)) others++;
+    }
+    return others;
+}
+
+/* For g_free. It names no workload, because the caller may not be allowed to read them all. */
+static char *describe_abort(const struct rollout *rollout, size_t others)
+{
+    GString *text = g_string_new(NULL);
+    g_string_printf(text, "the %s in rollout %s, which %s",
+                    rollout_only_rotates(rollout) ? "change of secrets" : "release",
+                    rollout->head->id,
+                    rollout->head->awaits_promotion ? "awaits promotion" : "has not finished");
+    if (others == 1) g_string_append(text, ", leaving 1 other workload as it is now");
+    if (others > 1)
+        g_string_append_printf(text, ", leaving %zu other workloads as they are now", others);
+    return g_string_free(text, FALSE);
+}
+
+/* ---------------------------------------------------------------- manifests */
+
+/* `seen` is the set of rollouts that have been considered. `rollout` may be NULL. */
+static bool is_new_rival(const struct rollout *rollout, GHashTable *seen)
+{
+    if (rollout == NULL) return false;
+    if (!g_hash_table_add(seen, (void *)rollout)) return false;
+    return is_release_in_progress(rollout);
+}
+
+static void warn_of(const struct rollout *rival, GHashTable *names, Brood__PlanStep *step)
+{
+    g_autofree char *text = describe_abort(rival, count_others(rival, names));
+    MESSAGE_APPEND(step, warnings, g_strconcat("this supersedes ", text, NULL));
+}
+
+void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManifest *command,
+                             struct apply_result *result)
+{
+    if (result->plan->len == 0) return;
+    g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
+    g_autoptr(GPtrArray) rivals = g_ptr_array_new();
+    g_autoptr(GPtrArray) causes = g_ptr_array_new(); /* a step for each rival */
+    EACH_POINTER (Brood__PlanStep, step, result->plan) {
+        g_hash_table_add(names, step->name);
+        const struct rollout *holder = rollout_holding(state, step->name);
+        /* A manifest takes over the remaining work of a rotation. */
+        if (holder != NULL && rollout_only_rotates(holder)) continue;
+        if (!is_new_rival(holder, seen)) continue;
+        g_ptr_array_add(rivals, (void *)holder);
+        g_ptr_array_add(causes, step);
+    }
+    EACH_ACTIVE_ROLLOUT (older, state) {
+        if (!manifest_prunes_rollout(command, older)) continue;
+        if (!is_new_rival(older, seen)) continue;
+        g_ptr_array_add(rivals, (void *)older);
+        g_ptr_array_add(causes, result->plan->pdata[0]);
+    }
+    struct manifest_plan plan = {
+        .steps = result->plan, .has_changes = result->changed, .supervisors = result->supervisors};
+    if (rivals->len == 1 && !secrets_have_changes(result->secrets)) {
+        const struct rollout *only = rivals->pdata[0];
+        if (manifest_joined_rollout(state, command, &plan) == only->head->create_index) return;
+    }
+    for (guint i = 0; i < rivals->len; i++)
+        warn_of(rivals->pdata[i], names, causes->pdata[i]);
+}
+
+/* ------------------------------------------------------------ other commands */
+
+static void add_removed(const struct state *state, const char *name, GPtrArray *names)
+{
+    struct workload workload;
+    if (state_workload(state, name, &workload)) g_ptr_array_add(names, g_strdup(name));
+    if (removal_only_tidies(state, names)) g_ptr_array_set_size(names, 0);
+}
+
+static void add_stopped(const struct state *state, const char *name, GPtrArray *names)
+{
+    if (stop_aborts_rollout(state, name)) g_ptr_array_add(names, g_strdup(name));
+}
+
+static void add_put(const struct state *state, const Brood__ChildSpec *message, GPtrArray *names)
+{
+    if (state_step(state, message->name) == NULL) return;
+    const struct child_record *child = state_child(state, message->name);
+    g_autoptr(spec_scope) spec = spec_new(message);
+    if (child == NULL || child->removing || !spec_equal(child->spec, spec))
+        g_ptr_array_add(names, g_strdup(message->name));
+}
+
+/* The names whose rollouts the command would end. The caller unrefs the array. */
+static GPtrArray *claimed_names(const struct state *state, const Brood__Command *command)
+{
+    GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
+    switch (command->kind_case) {
+    case BROOD__COMMAND__KIND_REMOVE_WORKLOADS:
+        g_ptr_array_extend_and_steal(names, removal_names(state, command->remove_workloads));
+        if (removal_only_tidies(state, names)) g_ptr_array_set_size(names, 0);
+        break;
+    case BROOD__COMMAND__KIND_CHILD_REQUEST: {
+        const Brood__ChildRequest *request = command->child_request;
+        if (request->kind == BROOD__CHILD_REQUEST__KIND__STOP)
+            add_stopped(state, request->name, names);
+        if (request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE)
+            add_removed(state, request->name, names);
+        break;
+    }
+    case BROOD__COMMAND__KIND_SERVICE_REQUEST: {
+        const Brood__ServiceRequest *request = command->service_request;
+        if (request->kind == BROOD__SERVICE_REQUEST__KIND__STOP)
+            add_stopped(state, request->name, names);
+        if (request->kind != BROOD__SERVICE_REQUEST__KIND__REMOVE) break;
+        if (request->purge) g_ptr_array_add(names, g_strdup(request->name));
+        else add_removed(state, request->name, names);
+        break;
+    }
+    case BROOD__COMMAND__KIND_PUT_CHILD: add_put(state, command->put_child->spec, names); break;
+    case BROOD__COMMAND__KIND_APPLY_MANIFEST:
+        EACH_REPEATED (const Brood__ChildSpec, spec, command->apply_manifest, children)
+            g_ptr_array_add(names, g_strdup(spec->name));
+        break;
+    default: break;
+    }
+    return names;
+}
+
+bool check_aborts_no_release(const struct state *state, const Brood__Command *command,
+                             struct fault *fault)
+{
+    if (!command->protects_releases || g_tree_nnodes(state->rollouts->active) == 0) return true;
+    g_autoptr(GPtrArray) names = claimed_names(state, command);
+    g_autoptr(GHashTable) claimed = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
+    EACH_POINTER (char, name, names)
+        g_hash_table_add(claimed, name);
+    EACH_POINTER (const char, name, names) {
+        const struct rollout *holder = rollout_holding(state, name);
+        if (!is_new_rival(holder, seen)) continue;
+        if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST &&
+            rollout_only_rotates(holder))
+            continue;
+        size_t others = count_others(holder, claimed);
+        if (others == 0) continue;
+        g_autofree char *text = describe_abort(holder, others);
+        fault_set(fault, FAULT_CONFLICT, "/abort_release", "this request for '%s' would abort %s",
+                  name, text);
+        return fault_advise(fault, ADVICE_ABORT_RELEASE, NULL, NULL);
+    }
+    return true;
+}

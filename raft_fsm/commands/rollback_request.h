@@ -1,0 +1,23 @@
+/* rollback_request.h — decides which releases a request for a rollback undoes, and what it returns
+ * to. The permission check, the dry run and the command all use this one plan. Pure. */
+#ifndef BROOD_RAFT_FSM_COMMANDS_ROLLBACK_REQUEST_H
+#define BROOD_RAFT_FSM_COMMANDS_ROLLBACK_REQUEST_H
+
+#include "raft_fsm/rollout/rollback.h"
+
+/* The application with this name, or else that of the present or removed workload with this name.
+ * Borrowed; NULL if it has no recorded release. */
+const struct application *rollback_find_application(const struct state *state, const char *name);
+
+/* Fills in `*rollback`, which needs rollback_clear even if the request is refused with a fault.
+ * Checks no permission, but a request by owner ignores the rollouts that `token` may not read.
+ * `token` may be NULL. */
+bool rollback_plan(const struct state *state, const Brood__RolloutRequest *request,
+                   const Brood__Token *token, struct rollback *rollback, struct fault *fault);
+
+/* Identifies a plan by its releases, whose content never changes. The progress of a rollout
+ * therefore does not invalidate the id, but every new release of the application does. */
+uint64_t rollback_plan_id(const struct state *state, const Brood__RolloutRequest *request,
+                          const struct rollback *rollback);
+
+#endif

@@ -1,0 +1,206 @@
+#include "raft_fsm/rollout/secret_rotation.h"
+#include "lib/base/compare.h"
+#include "lib/base/hash.h"
+#include "lib/base/message.h"
+#include "raft_fsm/child/child_requests.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/secret_store.h"
+#include "raft_fsm/store/step_index.h"
+#include <string.h>
+
+bool rotation_restarts_child(const struct state *state, const struct child_record *child)
+{
+    return child_has_old_secrets(state, child) && !spec_is_job(child_assigned_spec(child)) &&
+           !spec_is_job(child->spec);
+}
+
+/* ---------------------------------------------------------------- beginning */
+
+/* Makes the change describe the workload as it is now. */
+static void follow_workload(struct change *change, const struct workload *workload)
+{
+    Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
+    rule.name = change->name;
+    rule.update = (Brood__UpdatePolicy *)workload->update;
+    MESSAGE_SET(&rule, start_first, workload->start_first);
+    if (workload->service != NULL && workload->service->keep_count)
+        MESSAGE_SET(&rule, keep_count, true);
+    message_free(change->rule);
+    change->rule = message_copy(&rule.base);
+    message_free(change->update_before);
+    change->update_before = rule.update != NULL ? message_copy(&rule.update->base) : NULL;
+    change->start_first_before = workload->start_first;
+    change->keep_count_before = workload->keep_count;
+    change_set_update(change, workload->update);
+    spec_unref(change->target);
+    spec_unref(change->before);
+    change->target = spec_ref(workload->newest.spec);
+    change->before = spec_ref(workload->newest.spec);
+    change->revision_before = workload->newest.number;
+    change->count = change->count_before = workload->count;
+    change->only_rotates = true;
+}
+
+void rotation_add_workloads(const struct state *state, struct rollout *draft, GTree *workloads)
+{
+    if (g_tree_nnodes(workloads) == 0) return;
+    g_autoptr(GHashTable) listed = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_IN (struct change, change, draft->changes, draft->change_count) {
+        g_hash_table_add(listed, change->name);
+        if (g_tree_lookup_node(workloads, change->name) != NULL) change->rotates = true;
+    }
+    EACH_TREE_KEY (char, name, workloads) {
+        struct workload workload;
+        if (g_hash_table_contains(listed, name) || !workload_has_old_secrets(state, name)) continue;
+        if (!state_workload(state, name, &workload)) continue;
+        struct change waiting = {.name = name, .unchanged = true, .rotates = true};
+        follow_workload(rollout_add_change(draft, &waiting), &workload);
+    }
+}
+
+void rotation_inherit(const struct state *state, struct rollout *draft, const struct rollout *older)
+{
+    if (draft->head->kind == ROLLOUT_KIND(REMOVE)) return;
+    g_autoptr(GTree) workloads = g_tree_new_with_data(compare_keys, NULL);
+    EACH_IN (const struct change, change, older->changes, older->change_count)
+        if (change->rotates) g_tree_insert(workloads, change->name, NULL);
+    rotation_add_workloads(state, draft, workloads);
+}
+
+static const struct rollout *find_rival(const struct state *state, GTree *workloads)
+{
+    EACH_ACTIVE_ROLLOUT (older, state) {
+        /* The restart or reload of one workload may have paused because of the old value. */
+        bool is_redundant = rollout_keeps_specs(older) && older->change_count == 1;
+        if (!is_redundant && !rollout_only_rotates(older)) continue;
+        EACH_IN (const struct change, change, older->changes, older->change_count)
+            if (g_tree_lookup_node(workloads, change->name) != NULL) return older;
+    }
+    return NULL;
+}
+
+/* The rollout that holds the workload may be waiting for children that the old value keeps down. */
+static void restart_unready_children(struct state *state, const char *workload)
+{
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    g_autoptr(GPtrArray) children = workload_children(state, workload);
+    EACH_POINTER (const struct child_record, child, children) {
+        bool may_serve = child_serves(child) || child->state == BROOD__CHILD_STATE__UNKNOWN;
+        if (!may_serve && rotation_restarts_child(state, child))
+            g_ptr_array_add(names, g_strdup(child->name));
+    }
+    EACH_POINTER (const char, name, names)
+        rollout_request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
+}
+
+uint64_t rotation_begin(struct state *state, struct rollout *draft, GTree *workloads)
+{
+    rotation_add_workloads(state, draft, workloads);
+    if (draft->change_count == 0) {
+        rollout_unref(draft);
+        return 0;
+    }
+    /* Two rotations of one workload would each try a wrong value on one of its replicas. */
+    for (const struct rollout *rival = find_rival(state, workloads); rival != NULL;
+         rival = find_rival(state, workloads))
+        rollout_supersede(state, rival, draft);
+    EACH_IN (const struct change, change, draft->changes, draft->change_count)
+        if (change->unchanged && state_change(state, change->name) != NULL)
+            restart_unready_children(state, change->name);
+    return rollout_begin(state, draft);
+}
+
+/* ---------------------------------------------------------------- advancing */
+
+/* Another active rollout that holds the workload or the child, or NULL. */
+static const struct rollout *other_holder(const struct state *state, const struct change *change,
+                                          const struct child_record *child)
+{
+    const struct change *holder = state_change(state, change->name);
+    if (holder != NULL && holder != change) return holder->rollout;
+    const struct step *step = state_step(state, child->name);
+    return step != NULL && step->change != change ? step->change->rollout : NULL;
+}
+
+/* Why the change has to wait, for g_free; or NULL. */
+static char *describe_wait(const struct state *state, const struct change *change)
+{
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    EACH_POINTER (const struct child_record, child, children) {
+        if (!child_has_old_secrets(state, child)) continue;
+        if (child_is_left_to_finish(child))
+            return g_strdup_printf("waiting for the current run of '%s' to start", child->name);
+        const struct rollout *holder = other_holder(state, change, child);
+        if (holder != NULL && holder != change->rollout)
+            return g_strdup_printf("'%s' gets its new secrets when rollout %s has ended",
+                                   change->name, holder->head->id);
+    }
+    return NULL;
+}
+
+static bool can_restart_any(const struct state *state, const struct change *change)
+{
+    if (change->target == NULL) return false;
+    bool found = false;
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    EACH_POINTER (const struct child_record, child, children) {
+        if (other_holder(state, change, child) != NULL) return false;
+        /* A restart that had no effect, such as that of an excused worker, must not loop. */
+        const struct step *step = state_step(state, child->name);
+        bool was_tried = step != NULL && step->action == STEP_ACTION(RESTART) &&
+                         step->since_index == state->index &&
+                         (step->state == STEP(DONE) || step->excused);
+        if (!was_tried && rotation_restarts_child(state, child)) found = true;
+    }
+    return found;
+}
+
+/* Returns false if no child can be restarted. A rollout that `waits` for another one also restarts
+ * the children of all workloads that it holds, because the other one may be waiting for those. */
+static bool add_restarts(struct state *state, struct rollout *rollout, bool waits)
+{
+    g_autoptr(GHashTable) changes = g_hash_table_new(NULL, NULL);
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
+        bool is_due = change->rotates || (waits && !change->unchanged);
+        if (is_due && can_restart_any(state, change)) g_hash_table_add(changes, change);
+    }
+    if (g_hash_table_size(changes) == 0) return false;
+    rollout_detach(state, rollout);
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
+        struct workload workload;
+        if (!change->unchanged || !g_hash_table_contains(changes, change)) continue;
+        if (state_workload(state, change->name, &workload)) follow_workload(change, &workload);
+        change->unchanged = false;
+    }
+    rollout_attach(state, rollout);
+    rollout_add_restarts(state, rollout, changes);
+    rollout->progress_index = state->index;
+    rollout_defer_if_large(rollout);
+    return true;
+}
+
+struct pacer_conclusion rotation_advance(struct state *state, struct rollout *rollout)
+{
+    g_autofree char *reason = NULL;
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        /* A child has failed with its old spec, so the new value is probably wrong. */
+        if (change->has_no_fallback) return (struct pacer_conclusion){.outcome = PACER_SUCCEEDED};
+        if (change->rotates && reason == NULL) reason = describe_wait(state, change);
+    }
+    bool has_steps = add_restarts(state, rollout, reason != NULL);
+    if (has_steps) return (struct pacer_conclusion){.outcome = PACER_CONTINUES};
+    if (reason == NULL) return (struct pacer_conclusion){.outcome = PACER_SUCCEEDED};
+    uint64_t blocked_by = hash_string(HASH_INIT, reason) | 1;
+    return (struct pacer_conclusion){
+        .outcome = PACER_CONTINUES, .blocked_by = blocked_by, .reason = g_steal_pointer(&reason)};
+}
+
+bool rotation_has_failed(const struct rollout *rollout)
+{
+    EACH_STEP (step, rollout, STEPS_FAILED) {
+        if (step->change->only_rotates) continue;
+        if (step->action != STEP_ACTION(RESTART) || rollout->head->release) return false;
+    }
+    return true;
+}

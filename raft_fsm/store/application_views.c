@@ -1,0 +1,381 @@
+#include "raft_fsm/store/application_views.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "raft_fsm/store/access.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/secret_store.h"
+#include "raft_fsm/store/workload.h"
+#include <string.h>
+
+#define READ BROOD__RULE__RIGHT__READ
+#define WORKLOADS_LISTED 500
+
+/* ------------------------------------------------------------------ finding */
+
+/* Finds a workload, provided that it belongs to the application. */
+static bool find_member(const struct application_view *view, const char *name,
+                        struct workload *workload)
+{
+    if (!state_workload(view->state, name, workload)) return false;
+    return strcmp(application_name(name, workload->newest.spec), view->name) == 0;
+}
+
+static bool is_wanted(const struct application_view *view, const struct application_query *query,
+                      const char *name)
+{
+    struct workload workload;
+    if (g_strcmp0(name, query->workloads_after) <= 0) return false;
+    if (!find_member(view, name, &workload)) return false;
+    if (query->owner != NULL && g_strcmp0(query->owner, workload.newest.spec->owner) != 0)
+        return false;
+    return access_name(view->state, view->token, READ, name, NULL);
+}
+
+/* Every service has an entry, even if it has no replica. */
+static void add_services(const struct application_view *view, const struct application_query *query,
+                         GPtrArray *names)
+{
+    const char *previous = NULL;
+    for (GTreeNode *node = g_tree_node_first(view->record->entries); node != NULL;
+         node = g_tree_node_next(node)) {
+        const struct release_entry *entry = g_tree_node_key(node);
+        if (g_strcmp0(previous, entry->name) == 0) continue;
+        previous = entry->name;
+        if (state_service(view->state, entry->name) != NULL && is_wanted(view, query, entry->name))
+            g_ptr_array_add(names, entry->name);
+    }
+}
+
+/* Returns the names of the first `limit` readable workloads. The array borrows them. */
+static GPtrArray *list_workloads(const struct application_view *view,
+                                 const struct application_query *query, guint limit)
+{
+    GPtrArray *names = g_ptr_array_new();
+    if (!view->is_supervisor) {
+        if (is_wanted(view, query, view->name)) g_ptr_array_add(names, (char *)view->name);
+        return names;
+    }
+    EACH_CHILD (child, walk_supervised_after(view->state, view->name, query->workloads_after)) {
+        if (child->spec->service != NULL || state_service(view->state, child->name) != NULL)
+            continue;
+        if (is_wanted(view, query, child->name)) g_ptr_array_add(names, child->name);
+        if (names->len == limit) break;
+    }
+    if (view->record != NULL) add_services(view, query, names);
+    g_ptr_array_sort(names, compare_strings);
+    g_ptr_array_set_size(names, (int)MIN(names->len, limit));
+    return names;
+}
+
+/* Returns the name of a readable workload, or NULL. */
+static const char *first_workload(const struct application_view *view)
+{
+    g_autoptr(GPtrArray) names = list_workloads(view, &(struct application_query){0}, 1);
+    return names->len > 0 ? names->pdata[0] : NULL;
+}
+
+static bool has_workloads(const struct application_view *view)
+{
+    struct application_view unrestricted = *view;
+    unrestricted.token = NULL;
+    return first_workload(&unrestricted) != NULL;
+}
+
+bool application_view_init(struct application_view *view, const struct state *state,
+                           const Brood__Token *token, const char *name)
+{
+    *view = (struct application_view){.state = state,
+                                      .token = token,
+                                      .name = name,
+                                      .record = state_application(state, name),
+                                      .is_supervisor = strcmp(name, "default") != 0 &&
+                                                       state_supervisor(state, name) != NULL};
+    return view->is_supervisor || view->record != NULL || has_workloads(view);
+}
+
+static bool is_readable(const struct application_view *view)
+{
+    if (view->is_supervisor && access_supervisor(view->token, READ, view->name, NULL)) return true;
+    if (first_workload(view) != NULL) return true;
+    return release_is_readable(view->record, application_newest(view->record), view->token);
+}
+
+/* Returns the name of the application that `name` means. */
+static const char *resolve(const struct state *state, const char *name)
+{
+    struct workload workload;
+    if (strcmp(name, "default") != 0 && state_supervisor(state, name) != NULL) return name;
+    if (state_workload(state, name, &workload)) return application_name(name, workload.newest.spec);
+    const struct application *former = state_application_of(state, name);
+    return former != NULL ? former->name : name;
+}
+
+bool application_view_find(struct application_view *view, const struct state *state,
+                           const Brood__Token *token, const char *name, struct fault *fault)
+{
+    if (!application_view_init(view, state, token, resolve(state, name))) {
+        if (state_child(state, name) != NULL) return state_no_workload(state, name, fault);
+        return fault_set(fault, FAULT_NOT_FOUND, "", "application or workload '%s' not found",
+                         name);
+    }
+    if (is_readable(view)) return true;
+    return token_lacks(token, READ, "the application of", name, fault);
+}
+
+static const char *earlier_name(const char *found, const char *name)
+{
+    return found == NULL || strcmp(name, found) < 0 ? name : found;
+}
+
+const char *application_candidate_after(const struct state *state, const char *after)
+{
+    struct record_walk records = walk_applications(state, after);
+    struct record_walk supervisors = walk_supervisors(state, after);
+    struct record_walk children = walk_supervised_after(state, "default", after);
+    const struct application *record = records.next(&records);
+    const struct supervisor_record *supervisor = supervisors.next(&supervisors);
+    const struct child_record *child = children.next(&children);
+    const char *found = record != NULL ? record->name : NULL;
+    if (supervisor != NULL) found = earlier_name(found, supervisor->name);
+    if (child != NULL) found = earlier_name(found, child->name);
+    return found;
+}
+
+/* ------------------------------------------------------------------ releases */
+
+/* Returns NULL if `release` is NULL, or the token may not read it. */
+static Brood__ApplicationRelease *describe_recorded(const struct application_view *view,
+                                                    const Brood__ReleaseRecord *release,
+                                                    size_t limit)
+{
+    if (!release_is_readable(view->record, release, view->token)) return NULL;
+    return release_describe(view->state, view->record, release, view->token, limit);
+}
+
+/* Release 1 of an application without a record; NULL if it has no readable child. */
+static Brood__ApplicationRelease *describe_unrecorded(const struct application_view *view)
+{
+    const char *name = first_workload(view);
+    const struct child_record *child = name != NULL ? state_child(view->state, name) : NULL;
+    if (child == NULL) return NULL;
+    message_autofree Brood__ReleaseRecord *release = release_synthesize(view->state, child);
+    return release_describe(view->state, NULL, release, view->token, 0);
+}
+
+GPtrArray *application_describe_releases(const struct application_view *view, uint64_t number)
+{
+    GPtrArray *found = g_ptr_array_new_with_free_func(message_free);
+    if (view->record == NULL) {
+        Brood__ApplicationRelease *shown = number <= 1 ? describe_unrecorded(view) : NULL;
+        if (shown != NULL) g_ptr_array_add(found, shown);
+        return found;
+    }
+    EACH_POINTER (const Brood__ReleaseRecord, release, view->record->releases) {
+        if (number != 0 && release->number != number) continue;
+        Brood__ApplicationRelease *shown =
+            describe_recorded(view, release, number != 0 ? SIZE_MAX : RELEASE_CHANGES_LISTED);
+        if (shown != NULL) g_ptr_array_insert(found, 0, shown);
+    }
+    return found;
+}
+
+static void add_releases(const struct application_view *view, Brood__Application *shown)
+{
+    if (view->record == NULL) {
+        shown->release = describe_unrecorded(view);
+        return;
+    }
+    const Brood__ReleaseRecord *current = application_current(view->record);
+    const Brood__ReleaseRecord *newest = application_newest(view->record);
+    const Brood__ReleaseRecord *target = application_rollback_target(view->record);
+    shown->release = describe_recorded(view, current, RELEASE_CHANGES_LISTED);
+    if (newest != current) shown->latest = describe_recorded(view, newest, RELEASE_CHANGES_LISTED);
+    if (release_is_readable(view->record, target, view->token))
+        shown->rollback_target = label_of_release(target);
+}
+
+static void add_jobs(const struct application_view *view, Brood__Application *shown)
+{
+    g_autoptr(GPtrArray) releases = application_describe_releases(view, 0);
+    EACH_POINTER (const Brood__ApplicationRelease, release, releases) {
+        EACH_REPEATED (const Brood__ReleaseJob, job, release, jobs)
+            MESSAGE_APPEND(shown, jobs, message_copy(&job->base));
+    }
+}
+
+/* ------------------------------------------------------------------ workloads */
+
+/* Inserts a copy of `label` into an array that is sorted newest first, unless it is NULL or already
+ * there. */
+static void add_label(GPtrArray *labels, const Brood__ReleaseLabel *label)
+{
+    if (label == NULL) return;
+    int position = 0;
+    EACH_POINTER (const Brood__ReleaseLabel, other, labels) {
+        if (other->number == label->number && g_strcmp0(other->git_sha, label->git_sha) == 0)
+            return;
+        if (other->number >= label->number) position += 1;
+    }
+    g_ptr_array_insert(labels, position, message_copy(&label->base));
+}
+
+static bool has_placed_replica(const struct state *state, const char *service)
+{
+    EACH_CHILD (replica, walk_replicas(state, service, NULL))
+        if (replica->node != NULL) return true;
+    return false;
+}
+
+/* The releases of the workload's children, or that of its spec if it has none. A replica without a
+ * node runs nothing, so it counts only if no replica has one. */
+static GPtrArray *running_releases(const struct state *state, const struct workload *workload)
+{
+    GPtrArray *labels = g_ptr_array_new();
+    if (workload->child != NULL) {
+        message_autofree Brood__ReleaseLabel *label = label_of_child(state, workload->child);
+        add_label(labels, label);
+        return labels;
+    }
+    const struct spec *previous = NULL;
+    bool is_placed = has_placed_replica(state, workload->name);
+    EACH_CHILD (replica, walk_replicas(state, workload->name, NULL)) {
+        if (is_placed && replica->node == NULL) continue;
+        if (child_assigned_spec(replica) == previous) continue;
+        previous = child_assigned_spec(replica);
+        message_autofree Brood__ReleaseLabel *label = label_of_child(state, replica);
+        add_label(labels, label);
+    }
+    if (previous == NULL) {
+        message_autofree Brood__ReleaseLabel *label =
+            label_of_spec(state, workload->name, workload->newest.spec);
+        add_label(labels, label);
+    }
+    return labels;
+}
+
+static const char *kind_of(const struct workload *workload)
+{
+    if (workload->newest.spec->scheduled) return "scheduled_job";
+    if (workload->count == COUNT_ON_DEMAND) return "on_demand";
+    if (spec_is_job(workload->newest.spec)) return "job";
+    if (workload->count == COUNT_PER_NODE) return "per_node";
+    return workload->service != NULL ? "service" : "child";
+}
+
+static Brood__ApplicationWorkload *describe_workload(const struct state *state,
+                                                     const struct workload *workload)
+{
+    message_autofree Brood__Service *service = workload_describe(state, workload);
+    Brood__ApplicationWorkload *shown = message_new(&brood__application_workload__descriptor);
+    shown->name = g_strdup(workload->name);
+    shown->kind = g_strdup(kind_of(workload));
+    shown->state =
+        g_strdup(workload->child != NULL
+                     ? json_enum_name(&brood__child_state__descriptor, (int)workload->child->state)
+                     : json_enum_name(&brood__service__state__descriptor, (int)service->state));
+    shown->ready = service->ready;
+    shown->count = service->count;
+    shown->sleeping = service->sleeping;
+    shown->rollout = g_strdup(service->rollout);
+    shown->owner = g_strdup(workload->newest.spec->owner);
+    GPtrArray *labels = running_releases(state, workload);
+    shown->n_releases = labels->len;
+    shown->releases = (Brood__ReleaseLabel **)g_ptr_array_free(labels, FALSE);
+    return shown;
+}
+
+static void add_workloads(const struct application_view *view,
+                          const struct application_query *query, Brood__Application *shown)
+{
+    g_autoptr(GPtrArray) names = list_workloads(view, query, WORKLOADS_LISTED);
+    GPtrArray *running = g_ptr_array_new();
+    EACH_POINTER (const char, name, names) {
+        struct workload workload;
+        if (!find_member(view, name, &workload)) continue;
+        Brood__ApplicationWorkload *item = describe_workload(view->state, &workload);
+        MESSAGE_APPEND(shown, workloads, item);
+        if (shown->rollout == NULL) shown->rollout = g_strdup(item->rollout);
+        if (strcmp(item->kind, "job") == 0) continue;
+        EACH_REPEATED (const Brood__ReleaseLabel, label, item, releases)
+            add_label(running, label);
+    }
+    shown->n_running = running->len;
+    shown->running = (Brood__ReleaseLabel **)g_ptr_array_free(running, FALSE);
+    if (names->len == WORKLOADS_LISTED)
+        shown->more_workloads_after = g_strdup(names->pdata[names->len - 1]);
+}
+
+/* ------------------------------------------------------------------ secrets */
+
+struct secret_users {
+    const struct application_view *view;
+    GHashTable *by_secret; /* trees whose keys are the names of readable workloads */
+};
+
+static void record_secret_user(const char *workload, const struct spec *spec, void *data)
+{
+    struct secret_users *users = data;
+    struct subject subject =
+        access_subject(workload, spec, state_child(users->view->state, workload));
+    if (!token_allows(users->view->token, READ, &subject)) return;
+    for (char **name = spec->secrets; *name != NULL; name++) {
+        GTree *workloads = g_hash_table_lookup(users->by_secret, *name);
+        if (workloads != NULL) g_tree_insert(workloads, g_strdup(workload), NULL);
+    }
+}
+
+static Brood__ApplicationSecret *describe_secret(const Brood__SecretRecord *record,
+                                                 GTree *workloads)
+{
+    Brood__ApplicationSecret *secret = message_new(&brood__application_secret__descriptor);
+    secret->name = g_strdup(record->name);
+    secret->sealed_with = g_strdup(record->value->sealed_with);
+    if (record->value->has_set_at) MESSAGE_SET(secret, changed_at, record->value->set_at);
+    for (GTreeNode *node = g_tree_node_first(workloads); node != NULL;
+         node = g_tree_node_next(node))
+        MESSAGE_APPEND(secret, used_by, g_strdup(g_tree_node_key(node)));
+    return secret;
+}
+
+/* A token for a part of an application sees only the secrets which that part uses. */
+static void add_secrets(const struct application_view *view, Brood__Application *shown)
+{
+    struct secret_scope scope =
+        secret_scope_of(view->is_supervisor ? view->name : "default", view->name);
+    g_autoptr(GPtrArray) records = state_secrets(view->state, scope);
+    if (records->len == 0) return;
+    g_autoptr(GHashTable) by_secret =
+        g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)g_tree_unref);
+    EACH_POINTER (const Brood__SecretRecord, record, records)
+        g_hash_table_insert(by_secret, record->name,
+                            g_tree_new_full(compare_keys, NULL, g_free, NULL));
+    state_each_secret_user(view->state, scope, record_secret_user,
+                           &(struct secret_users){view, by_secret});
+
+    bool sees_all = !view->is_supervisor ||
+                    token_allows(view->token, READ, &(struct subject){.supervisor = view->name});
+    EACH_POINTER (const Brood__SecretRecord, record, records) {
+        GTree *workloads = g_hash_table_lookup(by_secret, record->name);
+        if (sees_all || g_tree_nnodes(workloads) > 0)
+            MESSAGE_APPEND(shown, secrets, describe_secret(record, workloads));
+    }
+}
+
+/* ------------------------------------------------------------------ the whole */
+
+Brood__Application *application_describe(const struct application_view *view,
+                                         const struct application_query *query)
+{
+    Brood__Application *shown = message_new(&brood__application__descriptor);
+    shown->name = g_strdup(view->name);
+    add_workloads(view, query, shown);
+    add_releases(view, shown);
+    shown->removed =
+        shown->n_workloads == 0 && shown->rollback_target != NULL && !has_workloads(view);
+    if (query->with_details) {
+        add_jobs(view, shown);
+        add_secrets(view, shown);
+    }
+    return shown;
+}

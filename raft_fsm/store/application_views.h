@@ -1,0 +1,46 @@
+/* application_views.h — finds applications, including those without a record, and describes them as
+ * the API shows them to a token. Pure; the caller holds the state's lock. */
+#ifndef BROOD_RAFT_FSM_STORE_APPLICATION_VIEWS_H
+#define BROOD_RAFT_FSM_STORE_APPLICATION_VIEWS_H
+
+#include "lib/model/fault.h"
+#include "raft_fsm/store/release_views.h"
+
+/* How many changes and jobs a release shows unless it is read by itself. */
+#define RELEASE_CHANGES_LISTED 100
+
+/* An application as one token sees it. It borrows from the state until that changes. */
+struct application_view {
+    const struct state *state;
+    const Brood__Token *token; /* NULL: unrestricted */
+    const char *name;
+    const struct application *record; /* NULL: it consists of children that a PUT has created */
+    bool is_supervisor;
+};
+
+/* Finds the application with exactly this name. Returns false if there is none. */
+bool application_view_init(struct application_view *view, const struct state *state,
+                           const Brood__Token *token, const char *name);
+/* The same, but `name` may also be a current or removed workload. Fails with `not_found`, or with
+ * `forbidden` if the token may read no part of the application. */
+bool application_view_find(struct application_view *view, const struct state *state,
+                           const Brood__Token *token, const char *name, struct fault *fault);
+/* The first name after `after` (NULL: any) that may be an application's. Borrowed; NULL if there is
+ * none. */
+const char *application_candidate_after(const struct state *state, const char *after);
+
+/* Selects what application_describe includes. */
+struct application_query {
+    const char *owner;           /* only its workloads; NULL: all */
+    const char *workloads_after; /* NULL: from the first */
+    bool with_details;           /* jobs and secrets */
+};
+/* Free the result with message_free. */
+Brood__Application *application_describe(const struct application_view *view,
+                                         const struct application_query *query);
+/* The readable releases, newest first. The caller unrefs the array, which owns its
+ * Brood__ApplicationRelease. With a `number` other than 0, it has at most that release, with all of
+ * its changes. */
+GPtrArray *application_describe_releases(const struct application_view *view, uint64_t number);
+
+#endif

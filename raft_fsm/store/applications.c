@@ -1,0 +1,633 @@
+#include "raft_fsm/store/applications.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/applications_internal.h"
+#include "raft_fsm/store/secret_store.h"
+#include "raft_fsm/store/workload.h"
+#include <string.h>
+
+/* ------------------------------------------------------------------ records */
+
+static int compare_numbers(uint64_t left, uint64_t right)
+{
+    return (left > right) - (left < right);
+}
+
+static int compare_by_name(const void *a, const void *b, void *data)
+{
+    const struct release_entry *left = a, *right = b;
+    (void)data;
+    int order = strcmp(left->name, right->name);
+    return order != 0 ? order : compare_numbers(left->release, right->release);
+}
+
+static int compare_by_release(const void *a, const void *b)
+{
+    const struct release_entry *left = a, *right = b;
+    int order = compare_numbers(left->release, right->release);
+    return order != 0 ? order : strcmp(left->name, right->name);
+}
+
+static int compare_by_rollout(const void *a, const void *b)
+{
+    const Brood__ReleaseRecord *left = a, *right = b;
+    int order = compare_numbers(left->rollout, right->rollout);
+    return order != 0 ? order : strcmp(left->application, right->application);
+}
+
+static struct release_entry *entry_copy(const struct release_entry *entry)
+{
+    struct release_entry *copy = g_memdup2(entry, sizeof *entry);
+    copy->name = g_strdup(entry->name);
+    copy->git_sha = g_strdup(entry->git_sha);
+    if (entry->spec != NULL) spec_ref(entry->spec);
+    if (entry->rule != NULL) copy->rule = message_copy(&entry->rule->base);
+    return copy;
+}
+
+static void entry_free(void *data)
+{
+    struct release_entry *entry = data;
+    message_free(entry->rule);
+    spec_unref(entry->spec);
+    g_free(entry->git_sha);
+    g_free(entry->name);
+    g_free(entry);
+}
+
+static struct application *application_new(const char *name)
+{
+    struct application *application = g_new0(struct application, 1);
+    g_atomic_ref_count_init(&application->references);
+    application->name = g_strdup(name);
+    application->releases = g_ptr_array_new_full(1, message_free);
+    application->entries = g_tree_new_full(compare_by_name, NULL, entry_free, NULL);
+    application->by_release = g_tree_new(compare_by_release);
+    return application;
+}
+
+void application_unref(struct application *application)
+{
+    if (!g_atomic_int_dec_and_test(&application->references)) return;
+    g_tree_unref(application->by_release);
+    g_tree_unref(application->entries);
+    g_ptr_array_unref(application->releases);
+    g_free(application->name);
+    g_free(application);
+}
+
+struct applications *applications_new(void)
+{
+    struct applications *store = g_new0(struct applications, 1);
+    store->all = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)application_unref);
+    store->by_rollout = g_tree_new(compare_by_rollout);
+    return store;
+}
+
+void applications_free(struct applications *applications)
+{
+    g_tree_unref(applications->by_rollout);
+    g_tree_unref(applications->all);
+    g_free(applications);
+}
+
+/* ------------------------------------------------------------- applications */
+
+const char *application_name(const char *workload, const struct spec *spec)
+{
+    return strcmp(spec->supervisor, "default") != 0 ? spec->supervisor : workload;
+}
+
+/* For g_free. */
+static char *workload_name_of(const struct child_record *child, const struct spec *spec)
+{
+    if (spec->service != NULL) return g_strdup(spec->service);
+    return child->rare->surge ? surge_original_name(child->name) : g_strdup(child->name);
+}
+
+char *child_application_name(const struct child_record *child)
+{
+    g_autofree char *workload = workload_name_of(child, child->spec);
+    return g_strdup(application_name(workload, child->spec));
+}
+
+const struct application *state_application(const struct state *state, const char *name)
+{
+    return g_tree_lookup(state->applications->all, name);
+}
+
+struct record_walk walk_applications(const struct state *state, const char *after)
+{
+    return walk_tree(state->applications->all, after, walk_next_value);
+}
+
+bool application_is_single(const struct application *application)
+{
+    return application != NULL && application_newest(application)->supervisor == NULL;
+}
+
+const struct spec *application_stored_spec(const struct state *state, const char *application,
+                                           const char *workload)
+{
+    struct workload found;
+    if (!state_workload(state, workload, &found)) return NULL;
+    const struct spec *spec = found.newest.spec;
+    return strcmp(application_name(workload, spec), application) == 0 ? spec : NULL;
+}
+
+/* The node of the workload's last entry up to a release, or else a node of another workload. */
+static GTreeNode *find_last_node(const struct application *application, const char *workload,
+                                 uint64_t number)
+{
+    if (application == NULL) return NULL;
+    struct release_entry key = {.name = (char *)workload, .release = number};
+    GTreeNode *above = g_tree_upper_bound(application->entries, &key);
+    return above != NULL ? g_tree_node_previous(above) : g_tree_node_last(application->entries);
+}
+
+static bool is_node_of(GTreeNode *node, const char *workload)
+{
+    if (node == NULL) return false;
+    const struct release_entry *entry = g_tree_node_key(node);
+    return strcmp(entry->name, workload) == 0;
+}
+
+static const struct release_entry *last_entry(const struct application *application,
+                                              const char *workload)
+{
+    GTreeNode *node = find_last_node(application, workload, RELEASE_NOW);
+    return is_node_of(node, workload) ? g_tree_node_key(node) : NULL;
+}
+
+GPtrArray *applications_listing(const struct state *state, const char *workload)
+{
+    GPtrArray *found = g_ptr_array_new();
+    const struct application *own = state_application(state, workload);
+    if (last_entry(own, workload) != NULL) g_ptr_array_add(found, (void *)own);
+    EACH_SUPERVISOR (supervisor, state, NULL) {
+        const struct application *other = state_application(state, supervisor->name);
+        if (other != own && last_entry(other, workload) != NULL)
+            g_ptr_array_add(found, (void *)other);
+    }
+    return found;
+}
+
+const struct application *state_application_of(const struct state *state, const char *workload)
+{
+    struct workload found;
+    if (state_workload(state, workload, &found))
+        return state_application(state, application_name(workload, found.newest.spec));
+    g_autoptr(GPtrArray) candidates = applications_listing(state, workload);
+    const struct application *latest = NULL;
+    uint64_t latest_rollout = 0;
+    EACH_POINTER (const struct application, application, candidates) {
+        const struct release_entry *entry = last_entry(application, workload);
+        if (entry == NULL || entry->moved || entry->rollout < latest_rollout) continue;
+        latest = application;
+        latest_rollout = entry->rollout;
+    }
+    return latest;
+}
+
+/* ------------------------------------------------------------------ entries */
+
+const struct release_entry *application_entry(const struct application *application,
+                                              const char *workload, uint64_t number)
+{
+    for (GTreeNode *at = find_last_node(application, workload, number); is_node_of(at, workload);
+         at = g_tree_node_previous(at)) {
+        const struct release_entry *entry = g_tree_node_key(at);
+        if (entry->undone_by == 0 || number <= entry->undone_by) return entry;
+    }
+    return NULL;
+}
+
+GPtrArray *workload_entries(const struct application *application, const char *workload)
+{
+    GPtrArray *entries = g_ptr_array_new();
+    for (GTreeNode *at = find_last_node(application, workload, RELEASE_NOW);
+         is_node_of(at, workload); at = g_tree_node_previous(at))
+        g_ptr_array_add(entries, g_tree_node_key(at));
+    return entries;
+}
+
+GPtrArray *application_content(const struct application *application, uint64_t number)
+{
+    GPtrArray *content = g_ptr_array_new();
+    if (application == NULL) return content;
+    const char *previous = NULL;
+    EACH_TREE_KEY (const struct release_entry, any, application->entries) {
+        if (g_strcmp0(previous, any->name) == 0) continue;
+        previous = any->name;
+        const struct release_entry *entry = application_entry(application, any->name, number);
+        if (entry != NULL) g_ptr_array_add(content, (void *)entry);
+    }
+    return content;
+}
+
+/* The entries of the releases in a closed range of numbers. */
+static GPtrArray *entries_between(const struct application *application, uint64_t first,
+                                  uint64_t last)
+{
+    GPtrArray *entries = g_ptr_array_new();
+    if (application == NULL) return entries;
+    struct release_entry key = {.name = (char *)"", .release = first};
+    for (GTreeNode *at = g_tree_lower_bound(application->by_release, &key); at != NULL;
+         at = g_tree_node_next(at)) {
+        struct release_entry *entry = g_tree_node_key(at);
+        if (entry->release > last) break;
+        g_ptr_array_add(entries, entry);
+    }
+    return entries;
+}
+
+GPtrArray *release_entries(const struct application *application, uint64_t number)
+{
+    return entries_between(application, number, number);
+}
+
+/* ----------------------------------------------------------------- releases */
+
+/* The oldest kept release whose number is at least `number`, or NULL. */
+static const Brood__ReleaseRecord *first_release_from(const struct application *application,
+                                                      uint64_t number)
+{
+    const GPtrArray *releases = application->releases;
+    guint low = 0, high = releases->len;
+    while (low < high) {
+        guint middle = low + (high - low) / 2;
+        const Brood__ReleaseRecord *release = releases->pdata[middle];
+        if (release->number < number) low = middle + 1;
+        else high = middle;
+    }
+    return low < releases->len ? releases->pdata[low] : NULL;
+}
+
+const Brood__ReleaseRecord *application_release(const struct application *application,
+                                                uint64_t number)
+{
+    if (application == NULL) return NULL;
+    const Brood__ReleaseRecord *release = first_release_from(application, number);
+    return release != NULL && release->number == number ? release : NULL;
+}
+
+const Brood__ReleaseRecord *application_newest(const struct application *application)
+{
+    if (application == NULL) return NULL;
+    return application->releases->pdata[application->releases->len - 1];
+}
+
+static bool has_workloads(const struct application *application, uint64_t number)
+{
+    EACH_TREE_KEY (const struct release_entry, entry, application->by_release) {
+        if (entry->release > number) break;
+        if (entry->spec == NULL) continue;
+        const struct release_entry *in_force = application_entry(application, entry->name, number);
+        if (in_force != NULL && in_force->spec != NULL) return true;
+    }
+    return false;
+}
+
+/* The newest release below a number that has not been rolled back. */
+static const Brood__ReleaseRecord *find_release(const struct application *application,
+                                                uint64_t below, bool must_be_good)
+{
+    if (application == NULL) return NULL;
+    for (guint i = application->releases->len; i > 0; i--) {
+        const Brood__ReleaseRecord *release = application->releases->pdata[i - 1];
+        if (release->number >= below || release->rolled_back_by != 0) continue;
+        if (!must_be_good) return release;
+        if (release->worked && has_workloads(application, release->number)) return release;
+    }
+    return NULL;
+}
+
+const Brood__ReleaseRecord *application_current(const struct application *application)
+{
+    return find_release(application, RELEASE_NOW, false);
+}
+
+const Brood__ReleaseRecord *application_last_good(const struct application *application,
+                                                  uint64_t below)
+{
+    return find_release(application, below, true);
+}
+
+const Brood__ReleaseRecord *application_rollback_target(const struct application *application)
+{
+    const Brood__ReleaseRecord *current = application_current(application);
+    if (current == NULL) return NULL;
+    if (current->returns_to != 0) {
+        /* Repeating an incomplete rollback must not bring back the release that it was leaving. */
+        if (current->partial || current->status != RELEASE_STATUS(SUCCEEDED))
+            return application_release(application, current->returns_to);
+        return application_last_good(application, current->origin);
+    }
+    const Brood__ReleaseRecord *good = application_last_good(application, current->number);
+    if (current->kind != RELEASE_KIND(REMOVE)) return good;
+    const Brood__ReleaseRecord *previous = find_release(application, current->number, false);
+    bool was_complete = previous != NULL && (previous->status == RELEASE_STATUS(SUCCEEDED) ||
+                                             previous->kind == RELEASE_KIND(REMOVE));
+    return was_complete || good == NULL ? previous : good;
+}
+
+GPtrArray *rollout_releases(const struct state *state, uint64_t rollout)
+{
+    GPtrArray *releases = g_ptr_array_new();
+    Brood__ReleaseRecord key = {.application = (char *)"", .rollout = rollout};
+    for (GTreeNode *at = g_tree_lower_bound(state->applications->by_rollout, &key); at != NULL;
+         at = g_tree_node_next(at)) {
+        Brood__ReleaseRecord *release = g_tree_node_key(at);
+        if (release->rollout != rollout) break;
+        g_ptr_array_add(releases, release);
+    }
+    return releases;
+}
+
+Brood__ReleaseRecord *release_synthesize(const struct state *state,
+                                         const struct child_record *child)
+{
+    Brood__ReleaseRecord *release = message_new(&brood__release_record__descriptor);
+    release->application = child_application_name(child);
+    release->number = 1;
+    release->kind = RELEASE_KIND(PUT);
+    release->status = RELEASE_STATUS(SUCCEEDED);
+    release->worked = true;
+    release->created_at = child->lineage.at_ms;
+    release->create_index = child->create_index;
+    const struct supervisor_record *supervisor = state_supervisor(state, child->spec->supervisor);
+    if (supervisor != NULL && strcmp(supervisor->name, "default") != 0)
+        release->supervisor = message_copy(&supervisor->spec->base);
+    return release;
+}
+
+/* A workload that a release only lists keeps its earlier number until that release succeeds. */
+static bool has_taken_effect(const struct application *application,
+                             const struct release_entry *entry)
+{
+    if (entry->undone_by != 0) return false;
+    if (entry->changed) return true;
+    const Brood__ReleaseRecord *release = application_release(application, entry->release);
+    return release == NULL ||
+           (release->status == RELEASE_STATUS(SUCCEEDED) && release->rolled_back_by == 0);
+}
+
+struct release_label workload_release(const struct state *state, const char *workload,
+                                      const struct spec *spec)
+{
+    const struct application *application =
+        state_application(state, application_name(workload, spec));
+    if (application == NULL) return (struct release_label){.number = 1};
+    struct release_label fallback = {0};
+    for (GTreeNode *at = find_last_node(application, workload, RELEASE_NOW);
+         is_node_of(at, workload); at = g_tree_node_previous(at)) {
+        const struct release_entry *entry = g_tree_node_key(at);
+        if (entry->spec == NULL || !spec_equal(entry->spec, spec)) continue;
+        struct release_label label = {entry->release, entry->git_sha};
+        if (has_taken_effect(application, entry)) return label;
+        if (fallback.number == 0) fallback = label;
+    }
+    return fallback;
+}
+
+struct release_label child_release_label(const struct state *state,
+                                         const struct child_record *child)
+{
+    const struct spec *spec = child_assigned_spec(child);
+    g_autofree char *workload = workload_name_of(child, spec);
+    return workload_release(state, workload, spec);
+}
+
+/* ------------------------------------------------------------------ editing */
+
+static void insert_release(struct state *state, struct application *application,
+                           Brood__ReleaseRecord *release)
+{
+    g_ptr_array_add(application->releases, release);
+    if (release->rollout != 0) g_tree_replace(state->applications->by_rollout, release, NULL);
+}
+
+static void insert_entry(struct application *application, struct release_entry *entry)
+{
+    g_tree_insert(application->entries, entry, entry);
+    g_tree_insert(application->by_release, entry, entry);
+}
+
+struct application *application_edit(struct state *state, const char *name)
+{
+    struct application *old = g_tree_lookup(state->applications->all, name);
+    if (old == NULL || g_atomic_int_get(&old->references) == 1) return old;
+    struct application *copy = application_new(name);
+    EACH_POINTER (const Brood__ReleaseRecord, release, old->releases)
+        insert_release(state, copy, message_copy(&release->base));
+    EACH_TREE_KEY (const struct release_entry, entry, old->entries)
+        insert_entry(copy, entry_copy(entry));
+    g_tree_replace(state->applications->all, copy->name, copy);
+    return copy;
+}
+
+Brood__ReleaseRecord *release_edit(struct state *state, const Brood__ReleaseRecord *release)
+{
+    uint64_t number = release->number;
+    struct application *application = application_edit(state, release->application);
+    return (Brood__ReleaseRecord *)application_release(application, number);
+}
+
+struct application *application_add_release(struct state *state, Brood__ReleaseRecord *release)
+{
+    struct application *application = application_edit(state, release->application);
+    if (application == NULL) {
+        application = application_new(release->application);
+        g_tree_insert(state->applications->all, application->name, application);
+    }
+    insert_release(state, application, release);
+    return application;
+}
+
+void application_remove_entry(struct state *state, struct application *application,
+                              const struct release_entry *entry)
+{
+    blobs_count_spec(state->blobs, entry->spec, -1);
+    g_tree_remove(application->by_release, entry);
+    g_tree_remove(application->entries, entry);
+}
+
+void application_put_entry(struct state *state, struct application *application,
+                           const struct release_entry *entry)
+{
+    struct release_entry *copy = entry_copy(entry);
+    const struct release_entry *old = g_tree_lookup(application->entries, copy);
+    if (old != NULL) application_remove_entry(state, application, old);
+    blobs_count_spec(state->blobs, copy->spec, 1);
+    insert_entry(application, copy);
+}
+
+void application_drop(struct state *state, const char *name)
+{
+    const struct application *application = state_application(state, name);
+    if (application == NULL) return;
+    EACH_POINTER (const Brood__ReleaseRecord, release, application->releases)
+        g_tree_remove(state->applications->by_rollout, release);
+    EACH_TREE_KEY (const struct release_entry, entry, application->entries)
+        blobs_count_spec(state->blobs, entry->spec, -1);
+    g_autofree char *dropped = g_strdup(name); /* `name` may belong to the record */
+    g_tree_remove(state->applications->all, dropped);
+    secrets_drop_workload(state, dropped);
+}
+
+static bool was_removed_before(const struct application *application, const char *workload,
+                               uint64_t rollout)
+{
+    const struct release_entry *last = last_entry(application, workload);
+    return last != NULL && last->spec == NULL && !last->moved && last->rollout < rollout;
+}
+
+void applications_erase_workload(struct state *state, const char *workload, uint64_t last_rollout)
+{
+    g_autoptr(GPtrArray) applications = applications_listing(state, workload);
+    EACH_POINTER (const struct application, found, applications) {
+        if (last_rollout != UINT64_MAX && was_removed_before(found, workload, last_rollout))
+            continue;
+        struct application *application = application_edit(state, found->name);
+        g_assert(application != NULL);
+        g_autoptr(GPtrArray) entries = workload_entries(application, workload);
+        EACH_POINTER (const struct release_entry, entry, entries) {
+            if (entry->rollout > last_rollout) continue;
+            g_autoptr(spec_scope) spec = entry->spec != NULL ? spec_ref(entry->spec) : NULL;
+            application_remove_entry(state, application, entry);
+            if (spec != NULL) secrets_drop_spec(state, workload, spec);
+        }
+        if (application_is_single(application) && g_tree_nnodes(application->entries) == 0)
+            application_drop(state, application->name);
+    }
+}
+
+/* ----------------------------------------------------------------- trimming */
+
+/* `replaced_by` is the release that has replaced the entry for good, or RELEASE_NOW. */
+static bool is_needed(const struct state *state, const struct application *application,
+                      const struct release_entry *entry, uint64_t replaced_by)
+{
+    const Brood__ReleaseRecord *user = first_release_from(application, entry->release);
+    if (user == NULL || user->number >= replaced_by) return false;
+    if (user->number == entry->release) return true;
+    if (entry->undone_by != 0) return user->number <= entry->undone_by;
+    /* Children that were deleted when they had ended, such as jobs, must not accumulate. */
+    return replaced_by != RELEASE_NOW || entry->spec == NULL ||
+           entry->spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
+           state_change(state, entry->name) != NULL ||
+           application_stored_spec(state, application->name, entry->name) != NULL;
+}
+
+void application_trim_workload(struct state *state, struct application *application,
+                               const char *workload)
+{
+    g_autoptr(GPtrArray) entries = workload_entries(application, workload);
+    uint64_t replaced_by = RELEASE_NOW;
+    const struct release_entry *oldest = NULL;
+    EACH_POINTER (const struct release_entry, entry, entries) {
+        bool stays = is_needed(state, application, entry, replaced_by);
+        const Brood__ReleaseRecord *release = application_release(application, entry->release);
+        bool may_be_undone = release != NULL && release->status == RELEASE_STATUS(RUNNING);
+        if (entry->undone_by == 0 && !may_be_undone) replaced_by = entry->release;
+        if (stays) oldest = entry;
+        else application_remove_entry(state, application, entry);
+    }
+    if (oldest == NULL || oldest->spec != NULL) return;
+    /* A removal with nothing before it says no more than a missing entry. A move does, once the
+     * workload has returned: a rollback must not delete it. */
+    if (oldest->moved && last_entry(application, oldest->name) != oldest) return;
+    if (application_release(application, oldest->release) == NULL)
+        application_remove_entry(state, application, oldest);
+}
+
+/* An entry can have been needed by this release alone only if the release lists its workload, or
+ * if the workload was changed before the next kept release. */
+static void expire_release(struct state *state, struct application *application, guint position)
+{
+    const Brood__ReleaseRecord *release = application->releases->pdata[position];
+    const Brood__ReleaseRecord *next = application->releases->pdata[position + 1];
+    g_autoptr(GPtrArray) entries = entries_between(application, release->number, next->number);
+    g_autoptr(GHashTable) names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    EACH_POINTER (const struct release_entry, entry, entries)
+        g_hash_table_add(names, g_strdup(entry->name));
+    g_tree_remove(state->applications->by_rollout, release);
+    g_ptr_array_remove_index(application->releases, position);
+    EACH_HASH_KEY (const char, name, names) /* the order does not affect the result */
+        application_trim_workload(state, application, name);
+}
+
+static bool is_pinned(const struct application *application, const Brood__ReleaseRecord *release)
+{
+    if (release->status == RELEASE_STATUS(RUNNING)) return true;
+    const Brood__ReleaseRecord *good = application_last_good(application, RELEASE_NOW);
+    /* This is the rollback target if the releases after `good` are reversed. */
+    if (good != NULL && release == application_last_good(application, good->number)) return true;
+    return release == good || release == application_newest(application) ||
+           release == application_current(application) ||
+           release == application_rollback_target(application);
+}
+
+static bool is_undoable_removal(const struct state *state, const Brood__ReleaseRecord *release)
+{
+    if (release->kind != RELEASE_KIND(REMOVE) || release->rolled_back_by != 0) return false;
+    const struct rollout *rollout = state_rollout(state, release->rollout);
+    return rollout != NULL && rollout->change_count > 0;
+}
+
+void application_trim(struct state *state, struct application *application)
+{
+    uint64_t limit_bytes = application_is_single(application) ? LIMIT_WORKLOAD_HISTORY_BYTES
+                                                              : LIMIT_SUPERVISOR_HISTORY_BYTES;
+    uint64_t bytes = 0;
+    size_t count = 0;
+    bool precedes_removal = false;
+    for (guint i = application->releases->len; i > 0; i--) {
+        const Brood__ReleaseRecord *release = application->releases->pdata[i - 1];
+        count += 1;
+        bytes += release->size_bytes;
+        /* A removal can be undone for the whole retention time, however many releases follow. */
+        bool is_removal = is_undoable_removal(state, release);
+        bool serves_undo = is_removal || (precedes_removal && release->rolled_back_by == 0);
+        if (serves_undo) {
+            precedes_removal = is_removal || release->status != RELEASE_STATUS(SUCCEEDED);
+            continue;
+        }
+        if (count <= LIMIT_KEPT_RELEASES && bytes <= limit_bytes) continue;
+        if (!is_pinned(application, release)) expire_release(state, application, i - 1);
+    }
+}
+
+/* --------------------------------------------------------------- invariants */
+
+static const char *check_application(const struct state *state,
+                                     const struct application *application)
+{
+    EACH_POINTER (const Brood__ReleaseRecord, release, application->releases) {
+        if (release->create_index > state->index) return "a release was created in the future";
+        if (release->status != RELEASE_STATUS(RUNNING)) continue;
+        const struct rollout *rollout = state_rollout(state, release->rollout);
+        if (rollout == NULL || !rollout_is_active(rollout))
+            return "a running release has no active rollout";
+    }
+    EACH_TREE_KEY (const struct release_entry, entry, application->entries)
+        if (first_release_from(application, entry->release) == NULL)
+            return "an entry is newer than the last release of its application";
+    return NULL;
+}
+
+const char *applications_check_invariants(const struct state *state)
+{
+    int with_rollout = 0;
+    EACH_APPLICATION(application, state, NULL)
+    {
+        const char *broken = check_application(state, application);
+        if (broken != NULL) return broken;
+        EACH_POINTER (const Brood__ReleaseRecord, release, application->releases)
+            with_rollout += release->rollout != 0;
+    }
+    if (with_rollout != g_tree_nnodes(state->applications->by_rollout))
+        return "a rollout has two releases in one application";
+    return NULL;
+}

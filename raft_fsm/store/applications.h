@@ -1,0 +1,125 @@
+/* applications.h — applications and their numbered releases (docs/design/rollouts.md). Pure; the
+ * state's lock guards it. Unless stated otherwise, results are borrowed until the state changes.
+ *
+ * An application is a supervisor, or a single workload of the default supervisor. A release has an
+ * *entry* for each workload that it lists. The *content* of a release consists of its own entries
+ * and, for every other workload, the last earlier entry that was not undone.
+ *
+ * A child that a PUT has created has no entry until a release changes it, and its application may
+ * have no record. Functions that read a `const struct application *` therefore accept NULL. */
+#ifndef BROOD_RAFT_FSM_STORE_APPLICATIONS_H
+#define BROOD_RAFT_FSM_STORE_APPLICATIONS_H
+
+#include "raft_fsm/store/state.h"
+
+#define RELEASE_KIND(kind) BROOD__RELEASE_RECORD__KIND__##kind
+#define RELEASE_STATUS(status) BROOD__RELEASE_RECORD__STATUS__##status
+#define JOB_RESULT(result) BROOD__RELEASE_RECORD__JOB_RESULT__##result
+/* In place of a release number: the content that is in force now. */
+#define RELEASE_NOW UINT64_MAX
+
+/* What one release says about one workload. It outlives the record of that release for as long as
+ * it is part of the content of another. */
+struct release_entry {
+    char *name;
+    /* 0: the workload already existed when it entered this history. If it was moved here, `spec`
+     * names its former supervisor. */
+    uint64_t release;
+    uint64_t rollout;       /* of that release, or 0; the key of the states that it has removed */
+    struct spec *spec;      /* NULL: the workload was removed or moved */
+    Brood__EntryRule *rule; /* its update policy, start_first and after; or NULL */
+    char *git_sha;          /* the commit that `spec` comes from, or NULL */
+    /* Not 0: the entry was reversed, or never took effect. It is not part of the content of the
+     * releases after this number. */
+    uint64_t undone_by;
+    int32_t count; /* as in struct change; for a removal, the count that the workload had */
+    Brood__ReleaseRecord__JobResult job; /* without `changed`, the job ran in an earlier release */
+    bool changed;                        /* false: the release only lists the workload */
+    bool moved;                          /* to another application */
+    bool was_stopped;                    /* for a removal: the workload returns stopped */
+};
+
+/* Like a rollout, it is changed in place unless a snapshot shares it. */
+struct application {
+    gatomicrefcount references;
+    char *name;
+    GPtrArray *releases; /* Brood__ReleaseRecord *, oldest first; never empty; may have gaps */
+    GTree *entries;      /* a set of struct release_entry, by name and release; it owns them */
+    GTree *by_release;   /* the same entries, by release and name */
+};
+
+/* The name of the application of the workload `workload` with this spec, borrowed from them. */
+const char *application_name(const char *workload, const struct spec *spec);
+/* The application of any child, including replicas and surge replicas. For g_free. */
+char *child_application_name(const struct child_record *child);
+
+/* NULL if no release of it is recorded. */
+const struct application *state_application(const struct state *state, const char *name);
+/* The application of the workload, or else the one from which it was last removed; or NULL. Cost:
+ * O(supervisors) if the workload does not exist. */
+const struct application *state_application_of(const struct state *state, const char *workload);
+/* The applications that have an entry of this name. The caller unrefs the array. Cost:
+ * O(supervisors). */
+GPtrArray *applications_listing(const struct state *state, const char *workload);
+/* A loop (walk.h) over the recorded ones by name, from the first after `after` (NULL: all). */
+#define EACH_APPLICATION(each, state, after)                                                       \
+    EACH_RECORD(application, each, walk_applications(state, after))
+struct record_walk walk_applications(const struct state *state, const char *after);
+
+/* ---- Releases. These return NULL if there is no such release, or if it is no longer kept. */
+
+const Brood__ReleaseRecord *application_release(const struct application *application,
+                                                uint64_t number);
+const Brood__ReleaseRecord *application_newest(const struct application *application);
+/* The newest release that has not been rolled back. It may be unfinished, or may have failed. */
+const Brood__ReleaseRecord *application_current(const struct application *application);
+/* The newest release below the number `below` that has worked, has not been rolled back, and has
+ * at least one workload. */
+const Brood__ReleaseRecord *application_last_good(const struct application *application,
+                                                  uint64_t below);
+/* The default target of a rollback of the current release: the last good release before it, or
+ * before the one that it has restored. The target of a removal need not have worked. A partial or
+ * unfinished rollback keeps its own target. */
+const Brood__ReleaseRecord *application_rollback_target(const struct application *application);
+/* The releases (Brood__ReleaseRecord *) that a rollout carries out, by application. The caller
+ * unrefs the array, which borrows them. */
+GPtrArray *rollout_releases(const struct state *state, uint64_t rollout);
+/* Release 1 of an application that consists of children that a PUT has created, such as `child`.
+ * For message_free. */
+Brood__ReleaseRecord *release_synthesize(const struct state *state,
+                                         const struct child_record *child);
+
+/* ---- Entries. The caller unrefs each array, which borrows its struct release_entry. */
+
+/* The workload's entry in the content of a kept release, or of RELEASE_NOW. NULL if it had none. */
+const struct release_entry *application_entry(const struct application *application,
+                                              const char *workload, uint64_t number);
+/* The whole content, by name, including the entries of removed workloads. Cost: O(entries). */
+GPtrArray *application_content(const struct application *application, uint64_t number);
+/* The entries that the release itself lists, by name. */
+GPtrArray *release_entries(const struct application *application, uint64_t number);
+/* All kept entries of a workload, newest first, including those that were undone. */
+GPtrArray *workload_entries(const struct application *application, const char *workload);
+
+/* Which release a spec belongs to. */
+struct release_label {
+    uint64_t number;     /* 0: unknown, or a PUT has added the child to a recorded application */
+    const char *git_sha; /* or NULL */
+};
+/* The last release that has given this spec to the workload, or has listed it and succeeded. */
+struct release_label workload_release(const struct state *state, const char *workload,
+                                      const struct spec *spec);
+/* The same for the spec that the child's node is to run. */
+struct release_label child_release_label(const struct state *state,
+                                         const struct child_record *child);
+
+/* ---- Inside raft_fsm/. These invalidate pointers into the applications that they change. */
+
+/* Returns a kept release for editing. */
+Brood__ReleaseRecord *release_edit(struct state *state, const Brood__ReleaseRecord *release);
+/* Deletes the workload's entries from every application, except those of rollouts after
+ * `last_rollout`. Unless that is UINT64_MAX, an application that had removed the name earlier keeps
+ * its entries, because they describe another workload. Cost: O(supervisors). */
+void applications_erase_workload(struct state *state, const char *workload, uint64_t last_rollout);
+
+#endif

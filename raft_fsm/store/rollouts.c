@@ -1,0 +1,882 @@
+#include "raft_fsm/store/rollouts.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec_checks.h"
+#include "raft_fsm/store/defect.h"
+#include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/release_views.h"
+#include "raft_fsm/store/releases.h"
+#include "raft_fsm/store/rollouts_internal.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/serving.h"
+#include "raft_fsm/store/step_index.h"
+#include "raft_fsm/store/stop_settings.h"
+#include "raft_fsm/store/tokens.h"
+#include "raft_fsm/store/workload.h"
+#include <string.h>
+
+/* What a change, a step or a spec costs beside its bytes. No sizeof: all servers must count
+ * alike. */
+#define OVERHEAD_BYTES 192
+
+/* ------------------------------------------------------------------ records */
+
+struct rollout *rollout_new(Brood__Rollout *head)
+{
+    struct rollout *rollout = g_new0(struct rollout, 1);
+    g_atomic_ref_count_init(&rollout->references);
+    rollout->head = head;
+    rollout->names = g_string_chunk_new(256);
+    rollout->policies = g_ptr_array_new_with_free_func(message_free);
+    rollout->supervisors_before = g_ptr_array_new_with_free_func(message_free);
+    return rollout;
+}
+
+/* An array that grows from empty has room up to the next power of two. */
+static void *make_room(void *array, size_t count, size_t size)
+{
+    bool is_full = (count & (count - 1)) == 0;
+    return is_full ? g_realloc_n(array, MAX(1, 2 * count), size) : array;
+}
+
+void canary_add(struct canary_state *canary_state, const char *name)
+{
+    if (canary_state->canaries == NULL)
+        canary_state->canaries = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    g_tree_insert(canary_state->canaries, g_strdup(name), NULL);
+}
+
+bool canary_includes(const struct change *change, const char *name)
+{
+    return change->canary_state.canaries != NULL &&
+           g_tree_lookup_node(change->canary_state.canaries, name) != NULL;
+}
+
+struct canary_state canary_state_copy(const struct canary_state *canary_state)
+{
+    struct canary_state copy = *canary_state;
+    if (canary_state->canaries == NULL) return copy;
+    copy.canaries = NULL;
+    for (GTreeNode *at = g_tree_node_first(canary_state->canaries); at != NULL;
+         at = g_tree_node_next(at))
+        canary_add(&copy, g_tree_node_key(at));
+    return copy;
+}
+
+void change_set_update(struct change *change, const Brood__UpdatePolicy *update)
+{
+    const Brood__Pace *pace = change->rollout->head->pace;
+    GPtrArray *policies = change->rollout->policies;
+    Brood__UpdatePolicy own = BROOD__UPDATE_POLICY__INIT;
+    if (update != NULL) own = *update;
+    if (pace != NULL && pace->has_max_parallel) MESSAGE_SET(&own, max_parallel, pace->max_parallel);
+    if (pace != NULL && pace->has_stable_ms) MESSAGE_SET(&own, stable_ms, pace->stable_ms);
+    /* Most entries have the policy of the one before them. */
+    if (policies->len == 0 || !message_equal(policies->pdata[policies->len - 1], &own.base))
+        g_ptr_array_add(policies, message_copy(&own.base));
+    change->update = policies->pdata[policies->len - 1];
+}
+
+struct change *rollout_add_change(struct rollout *rollout, const struct change *change)
+{
+    rollout->changes = make_room(rollout->changes, rollout->change_count, sizeof *change);
+    struct change *copy = &rollout->changes[rollout->change_count++];
+    *copy = *change;
+    copy->rollout = rollout;
+    copy->name = g_string_chunk_insert(rollout->names, change->name);
+    copy->step_count = 0;
+    copy->canary_state = canary_state_copy(&change->canary_state);
+    change_set_update(copy, change->update);
+    if (change->target != NULL) spec_ref(change->target);
+    if (change->before != NULL) spec_ref(change->before);
+    if (change->forward_steps != NULL) g_ptr_array_ref(change->forward_steps);
+    if (change->rule != NULL) copy->rule = message_copy(&change->rule->base);
+    if (change->update_before != NULL)
+        copy->update_before = message_copy(&change->update_before->base);
+    return copy;
+}
+
+static void rollout_drop_change(struct rollout *rollout)
+{
+    struct change *change = &rollout->changes[--rollout->change_count];
+    g_clear_pointer(&change->canary_state.canaries, g_tree_unref);
+    g_clear_pointer(&change->forward_steps, g_ptr_array_unref);
+    spec_unref(change->target);
+    spec_unref(change->before);
+    message_free(change->rule);
+    message_free(change->update_before);
+}
+
+struct step *change_add_step(struct change *change, const struct step *step)
+{
+    struct rollout *rollout = change->rollout;
+    rollout->steps = make_room(rollout->steps, rollout->step_count, sizeof *step);
+    if (change->step_count++ == 0) change->first_step = rollout->step_count;
+    struct step *copy = &rollout->steps[rollout->step_count++];
+    *copy = *step;
+    /* A step that is derived again keeps its name, or the chunk would grow each time. */
+    if (strcmp(step->name, change->name) == 0) copy->name = change->name;
+    else if (step->change != change) copy->name = g_string_chunk_insert(rollout->names, step->name);
+    copy->change = change;
+    return copy;
+}
+
+struct step *change_step(const struct change *change, size_t position)
+{
+    return &change->rollout->steps[change->first_step + position];
+}
+
+const struct change *rollout_find_change(const struct rollout *rollout, const char *name)
+{
+    for (size_t i = 0; i < rollout->change_count; i++)
+        if (strcmp(rollout->changes[i].name, name) == 0) return &rollout->changes[i];
+    return NULL;
+}
+
+/* `omitted` is the set of changes that the copy does not get, or NULL. */
+static struct rollout *rollout_copy(const struct rollout *old, GHashTable *omitted)
+{
+    struct rollout *copy = rollout_new(message_copy(&old->head->base));
+    for (size_t i = 0; i < old->change_count; i++) {
+        if (omitted != NULL && g_hash_table_contains(omitted, &old->changes[i])) continue;
+        struct change *change = rollout_add_change(copy, &old->changes[i]);
+        for (size_t j = 0; j < old->changes[i].step_count; j++)
+            change_add_step(change, change_step(&old->changes[i], j));
+    }
+    for (guint i = 0; i < old->supervisors_before->len; i++)
+        g_ptr_array_add(copy->supervisors_before, message_copy(old->supervisors_before->pdata[i]));
+    copy->order = g_strdupv(old->order);
+    copy->token = g_strdup(old->token);
+    copy->digest = old->digest;
+    copy->progress_index = old->progress_index;
+    copy->ended_steady_ms = old->ended_steady_ms;
+    copy->forward_end_index = old->forward_end_index;
+    copy->blocked_by = old->blocked_by;
+    copy->is_deferred = old->is_deferred;
+    return copy;
+}
+
+void rollout_unref(struct rollout *rollout)
+{
+    if (rollout == NULL || !g_atomic_int_dec_and_test(&rollout->references)) return;
+    while (rollout->change_count > 0)
+        rollout_drop_change(rollout);
+    g_free(rollout->changes);
+    g_free(rollout->steps);
+    step_index_free(rollout->index);
+    g_string_chunk_free(rollout->names);
+    g_strfreev(rollout->order);
+    g_free(rollout->token);
+    g_ptr_array_unref(rollout->policies);
+    g_ptr_array_unref(rollout->supervisors_before);
+    message_free(rollout->head);
+    g_free(rollout);
+}
+
+bool change_is_job(const struct change *change)
+{
+    return change->target != NULL && spec_is_job(change->target) && !change->target->scheduled;
+}
+
+bool change_starts_no_run(const struct change *change)
+{
+    return change->rollout->head->kind == ROLLOUT_KIND(SECRETS) && change_is_job(change);
+}
+
+bool change_is_irreversible(const struct change *change)
+{
+    const struct spec *before = change->before;
+    return change_is_job(change) &&
+           (before == NULL ||
+            (!before->scheduled && before->restart != BROOD__RESTART_POLICY__PERMANENT));
+}
+
+Brood__InitialState__Kind change_initial_state(const struct change *change, const char *name)
+{
+    return change->before == NULL ? entry_initial_state(change->rule, name) : INITIALLY(RUNNING);
+}
+
+bool change_expects_idle(const struct change *change, const struct child_record *child)
+{
+    return !child_wants_to_run(child) &&
+           entry_initial_state(change->rule, child->name) != INITIALLY(RUNNING);
+}
+
+bool change_has_stopped_job(const struct change *change, const struct child_record *child)
+{
+    if (change_expects_idle(change, child)) return false;
+    return change_is_job(change) && change->rollout->head->kind == ROLLOUT_KIND(APPLY) &&
+           !change->rollout->head->rolling_back &&
+           child->desired == BROOD__DESIRED__DESIRED_STOPPED &&
+           child->state != BROOD__CHILD_STATE__COMPLETED;
+}
+
+struct spec *step_target(const struct step *step)
+{
+    return step->action != STEP_ACTION(DELETE) ? step->change->target : NULL;
+}
+
+bool step_is_testing(const struct step *step, const struct spec *spec)
+{
+    const struct change *change = step->change;
+    if (rollout_is_rollback(change->rollout) || step->trusted || change->target == NULL)
+        return false;
+    if (change->canary_state.has_begun && spec_equal(spec, change->target)) return true;
+    return (change->before == NULL || !spec_equal(spec, change->before)) &&
+           spec_equal(spec, change->target);
+}
+
+bool step_is_open(const struct step *step)
+{
+    return step->state == STEP(WAITING) || step->state == STEP(STARTING) ||
+           step->state == STEP(WATCHING);
+}
+
+bool step_is_of_worker(const struct step *step)
+{
+    return step->change->count == COUNT_ON_DEMAND && step_target(step) != NULL;
+}
+
+const char *step_service(const struct step *step)
+{
+    return strcmp(step->name, step->change->name) != 0 ? step->change->name : NULL;
+}
+
+bool rollout_is_active(const struct rollout *rollout)
+{
+    return rollout->head->state == ROLLOUT(RUNNING) || rollout->head->state == ROLLOUT(PAUSED);
+}
+
+bool rollout_keeps_blobs(const struct rollout *rollout)
+{
+    return rollout_is_active(rollout) ||
+           (rollout->head->kind == ROLLOUT_KIND(REMOVE) && rollout->change_count > 0);
+}
+
+bool rollout_is_rollback(const struct rollout *rollout)
+{
+    return rollout->head->rolling_back || rollout->head->kind == ROLLOUT_KIND(ROLLBACK);
+}
+
+bool rollout_token_has_ended(const struct state *state, const struct rollout *rollout,
+                             uint64_t at_ms)
+{
+    if (rollout->token == NULL) return false;
+    g_autoptr(token_scope) record = state_caller_token(state, rollout->token);
+    return record == NULL || (record->token->has_expires_at && at_ms >= record->token->expires_at);
+}
+
+char *rollout_id(uint64_t number)
+{
+    return g_strdup_printf("d-%" G_GUINT64_FORMAT, number);
+}
+
+uint64_t rollout_number(const char *id)
+{
+    guint64 number = 0;
+    if (g_str_has_prefix(id, "d-") && id[2] != '0')
+        g_ascii_string_to_unsigned(id + 2, 10, 1, G_MAXINT64, &number, NULL);
+    return number;
+}
+
+char *step_surge_name(const struct step *step)
+{
+    return surge_name(step->name);
+}
+
+char *step_subject(const struct step *step)
+{
+    return step->surge == SURGE_STARTING ? step_surge_name(step) : g_strdup(step->name);
+}
+
+const Brood__FailingChild *step_failure(const struct step *step)
+{
+    const Brood__Rollout *head = step->change->rollout->head;
+    g_autofree char *surge = step_surge_name(step);
+    for (size_t i = head->n_failing; i > 0; i--) {
+        const Brood__FailingChild *failing = head->failing[i - 1];
+        if (g_strcmp0(failing->name, step->name) == 0 || g_strcmp0(failing->name, surge) == 0)
+            return failing;
+    }
+    return NULL;
+}
+
+char *child_condition(const struct child_record *child)
+{
+    if (child->state == BROOD__CHILD_STATE__RUNNING && child->reason[0] == '\0' &&
+        child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        return g_strdup("running; waiting for it to complete (restart: temporary makes it a job)");
+    if (child->state == BROOD__CHILD_STATE__RUNNING &&
+        child->assigned->checked_index < child->assigned->check_index)
+        return g_strdup("running; its new health check has not passed yet");
+    return g_strconcat(json_enum_name(&brood__child_state__descriptor, (int)child->state),
+                       child->reason[0] != '\0' ? ": " : "", child->reason, NULL);
+}
+
+static int64_t longest_deadline_ms(const struct rollout *rollout, uint32_t classes)
+{
+    int64_t longest_ms = 0;
+    EACH_CHANGE_WITH_STEP (change, rollout, classes)
+        longest_ms = MAX(longest_ms, change->update->deadline_ms);
+    return longest_ms;
+}
+
+int64_t rollout_deadline_ms(const struct rollout *rollout)
+{
+    int64_t begun_ms = longest_deadline_ms(rollout, STEPS_IN_PROGRESS);
+    /* A rotation that waits for another rollout has no step that could miss a deadline. */
+    if (begun_ms == 0 && rollout->blocked_by != 0 && rollout->by_state[STEP(WAITING)] == 0)
+        return INT32_MAX;
+    return begun_ms > 0 ? begun_ms : longest_deadline_ms(rollout, STEPS_WAITING);
+}
+
+static bool matches(const char *wanted, const char *value)
+{
+    return wanted == NULL || g_strcmp0(wanted, value) == 0;
+}
+
+bool rollout_concerns(const struct rollout *rollout, const char *owner, const char *supervisor)
+{
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        const struct spec *spec = change->target != NULL ? change->target : change->before;
+        if (spec != NULL && matches(owner, spec->owner) && matches(supervisor, spec->supervisor))
+            return true;
+    }
+    return matches(owner, rollout->head->owner) && matches(supervisor, rollout->head->supervisor);
+}
+
+bool rollout_only_watches(const struct rollout *rollout)
+{
+    for (size_t i = 0; i < rollout->change_count; i++)
+        if (rollout->changes[i].before != NULL && !rollout->changes[i].unchanged) return false;
+    return rollout->by_state[STEP(WAITING)] == 0;
+}
+
+uint64_t rollout_grace_ms(const struct state *state, const struct rollout *rollout)
+{
+    int64_t grace_ms = 0;
+    const struct child_record *seen = NULL;
+    EACH_STEP (step, rollout, STEPS_STARTING) {
+        const struct child_record *child = state_child(state, step->name);
+        if (child == NULL || !child->want_down) continue;
+        /* Its dependents have stop timeouts of their own. */
+        if (child->assigned->stop_after != NULL) return UINT64_MAX;
+        if (seen != NULL && stop_settings_are_shared(seen, child)) continue;
+        seen = child;
+        message_autofree Brood__ChildSpec *spec = child_unpack_stop_spec(child);
+        grace_ms = MAX(grace_ms, spec->stop_delay_ms + MAX(spec->shutdown_ms, 0));
+    }
+    return (uint64_t)grace_ms;
+}
+
+/* ---------------------------------------------------------------- the store */
+
+static int compare_numbers(const void *a, const void *b, void *data)
+{
+    uint64_t left = ((const struct rollout *)a)->head->create_index;
+    uint64_t right = ((const struct rollout *)b)->head->create_index;
+    (void)data;
+    return (left > right) - (left < right);
+}
+
+static int compare_ends(const void *a, const void *b, void *data)
+{
+    uint64_t left = ((const struct rollout *)a)->ended_steady_ms;
+    uint64_t right = ((const struct rollout *)b)->ended_steady_ms;
+    return left != right ? (left > right) - (left < right) : compare_numbers(a, b, data);
+}
+
+struct rollouts *rollouts_new(void)
+{
+    struct rollouts *store = g_new0(struct rollouts, 1);
+    store->all = g_tree_new_full(compare_numbers, NULL, NULL, (GDestroyNotify)rollout_unref);
+    store->active = g_tree_new_with_data(compare_numbers, NULL);
+    store->blocked = g_tree_new_with_data(compare_numbers, NULL);
+    store->touched = g_tree_new_with_data(compare_numbers, NULL);
+    store->ended = g_tree_new_with_data(compare_ends, NULL);
+    store->removals = g_tree_new_with_data(compare_ends, NULL);
+    store->changes = g_hash_table_new(g_str_hash, g_str_equal);
+    store->steps = g_hash_table_new(g_str_hash, g_str_equal);
+    return store;
+}
+
+void rollouts_free(struct rollouts *rollouts)
+{
+    g_hash_table_unref(rollouts->changes);
+    g_hash_table_unref(rollouts->steps);
+    g_tree_unref(rollouts->removals);
+    g_tree_unref(rollouts->ended);
+    g_tree_unref(rollouts->touched);
+    g_tree_unref(rollouts->blocked);
+    g_tree_unref(rollouts->active);
+    g_tree_unref(rollouts->all);
+    g_free(rollouts);
+}
+
+/* The size of the parts that do not change after the rollout has ended. */
+static size_t ended_bytes(const struct rollout *rollout)
+{
+    size_t bytes = (1 + rollout->head->n_failing) * LIMIT_TEXT_BYTES;
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        if (change->rule != NULL)
+            bytes += (1 + change->rule->n_after + change->rule->n_initial) * OVERHEAD_BYTES;
+        if (change->target != NULL) bytes += OVERHEAD_BYTES + change->target->size;
+        if (change->before != NULL && !change->unchanged)
+            bytes += OVERHEAD_BYTES + change->before->size;
+        if (change->forward_steps == NULL) continue;
+        EACH_POINTER (const Brood__RolloutStep, step, change->forward_steps)
+            bytes += OVERHEAD_BYTES + strlen(step->reason);
+    }
+    return bytes + (rollout->step_count + rollout->supervisors_before->len) * OVERHEAD_BYTES;
+}
+
+static void add_to_indexes(struct state *state, struct rollout *rollout)
+{
+    struct rollouts *store = state->rollouts;
+    if (!rollout_keeps_blobs(rollout)) {
+        g_tree_insert(store->ended, rollout, rollout);
+        store->ended_bytes += ended_bytes(rollout);
+        return;
+    }
+    if (!rollout_is_active(rollout)) { /* a removal is not trimmed until it has expired */
+        g_tree_insert(store->removals, rollout, rollout);
+        blobs_count_rollout(state->blobs, rollout, 1);
+        return;
+    }
+    g_tree_insert(store->active, rollout, rollout);
+    if (rollout->blocked_by != 0) g_tree_insert(store->blocked, rollout, rollout);
+    blobs_count_rollout(state->blobs, rollout, 1);
+    for (size_t i = 0; i < rollout->change_count; i++)
+        if (!rollout->changes[i].unchanged)
+            g_hash_table_replace(store->changes, rollout->changes[i].name, &rollout->changes[i]);
+    for (size_t i = 0; i < rollout->step_count; i++)
+        g_hash_table_replace(store->steps, rollout->steps[i].name, &rollout->steps[i]);
+}
+
+static void remove_from_indexes(struct state *state, const struct rollout *rollout)
+{
+    struct rollouts *store = state->rollouts;
+    if (!rollout_is_active(rollout)) {
+        if (g_tree_remove(store->ended, rollout)) store->ended_bytes -= ended_bytes(rollout);
+        if (g_tree_remove(store->removals, rollout)) blobs_count_rollout(state->blobs, rollout, -1);
+        return;
+    }
+    g_tree_remove(store->active, rollout);
+    g_tree_remove(store->blocked, rollout);
+    g_tree_remove(store->touched, rollout);
+    blobs_count_rollout(state->blobs, rollout, -1);
+    for (size_t i = 0; i < rollout->change_count; i++)
+        if (!rollout->changes[i].unchanged)
+            g_hash_table_remove(store->changes, rollout->changes[i].name);
+    for (size_t i = 0; i < rollout->step_count; i++)
+        g_hash_table_remove(store->steps, rollout->steps[i].name);
+}
+
+void rollout_detach(struct state *state, struct rollout *rollout)
+{
+    remove_from_indexes(state, rollout);
+    g_clear_pointer(&rollout->index, step_index_free);
+}
+
+void rollout_attach(struct state *state, struct rollout *rollout)
+{
+    rollout->steps = g_renew(struct step, rollout->steps, rollout->step_count);
+    memset(rollout->by_state, 0, sizeof rollout->by_state);
+    for (size_t i = 0; i < rollout->change_count; i++) {
+        for (size_t j = 0; j < rollout->changes[i].step_count; j++) {
+            struct step *step = change_step(&rollout->changes[i], j);
+            step->change = &rollout->changes[i];
+            rollout->by_state[step->state] += 1;
+        }
+    }
+    rollout->touched_first = 0;
+    rollout->touched_end = rollout->step_count;
+    add_to_indexes(state, rollout);
+    if (rollout_is_active(rollout)) step_index_build(state, rollout);
+}
+
+/* Appends the previous positions of the change's steps to `origins`, and returns their new number.
+ */
+static size_t list_origins(const struct change *change, const struct step_splice *splice,
+                           size_t *origins)
+{
+    size_t count = 0;
+    for (size_t i = 0; i <= change->step_count; i++) {
+        bool is_spliced = splice != NULL && splice->offset == i;
+        if (is_spliced && splice->removes) continue;
+        if (is_spliced) origins[count++] = STEP_IS_NEW;
+        if (i < change->step_count) origins[count++] = change->first_step + i;
+    }
+    return count;
+}
+
+void rollout_splice_steps(struct state *state, struct rollout *rollout, const GArray *splices)
+{
+    if (splices->len == 0) return;
+    g_autofree size_t *origins = g_new0(size_t, rollout->step_count + splices->len);
+    struct step *steps = g_new0(struct step, rollout->step_count + splices->len);
+    size_t count = 0;
+    guint applied = 0;
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
+        const struct step_splice *splice = &g_array_index(splices, struct step_splice, applied);
+        if (applied < splices->len && splice->step.change == change) applied += 1;
+        else splice = NULL;
+        change->step_count = list_origins(change, splice, &origins[count]);
+        change->first_step = change->step_count > 0 ? count : 0;
+        if (splice != NULL && splice->removes) {
+            g_hash_table_remove(state->rollouts->steps, splice->step.name);
+            assert_rule(rollout->by_state[splice->step.state] > 0);
+            rollout->by_state[splice->step.state] -= 1;
+        } else if (splice != NULL) {
+            struct step *added = &steps[count + splice->offset];
+            *added = splice->step;
+            added->name = g_string_chunk_insert_const(rollout->names, splice->step.name);
+            rollout->by_state[added->state] += 1;
+        }
+        count += change->step_count;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (origins[i] != STEP_IS_NEW) steps[i] = rollout->steps[origins[i]];
+        g_hash_table_replace(state->rollouts->steps, steps[i].name, &steps[i]);
+    }
+    g_free(rollout->steps);
+    rollout->steps = steps;
+    rollout->step_count = count;
+    rollout->touched_first = 0;
+    rollout->touched_end = count;
+    step_index_rearrange(state, rollout, origins);
+}
+
+void state_load_rollout(struct state *state, struct rollout *rollout)
+{
+    rollout->changes = g_renew(struct change, rollout->changes, rollout->change_count);
+    g_tree_replace(state->rollouts->all, rollout, rollout);
+    rollout_attach(state, rollout);
+}
+
+struct rollout *rollout_edit(struct state *state, const struct rollout *rollout)
+{
+    struct rollout *own = (struct rollout *)rollout;
+    if (g_atomic_int_get(&own->references) > 1) {
+        own = rollout_copy(rollout, NULL);
+        remove_from_indexes(state, rollout);
+        state_load_rollout(state, own);
+    }
+    if (rollout_is_active(own)) g_tree_insert(state->rollouts->touched, own, own);
+    return own;
+}
+
+struct step *step_edit(struct state *state, const struct step *step)
+{
+    ptrdiff_t position = step - step->change->rollout->steps;
+    return &rollout_edit(state, step->change->rollout)->steps[position];
+}
+
+struct change *change_edit(struct state *state, const struct change *change)
+{
+    ptrdiff_t position = change - change->rollout->changes;
+    return &rollout_edit(state, change->rollout)->changes[position];
+}
+
+void step_set_state(struct step *step, Brood__RolloutStep__State next)
+{
+    assert_rule(step->change->rollout->by_state[step->state] > 0);
+    step->change->rollout->by_state[step->state] -= 1;
+    step->change->rollout->by_state[next] += 1;
+    step->state = (uint8_t)next;
+}
+
+void step_touch(struct step *step)
+{
+    struct rollout *rollout = step->change->rollout;
+    size_t position = (size_t)(step - rollout->steps);
+    assert_rule(position < rollout->step_count);
+    rollout->touched_first = MIN(rollout->touched_first, position);
+    rollout->touched_end = MAX(rollout->touched_end, position + 1);
+    step->touched = true;
+}
+
+void rollout_announce(struct state *state, struct rollout *rollout, const char *type)
+{
+    Brood__Rollout *head = rollout->head;
+    g_autofree char *releases =
+        strcmp(type, "created") == 0 ? rollout_releases_text(state, head->create_index) : NULL;
+    struct event event = {.topic = BROOD__EVENT__TOPIC__ROLLOUT,
+                          .type = type,
+                          .name = head->id,
+                          .supervisor = head->supervisor,
+                          .reason = head->reason[0] != '\0' ? head->reason : releases,
+                          .state = (int)head->state,
+                          .previous_state = -1,
+                          .frees_place = head->n_lost_nodes > 0 && head->halt == HALT(NONE)};
+    state_emit(state, &event);
+    head->modify_index = state->index;
+    rollout->changed = false;
+}
+
+void rollout_enter(struct state *state, struct rollout *rollout, Brood__Rollout__State next,
+                   const char *reason)
+{
+    Brood__Rollout *head = rollout->head;
+    remove_from_indexes(state, rollout);
+    head->state = next;
+    string_set(&head->reason, reason);
+    rollout->blocked_by = 0;
+    rollout->progress_index = state->index;
+    string_set(&head->unplaced, NULL);
+    if (next != ROLLOUT(PAUSED) && head->halt != HALT(NONE)) {
+        head->halt = HALT(NONE);
+        waiting_moves_touch(state->waiting_moves, UNPLACED_MOVES);
+    }
+    head->has_awaits_promotion = head->awaits_promotion = false;
+    if (!rollout_is_active(rollout)) {
+        g_clear_pointer(&rollout->order, g_strfreev);
+        g_clear_pointer(&rollout->index, step_index_free);
+        MESSAGE_SET(head, ended_at, state->stamp_ms);
+        rollout->ended_steady_ms = state->steady_ms;
+        if (rollout->forward_end_index == 0) rollout->forward_end_index = state->index;
+        head->rolling_back = false;
+    }
+    add_to_indexes(state, rollout);
+    rollout_edit(state, rollout);
+    rollout_announce(state, rollout,
+                     head->rolling_back && next == ROLLOUT(RUNNING)
+                         ? "rolling_back"
+                         : json_enum_name(&brood__rollout__state__descriptor, (int)next));
+}
+
+void rollout_set_blocked(struct state *state, struct rollout *rollout, uint64_t blocked_by)
+{
+    rollout->blocked_by = blocked_by;
+    if (blocked_by != 0) g_tree_insert(state->rollouts->blocked, rollout, rollout);
+    else g_tree_remove(state->rollouts->blocked, rollout);
+}
+
+/* Whether `name` is the child of one of the steps, or its surge replica. */
+static bool has_subject(const struct rollout *rollout, const char *name)
+{
+    for (size_t i = 0; i < rollout->step_count; i++) {
+        if (!g_str_has_prefix(name, rollout->steps[i].name)) continue;
+        const char *rest = name + strlen(rollout->steps[i].name);
+        if (*rest == '\0' || strcmp(rest, SURGE_SUFFIX) == 0) return true;
+    }
+    return false;
+}
+
+/* The changes of a rollout decide who may read it, and so the output of its failed children. */
+static void drop_failures(struct rollout *rollout, const char *workload)
+{
+    Brood__Rollout *head = rollout->head;
+    size_t kept = 0;
+    for (size_t i = 0; i < head->n_failing; i++) {
+        const char *name = head->failing[i]->name;
+        if (g_str_has_prefix(name, workload) && !has_subject(rollout, name))
+            message_free(head->failing[i]);
+        else head->failing[kept++] = head->failing[i];
+    }
+    head->n_failing = kept;
+}
+
+/* Erases the changes for the set `names`. Returns the rollout, or the copy that has replaced it. */
+static struct rollout *erase_changes(struct state *state, struct rollout *rollout,
+                                     GHashTable *names)
+{
+    g_autoptr(GHashTable) omitted = g_hash_table_new(NULL, NULL);
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
+        if (!change->unchanged && rollout_is_active(rollout)) continue;
+        if (g_hash_table_contains(names, change->name)) g_hash_table_add(omitted, change);
+    }
+    if (g_hash_table_size(omitted) == 0) return rollout;
+    remove_from_indexes(state, rollout);
+    struct rollout *copy = rollout_copy(rollout, omitted);
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count) {
+        if (!g_hash_table_contains(omitted, change)) continue;
+        removed_states_drop(state, change->name, rollout->head->create_index);
+        drop_failures(copy, change->name);
+    }
+    state_load_rollout(state, copy);
+    return rollout_edit(state, copy); /* an active one may have been marked */
+}
+
+/* The same for the rollouts with a number in this closed range. */
+static void erase_range(struct state *state, GHashTable *names, uint64_t first, uint64_t last)
+{
+    GTree *all = state->rollouts->all;
+    for (GTreeNode *at = g_tree_node_first(all); at != NULL;) {
+        struct rollout *rollout = g_tree_node_key(at);
+        uint64_t number = rollout->head->create_index;
+        if (first <= number && number <= last) rollout = erase_changes(state, rollout, names);
+        at = g_tree_upper_bound(all, rollout);
+    }
+}
+
+void rollouts_erase_workload(struct state *state, const char *name, uint64_t first, uint64_t last)
+{
+    if (first == 0) applications_erase_workload(state, name, last);
+    g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
+    g_hash_table_add(names, (char *)name);
+    erase_range(state, names, first, last);
+}
+
+/* If a workload exists again, its earlier rollouts are still needed for rollbacks. */
+static void expire_removal(struct state *state, const struct rollout *removal)
+{
+    uint64_t number = removal->head->create_index;
+    g_autoptr(GHashTable) gone = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    g_autoptr(GHashTable) present = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    EACH_IN (const struct change, change, removal->changes, removal->change_count) {
+        bool exists = state_workload(state, change->name, &(struct workload){0});
+        g_hash_table_add(exists ? present : gone, g_strdup(change->name));
+        if (!exists) applications_erase_workload(state, change->name, number);
+    }
+    if (g_hash_table_size(gone) > 0) erase_range(state, gone, 0, number);
+    if (g_hash_table_size(present) > 0) erase_range(state, present, number, number);
+}
+
+static void expire_removals(struct state *state)
+{
+    for (GTreeNode *at; (at = g_tree_node_first(state->rollouts->removals)) != NULL;) {
+        const struct rollout *removal = g_tree_node_key(at);
+        if (removal->ended_steady_ms + (uint64_t)state->retention_ms > state->steady_ms) return;
+        expire_removal(state, removal);
+    }
+}
+
+void rollouts_trim(struct state *state)
+{
+    struct rollouts *store = state->rollouts;
+    expire_removals(state);
+    while (g_tree_nnodes(store->ended) > LIMIT_KEPT_ROLLOUTS ||
+           (store->ended_bytes > LIMIT_ROLLOUTS_BYTES && g_tree_nnodes(store->ended) > 1)) {
+        const struct rollout *oldest = g_tree_node_key(g_tree_node_first(store->ended));
+        EACH_IN (const struct change, change, oldest->changes, oldest->change_count)
+            removed_states_drop(state, change->name, oldest->head->create_index);
+        remove_from_indexes(state, oldest);
+        uint64_t number = oldest->head->create_index;
+        g_tree_remove(store->all, oldest);
+        releases_record_expiry(state, number);
+    }
+}
+
+/* ------------------------------------------------------------------ reading */
+
+const struct rollout *state_rollout(const struct state *state, uint64_t number)
+{
+    Brood__Rollout head = {.create_index = number};
+    return g_tree_lookup(state->rollouts->all, &(struct rollout){.head = &head});
+}
+
+static const void *next_older(struct record_walk *walk)
+{
+    GTreeNode *at = walk->position;
+    if (at == NULL) return NULL;
+    walk->position = g_tree_node_previous(at);
+    return g_tree_node_key(at);
+}
+
+struct record_walk walk_rollouts(const struct state *state, uint64_t below)
+{
+    GTree *all = state->rollouts->all;
+    Brood__Rollout head = {.create_index = below};
+    GTreeNode *at = g_tree_lower_bound(all, &(struct rollout){.head = &head});
+    at = at != NULL ? g_tree_node_previous(at) : g_tree_node_last(all);
+    return (struct record_walk){.next = next_older, .position = at};
+}
+
+struct record_walk walk_active_rollouts(const struct state *state)
+{
+    return walk_tree(state->rollouts->active, NULL, walk_next_key);
+}
+
+const struct change *state_change(const struct state *state, const char *name)
+{
+    return g_hash_table_lookup(state->rollouts->changes, name);
+}
+
+const struct step *state_step(const struct state *state, const char *name)
+{
+    const struct step *step = g_hash_table_lookup(state->rollouts->steps, name);
+    if (step != NULL || !g_str_has_suffix(name, SURGE_SUFFIX)) return step;
+    g_autofree char *covered = surge_original_name(name);
+    step = g_hash_table_lookup(state->rollouts->steps, covered);
+    return step != NULL && step->surge != SURGE_NONE ? step : NULL;
+}
+
+bool child_is_completed_server(const struct child_record *child)
+{
+    if (child->state != BROOD__CHILD_STATE__COMPLETED || child->epoch == 0 ||
+        child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
+        child->rare->ended_at_ms < child->lineage.steady_ms)
+        return false;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    return spec->n_ports > 0 || spec_checks_readiness(spec);
+}
+
+bool child_has_quit(const struct state *state, const struct child_record *child)
+{
+    return child_is_completed_server(child) && !child_ran_well(state, child);
+}
+
+/* --------------------------------------------------------------- invariants */
+
+static const char *check_change(const struct state *state, const struct change *change)
+{
+    if (change->unchanged) return change->step_count > 0 ? "an unchanged entry has steps" : NULL;
+    if (state_change(state, change->name) != change) return "a name is in two active rollouts";
+    if (change->target == NULL || change->target->service == NULL) return NULL;
+    const struct service_record *service = state_service(state, change->name);
+    bool agrees = service != NULL && spec_equal(service->spec, change->target) &&
+                  service->count == change->count;
+    return agrees ? NULL : "a service's spec or count differs from that in its active rollout";
+}
+
+static const char *check_step(const struct state *state, const struct step *step)
+{
+    g_autofree char *subject = step_subject(step);
+    if (state_step(state, step->name) != step) return "a child is in two active rollouts";
+    if (step->touched) return "a step has not been evaluated";
+    if (step->state == STEP(WATCHING) && !child_is_up(state_child(state, subject)))
+        return "a child that is not ready counts as stable";
+    if (step->surge != SURGE_NONE && (step->state == STEP(DONE) || step->state == STEP(SKIPPED)))
+        return "a surge replica still exists after its step ended";
+    return NULL;
+}
+
+static bool has_true_counts(const struct rollout *rollout)
+{
+    size_t counts[G_N_ELEMENTS(rollout->by_state)] = {0};
+    for (size_t i = 0; i < rollout->step_count; i++)
+        counts[rollout->steps[i].state] += 1;
+    return memcmp(counts, rollout->by_state, sizeof counts) == 0;
+}
+
+const char *rollouts_check_invariants(const struct state *state)
+{
+    const struct rollouts *store = state->rollouts;
+    size_t changes = 0, steps = 0;
+    if (g_tree_nnodes(store->touched) > 0)
+        return "a rollout has a pending step that was not processed";
+    EACH_TREE_KEY (const struct rollout, rollout, store->all) {
+        const Brood__Rollout *head = rollout->head;
+        if (head->create_index > head->modify_index || head->modify_index > state->index)
+            return "a rollout has a modification index that is before its creation or in the "
+                   "future";
+        if (head->n_failing > LIMIT_FAILING) return "a rollout lists too many failing children";
+        if (!has_true_counts(rollout)) return "a rollout's step counts are wrong";
+        if (!rollout_is_active(rollout)) continue;
+        const char *broken = NULL;
+        for (size_t i = 0; broken == NULL && i < rollout->change_count; i++)
+            broken = check_change(state, &rollout->changes[i]);
+        for (size_t i = 0; broken == NULL && i < rollout->step_count; i++)
+            broken = check_step(state, &rollout->steps[i]);
+        if (broken != NULL) return broken;
+        if (!step_index_is_current(state, rollout)) return "a rollout's step index is wrong";
+        for (size_t i = 0; i < rollout->change_count; i++)
+            changes += !rollout->changes[i].unchanged;
+        steps += rollout->step_count;
+    }
+    if (changes != g_hash_table_size(store->changes)) return "a change belongs to no rollout";
+    return steps == g_hash_table_size(store->steps) ? NULL : "a step belongs to no rollout";
+}

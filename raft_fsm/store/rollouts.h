@@ -1,0 +1,208 @@
+/* rollouts.h — what an apply, a rollback or a request to a service changes, and how far it has
+ * come. docs/guides/rollouts.md has the rules. Pure.
+ *
+ * A rollout has a *change* for each service or child that it concerns, which says what should
+ * run there and what ran before. Its *steps*, one for each child that has to change or to be
+ * watched, are derived from the changes, and derived again when one is amended or reversed.
+ *
+ * A rollout's number is the index that made it. It is *active* while it is running or paused;
+ * a name has a change, or a step, in at most one active rollout. */
+#ifndef BROOD_RAFT_FSM_STORE_ROLLOUTS_H
+#define BROOD_RAFT_FSM_STORE_ROLLOUTS_H
+
+#include "lib/model/manifest/manifest.h"
+#include "raft_fsm/store/services.h"
+
+#define ROLLOUT(state) BROOD__ROLLOUT__STATE__##state
+#define ROLLOUT_KIND(kind) BROOD__ROLLOUT__KIND__##kind
+#define HALT(cause) BROOD__ROLLOUT__HALT__##cause
+#define STEP(state) BROOD__ROLLOUT_STEP__STATE__##state
+#define STEP_ACTION(action) BROOD__ROLLOUT_STEP__ACTION__##action
+
+/* With start_first, a second child serves while the first is replaced (docs/design/rollouts.md). */
+enum __attribute__((packed)) surge {
+    SURGE_NONE,
+    SURGE_STARTING, /* the step's state is that of the surge replica */
+    SURGE_SERVING,  /* it has passed */
+};
+
+/* One child of a rollout. */
+struct step {
+    struct change *change;
+    char *name;
+    uint64_t revision;    /* the child's revision, once it has been given the target */
+    uint64_t since_index; /* when it entered its state */
+    uint32_t failures;    /* of processes that run the target */
+    uint8_t action;       /* Brood__RolloutStep__Action */
+    uint8_t state;        /* Brood__RolloutStep__State */
+    enum surge surge;
+    bool disrupts : 1;     /* it can take the child out of service */
+    bool trusted : 1;      /* it cannot, and the previous spec ran well: it passes unwatched */
+    bool was_stranded : 1; /* no node fitted the child even before it began */
+    bool touched : 1;      /* its child has changed in the command under way */
+
+    /* Only for workers: see rollout/worker_trial.h. */
+    bool counts : 1;   /* its failure is a failure of the rollout */
+    bool excused : 1;  /* it was skipped because it says nothing about the target */
+    bool wakes : 1;    /* it tries the target on a sleeper */
+    bool compares : 1; /* that has failed, and the worker now runs the previous revision */
+};
+
+/* What a change has done with its target so far. Unlike the steps, it is never derived again. */
+struct canary_state {
+    GTree *canaries; /* the names that got the target before the promotion; NULL: none */
+    bool is_limited; /* update.canary applies, because running replicas are replaced */
+    bool withholds;  /* it has had more to do than its canaries, so it needs a promotion */
+    bool has_begun;  /* a child has been given a target that is not known to work */
+    bool has_passed; /* a child has passed */
+
+    /* Only for on-demand services. */
+    bool uses_sleeper; /* no awake worker was healthy, so the target is tried on a sleeper */
+    bool lacks_proof;  /* some key has worked before, but none has passed with the target */
+    uint32_t sleepers_tried;
+};
+
+/* One service of a rollout, or one child that is no replica. */
+struct change {
+    struct rollout *rollout;
+    char *name;
+    struct spec *target;    /* NULL: it is removed */
+    struct spec *before;    /* what a rollback returns to; NULL: there was nothing of this name */
+    Brood__EntryRule *rule; /* for `after` and `start_first`; or NULL */
+    /* Governs its steps, and includes the rollout's pace. It belongs to the rollout. The
+     * policy that is stored with the target is `rule->update`. */
+    const Brood__UpdatePolicy *update;
+    Brood__UpdatePolicy *update_before; /* the stored policy that a rollback restores; or NULL */
+    int32_t count, count_before;        /* where `target` or `before` is a template */
+    uint64_t revision_before;           /* the revision that `before` was */
+    uint64_t returns_to;                /* not 0: `target` is a return to this release */
+    uint64_t restores; /* not 0: new children get the states that this rollout removed */
+    size_t first_step, step_count; /* its part of the rollout's steps */
+    /* Brood__RolloutStep *: the steps that it had when its rollout was reversed; NULL until
+     * then. The array never changes, so copies of the rollout share it. */
+    GPtrArray *forward_steps;
+    struct canary_state canary_state;
+    bool start_first_before, keep_count_before;
+    /* The release lists it, but changes at most its policy. It has no steps, and does not hold the
+     * name: state_change does not find it. */
+    bool unchanged;
+    /* Children with old secrets are restarted before the rollout ends: see
+     * rollout/secret_rotation.h. */
+    bool rotates;
+    bool only_rotates; /* it changes neither spec nor policy, and is not part of a release */
+    bool adopts;       /* other children that have its replicas' names become replicas */
+    /* It was stopped, so the service that it becomes, or what a rollback creates, is too. */
+    bool was_stopped;
+    bool has_no_fallback; /* it has failed with the very spec that a rollback returns to */
+};
+
+/* Unlike other records it is changed in place, unless a snapshot shares it. */
+struct rollout {
+    gatomicrefcount references;
+    Brood__Rollout *head; /* without done, total and children */
+    size_t change_count, step_count;
+    struct change *changes;
+    struct step *steps;
+    GStringChunk *names;                /* of the changes and steps */
+    size_t by_state[STEP(SKIPPED) + 1]; /* how many steps are in each state */
+    size_t touched_first, touched_end;  /* no step outside of these positions is touched */
+    struct step_index *index;           /* see step_index.h; NULL unless it is active */
+    GPtrArray *policies;                /* Brood__UpdatePolicy *, shared by its changes */
+    GPtrArray *supervisors_before;      /* Brood__SupervisorSpec *: of those that it has changed */
+    char **order;    /* the manifest's children, if their order matters to a supervisor; or NULL */
+    uint64_t digest; /* of its manifest */
+    char *token;     /* the id of the token that began or last resumed it; or NULL */
+    uint64_t progress_index;  /* the index from which its deadline counts */
+    uint64_t ended_steady_ms; /* head->ended_at in steady time */
+    /* The index at which it was reversed, or else first ended; 0 until then. */
+    uint64_t forward_end_index;
+    /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
+     * a hash of the facts behind that text. */
+    uint64_t blocked_by;
+    /* A command has done as much work as it may. Further steps wait for a RolloutTimeout, which
+     * the leader sends at its next tick. */
+    bool is_deferred;
+    bool changed; /* visibly, by the current command */
+};
+
+/* What the step gives to its child; NULL if it deletes it. Borrowed. */
+struct spec *step_target(const struct step *step);
+/* Whether `spec` is the step's target, and has yet to prove that it works. */
+bool step_is_testing(const struct step *step, const struct spec *spec);
+/* Whether it is a rotation: it only restarts children that have old secrets. */
+static inline bool rollout_only_rotates(const struct rollout *rollout)
+{
+    return rollout->head->kind == ROLLOUT_KIND(SECRETS) &&
+           (rollout->change_count == 0 || rollout->changes[0].only_rotates);
+}
+/* Whether it is a restart, a reload or a rotation. These change no spec, so there is nothing to
+ * roll back. */
+static inline bool rollout_keeps_specs(const struct rollout *rollout)
+{
+    Brood__Rollout__Kind kind = rollout->head->kind;
+    return kind == ROLLOUT_KIND(RESTART) || kind == ROLLOUT_KIND(RELOAD) ||
+           rollout_only_rotates(rollout);
+}
+/* Whether the step updates, restarts or watches a worker. */
+bool step_is_of_worker(const struct step *step);
+/* Whether the child `name` was given the change's target ahead of the promotion. */
+bool canary_includes(const struct change *change, const char *name);
+/* Whether it is waiting, starting or being watched. */
+bool step_is_open(const struct step *step);
+/* The name of its child's service, or NULL. Borrowed. */
+const char *step_service(const struct step *step);
+/* How long an active one may go without progress: the longest deadline_ms of the steps that have
+ * begun, or else of those that wait. Cost: O(changes with such steps). */
+int64_t rollout_deadline_ms(const struct rollout *rollout);
+/* Whether it, or one of its entries, has this owner and this supervisor. NULL matches any. */
+bool rollout_concerns(const struct rollout *rollout, const char *owner, const char *supervisor);
+/* Whether it has only created things, and has nothing left to do but watch them. */
+bool rollout_only_watches(const struct rollout *rollout);
+/* How much longer than deadline_ms the rollout may go without progress at present, because
+ * processes of earlier specs are using their time to stop. Cost: O(starting steps). */
+uint64_t rollout_grace_ms(const struct state *state, const struct rollout *rollout);
+bool rollout_is_active(const struct rollout *rollout);
+/* Whether it is active, or is a removal that can be undone. It then keeps its blobs alive. */
+bool rollout_keeps_blobs(const struct rollout *rollout);
+/* Its change for this workload, or NULL. Borrowed. Cost: O(changes). */
+const struct change *rollout_find_change(const struct rollout *rollout, const char *name);
+/* Whether the rollout is a rollback, of itself or of another rollout. */
+bool rollout_is_rollback(const struct rollout *rollout);
+/* Whether the rollout's token has been revoked, or has expired by `at_ms` (since 1970). */
+bool rollout_token_has_ended(const struct state *state, const struct rollout *rollout,
+                             uint64_t at_ms);
+/* Formats an id such as "d-17", for g_free. rollout_number parses one, and returns 0 if
+ * invalid. */
+char *rollout_id(uint64_t number);
+uint64_t rollout_number(const char *id);
+/* The name that its surge replica has, if it has one. For g_free. */
+char *step_surge_name(const struct step *step);
+/* The name of the child by which the step is evaluated now: its own or its surge replica's. For
+ * g_free. */
+char *step_subject(const struct step *step);
+/* The last entry of `failing` for its child or its surge replica, or NULL. Borrowed. */
+const Brood__FailingChild *step_failure(const struct step *step);
+/* "starting: not ready yet". For g_free. */
+char *child_condition(const struct child_record *child);
+
+/* Borrowed until the state changes; NULL if it is not kept. */
+const struct rollout *state_rollout(const struct state *state, uint64_t number);
+/* Loops (walk.h) over those with a number below `below`, newest first; and over the active ones,
+ * oldest first. */
+#define EACH_ROLLOUT(each, state, below) EACH_RECORD(rollout, each, walk_rollouts(state, below))
+#define EACH_ACTIVE_ROLLOUT(each, state) EACH_RECORD(rollout, each, walk_active_rollouts(state))
+struct record_walk walk_rollouts(const struct state *state, uint64_t below);
+struct record_walk walk_active_rollouts(const struct state *state);
+/* The change of an active rollout for this service or child; NULL if there is none. */
+const struct change *state_change(const struct state *state, const char *name);
+/* The step of an active rollout for this child or surge replica; NULL if there is none. */
+const struct step *state_step(const struct state *state, const char *name);
+
+/* The state in which the change creates the child `name`. An entry's initial_state applies only to
+ * a new workload. */
+Brood__InitialState__Kind change_initial_state(const struct change *change, const char *name);
+/* Whether the child is not to run, and its entry's initial_state says so too. The rollout then
+ * neither retries it nor fails because of it. */
+bool change_expects_idle(const struct change *change, const struct child_record *child);
+
+#endif

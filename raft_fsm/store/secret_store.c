@@ -1,0 +1,317 @@
+#include "raft_fsm/store/secret_store.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/advice.h"
+#include "lib/model/auth/secrets.h"
+#include "raft_fsm/store/applications.h"
+#include "raft_fsm/store/exposed.h"
+#include "raft_fsm/store/rollouts.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/workload.h"
+#include <string.h>
+
+/* ------------------------------------------------------------------- scopes */
+
+struct secret_scope secret_scope_of(const char *supervisor, const char *workload)
+{
+    return (struct secret_scope){supervisor, strcmp(supervisor, "default") == 0 ? workload : ""};
+}
+
+bool state_secret_scope(const struct state *state, const char *name, struct secret_scope *scope)
+{
+    const struct supervisor_record *supervisor = state_supervisor(state, name);
+    if (supervisor != NULL && strcmp(name, "default") != 0) {
+        *scope = secret_scope_of(supervisor->name, "");
+        return true;
+    }
+    struct workload workload;
+    if (!state_workload(state, name, &workload)) return false;
+    *scope = secret_scope_of(workload.newest.spec->supervisor, workload.name);
+    return true;
+}
+
+const char *secret_scope_name(struct secret_scope scope)
+{
+    return scope.workload[0] != '\0' ? scope.workload : scope.supervisor;
+}
+
+struct secret_scope secret_record_scope(const Brood__SecretRecord *record)
+{
+    return (struct secret_scope){record->supervisor, record->workload};
+}
+
+static int compare_scopes(struct secret_scope a, struct secret_scope b)
+{
+    int order = strcmp(a.supervisor, b.supervisor);
+    return order != 0 ? order : strcmp(a.workload, b.workload);
+}
+
+/* ------------------------------------------------------------------ records */
+
+static void clear_record(void *data)
+{
+    Brood__SecretRecord *record = data;
+    g_free(record->supervisor);
+    g_free(record->workload);
+    g_free(record->name);
+    g_free(record->set_by);
+    message_free(record->value);
+}
+
+Brood__SecretRecord *secret_record_ref(const Brood__SecretRecord *record)
+{
+    return g_atomic_rc_box_acquire((Brood__SecretRecord *)record);
+}
+
+void secret_record_unref(void *record)
+{
+    g_atomic_rc_box_release_full(record, clear_record);
+}
+
+static int compare_records(const void *a, const void *b, void *data G_GNUC_UNUSED)
+{
+    const Brood__SecretRecord *left = a, *right = b;
+    int order = compare_scopes(secret_record_scope(left), secret_record_scope(right));
+    return order != 0 ? order : strcmp(left->name, right->name);
+}
+
+static Brood__SecretRecord search_key(struct secret_scope scope, const char *name)
+{
+    return (Brood__SecretRecord){.supervisor = (char *)scope.supervisor,
+                                 .workload = (char *)scope.workload,
+                                 .name = (char *)name};
+}
+
+GTree *secret_set_new(void)
+{
+    return g_tree_new_full(compare_records, NULL, NULL, secret_record_unref);
+}
+
+void secret_set_put(GTree *set, const Brood__SecretRecord *record)
+{
+    Brood__SecretRecord *copy = g_atomic_rc_box_new(Brood__SecretRecord);
+    brood__secret_record__init(copy);
+    copy->supervisor = g_strdup(record->supervisor);
+    copy->workload = g_strdup(record->workload);
+    copy->name = g_strdup(record->name);
+    copy->set_by = g_strdup(record->set_by);
+    copy->value = message_copy(&record->value->base);
+    copy->index = record->index;
+    if (record->unclaimed) MESSAGE_SET(copy, unclaimed, true);
+    g_tree_replace(set, copy, copy);
+}
+
+const Brood__SecretRecord *secret_set_find(GTree *set, struct secret_scope scope, const char *name)
+{
+    Brood__SecretRecord key = search_key(scope, name);
+    return g_tree_lookup(set, &key);
+}
+
+const Brood__SecretRecord *state_secret(const struct state *state, struct secret_scope scope,
+                                        const char *name)
+{
+    return secret_set_find(state->secrets, scope, name);
+}
+
+GPtrArray *state_secrets(const struct state *state, struct secret_scope scope)
+{
+    GPtrArray *records = g_ptr_array_new();
+    Brood__SecretRecord key = search_key(scope, "");
+    for (GTreeNode *at = g_tree_lower_bound(state->secrets, &key); at != NULL;
+         at = g_tree_node_next(at)) {
+        if (compare_scopes(secret_record_scope(g_tree_node_value(at)), scope) != 0) break;
+        g_ptr_array_add(records, g_tree_node_value(at));
+    }
+    return records;
+}
+
+bool secrets_follow_rollback(struct state *state, const char *workload, const struct spec *present,
+                             const struct spec *target)
+{
+    if (present == NULL || target == NULL || target->secrets == NULL) return false;
+    struct secret_scope from = secret_scope_of(present->supervisor, workload);
+    struct secret_scope to = secret_scope_of(target->supervisor, workload);
+    if (to.workload[0] == '\0') return false;
+    bool changed = false;
+    for (char **name = target->secrets; *name != NULL; name++) {
+        const Brood__SecretRecord *newer = state_secret(state, from, *name);
+        const Brood__SecretRecord *older = state_secret(state, to, *name);
+        if (newer == NULL || older == NULL || !spec_uses_secret(present, *name)) continue;
+        if (secret_has_same_value(newer->value, older->value)) continue;
+        Brood__SecretRecord record = *older;
+        record.value = newer->value;
+        record.index = state->index;
+        secret_set_put(state->secrets, &record);
+        changed = true;
+    }
+    return changed;
+}
+
+void secrets_erase(struct state *state, struct secret_scope scope)
+{
+    if (g_tree_nnodes(state->secrets) == 0) return;
+    g_autoptr(GPtrArray) records = state_secrets(state, scope);
+    EACH_POINTER (const Brood__SecretRecord, record, records)
+        g_tree_remove(state->secrets, record);
+}
+
+void secrets_drop_workload(struct state *state, const char *name)
+{
+    if (g_tree_nnodes(state->secrets) == 0) return;
+    if (state_child(state, name) != NULL || state_service(state, name) != NULL) return;
+    if (state_change(state, name) != NULL || state_application(state, name) != NULL) return;
+    secrets_erase(state, secret_scope_of("default", name));
+}
+
+/* -------------------------------------------------------------------- users */
+
+bool spec_uses_secret(const struct spec *spec, const char *name)
+{
+    return spec != NULL && spec->secrets != NULL &&
+           g_strv_contains((const char *const *)spec->secrets, name);
+}
+
+struct user_walk {
+    struct secret_scope scope;
+    secret_user_visitor visit;
+    void *data;
+    const struct spec *previous; /* replicas share their specs */
+};
+
+static void visit_spec(struct user_walk *walk, const char *workload, const struct spec *spec)
+{
+    if (spec == NULL || spec->secrets == NULL || spec == walk->previous) return;
+    if (compare_scopes(secret_scope_of(spec->supervisor, workload), walk->scope) != 0) return;
+    walk->previous = spec;
+    walk->visit(workload, spec, walk->data);
+}
+
+static void visit_child(struct user_walk *walk, const struct child_record *child)
+{
+    if (child == NULL || child->removing || child->rare->surge) return;
+    const char *workload = child->spec->service != NULL ? child->spec->service : child->name;
+    visit_spec(walk, workload, child->spec);
+    visit_spec(walk, workload, child_assigned_spec(child));
+}
+
+static void visit_change(struct user_walk *walk, const struct change *change)
+{
+    if (change == NULL || change->unchanged) return;
+    visit_spec(walk, change->name, change->target);
+    visit_spec(walk, change->name, change->before);
+}
+
+static void visit_workload(struct user_walk *walk, const struct state *state, const char *name)
+{
+    const struct service_record *service = state_service(state, name);
+    if (service != NULL) visit_spec(walk, name, service->spec);
+    g_autoptr(GPtrArray) children = workload_children(state, name);
+    EACH_POINTER (const struct child_record, child, children)
+        visit_child(walk, child);
+    visit_change(walk, state_change(state, name));
+}
+
+void state_each_secret_user(const struct state *state, struct secret_scope scope,
+                            secret_user_visitor visit, void *data)
+{
+    struct user_walk walk = {scope, visit, data, NULL};
+    if (scope.workload[0] != '\0') {
+        visit_workload(&walk, state, scope.workload);
+        return;
+    }
+    if (state_supervisor(state, scope.supervisor) == NULL) return;
+    EACH_SERVICE (service, state, NULL)
+        visit_spec(&walk, service->name, service->spec);
+    EACH_CHILD (child, walk_supervised(state, scope.supervisor))
+        visit_child(&walk, child);
+    EACH_ACTIVE_ROLLOUT (rollout, state)
+        EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+            visit_change(&walk, change);
+}
+
+struct user_search {
+    const char *secret;
+    GTree *names;
+};
+
+static void collect_user(const char *workload, const struct spec *spec, void *data)
+{
+    const struct user_search *search = data;
+    if (spec_uses_secret(spec, search->secret))
+        g_tree_insert(search->names, g_strdup(workload), NULL);
+}
+
+GTree *state_secret_users(const struct state *state, struct secret_scope scope, const char *name)
+{
+    struct user_search search = {name, g_tree_new_full(compare_keys, NULL, g_free, NULL)};
+    state_each_secret_user(state, scope, collect_user, &search);
+    return search.names;
+}
+
+static bool is_needed(const struct state *state, struct secret_scope scope, const char *name)
+{
+    const struct application *application = state_application(state, secret_scope_name(scope));
+    if (application != NULL)
+        EACH_TREE_KEY (const struct release_entry, entry, application->entries)
+            if (spec_uses_secret(entry->spec, name)) return true;
+    g_autoptr(GTree) users = state_secret_users(state, scope, name);
+    return g_tree_nnodes(users) > 0;
+}
+
+void secrets_drop_spec(struct state *state, const char *workload, const struct spec *spec)
+{
+    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    for (char **name = spec->secrets; name != NULL && *name != NULL; name++) {
+        const Brood__SecretRecord *record = state_secret(state, scope, *name);
+        if (record != NULL && !is_needed(state, scope, *name))
+            g_tree_remove(state->secrets, record);
+    }
+}
+
+bool state_check_has_secrets(const struct state *state, const char *workload,
+                             const struct spec *spec, struct fault *fault)
+{
+    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    for (char **name = spec->secrets; name != NULL && *name != NULL; name++) {
+        if (state_secret(state, scope, *name) != NULL) continue;
+        fault_set(fault, FAULT_CONFLICT, "",
+                  "'%s' needs the secret '%.64s', which has been deleted", workload, *name);
+        return fault_advise(fault, ADVICE_SET_SECRET, secret_scope_name(scope), *name);
+    }
+    return true;
+}
+
+/* Whether the values of the child's last epoch still matter. */
+static bool depends_on_epoch(const struct child_record *child)
+{
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->removing) return false;
+    bool is_job = spec_is_job(child_assigned_spec(child));
+    if (child->node != NULL) return !child->want_down && (!is_job || child->incarnation == 0);
+    return !is_job && (child->state == BROOD__CHILD_STATE__FAILED ||
+                       child->state == BROOD__CHILD_STATE__BACKOFF);
+}
+
+/* An agent keeps the values with which an epoch began, and an epoch is an index of the state. */
+bool child_has_old_secrets(const struct state *state, const struct child_record *child)
+{
+    if (child == NULL) return false;
+    const struct spec *spec = child_assigned_spec(child);
+    if (spec->secrets == NULL || !depends_on_epoch(child)) return false;
+    g_autofree char *workload = child_workload_name(child);
+    struct secret_scope scope = secret_scope_of(spec->supervisor, workload);
+    for (char **name = spec->secrets; *name != NULL; name++) {
+        const Brood__SecretRecord *record = state_secret(state, scope, *name);
+        if (record != NULL && record->index > child->epoch) return true;
+    }
+    return false;
+}
+
+bool workload_has_old_secrets(const struct state *state, const char *name)
+{
+    if (g_tree_nnodes(state->secrets) == 0) return false;
+    g_autoptr(GPtrArray) children = workload_children(state, name);
+    EACH_POINTER (const struct child_record, child, children)
+        if (child_has_old_secrets(state, child)) return true;
+    return false;
+}

@@ -1,0 +1,160 @@
+#include "tests/simulation/canary_checks.h"
+#include "raft_fsm/store/rollouts.h"
+#include "raft_fsm/store/worker_health.h"
+#include "tests/simulation/coverage.h"
+#include "tests/simulation/rollout_checks.h"
+#include "tests/simulation/world.h"
+
+/* What one rollout has done to one service. */
+struct account {
+    GHashTable *touched; /* the names that it has given the new release */
+    GHashTable *nodes;   /* where that release was assigned after the previous entry */
+    unsigned first_turn; /* how many of them it began with */
+    unsigned losses;
+    bool replaces, needs_promotion, has_passed, is_halted;
+};
+
+static GHashTable *accounts; /* "rollout/service" → struct account */
+
+static void account_free(void *data)
+{
+    struct account *account = data;
+    g_hash_table_unref(account->touched);
+    g_hash_table_unref(account->nodes);
+    g_free(account);
+}
+
+void canary_checks_open(void)
+{
+    accounts = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, account_free);
+}
+
+void canary_checks_close(void)
+{
+    g_hash_table_unref(accounts);
+}
+
+static struct account *account_of(const struct change *change)
+{
+    g_autofree char *key = g_strconcat(change->rollout->head->id, "/", change->name, NULL);
+    struct account *account = g_hash_table_lookup(accounts, key);
+    if (account != NULL) return account;
+    account = g_new0(struct account, 1);
+    account->touched = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    account->nodes = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    g_hash_table_insert(accounts, g_steal_pointer(&key), account);
+    return account;
+}
+
+static void check_losses(const struct state *state, const struct change *change,
+                         struct account *account)
+{
+    const Brood__Rollout *head = change->rollout->head;
+    account->is_halted = account->is_halted && head->state == ROLLOUT(PAUSED);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        if (at.node->state != BROOD__NODE_STATE__NODE_LOST || at.node->leaving ||
+            !g_hash_table_contains(account->nodes, at.node->name) || ++account->losses < 2)
+            continue;
+        if (head->state != ROLLOUT(PAUSED))
+            world_fail("%s continues after %u nodes were lost under it", head->id, account->losses);
+        coverage_count(COVERED_HALTED);
+        account->is_halted = true;
+    }
+    g_hash_table_remove_all(account->nodes);
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct child_record *child =
+            state_child(state, change->rollout->steps[change->first_step + i].name);
+        if (child == NULL || child->node == NULL ||
+            child->assigned_generation != child->generation ||
+            release_of(child->spec) != release_of(change->target))
+            continue;
+        /* A held child stays on its lost node, which must count only once. */
+        if (state_node(state, child->node)->state != BROOD__NODE_STATE__NODE_LOST)
+            g_hash_table_add(account->nodes, g_strdup(child->node));
+        if (account->is_halted && child->epoch == state_index(state) &&
+            child->rare->pinned_node == NULL && g_strcmp0(child->previous_node, child->node) != 0)
+            world_fail("%s is halted, and %s moves on to %s", head->id, child->name, child->node);
+    }
+}
+
+/* Its excused step may have been dropped in the same entry. */
+static gboolean is_failed_sleeper(void *name, void *value, void *state)
+{
+    (void)value;
+    const struct key_record *key = state_sleeper(state, name);
+    return key != NULL && key_failure(key) != NULL;
+}
+
+static void check_steps(const struct state *state, const struct change *change,
+                        struct account *account)
+{
+    const Brood__Rollout *head = change->rollout->head;
+    bool is_new = head->create_index == state_index(state);
+    unsigned updates = 0;
+    if (change->count == COUNT_ON_DEMAND)
+        g_hash_table_foreach_remove(account->touched, is_failed_sleeper, (void *)state);
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = &change->rollout->steps[change->first_step + i];
+        if (step->action == STEP_ACTION(DELETE)) continue;
+        account->has_passed |= step->state == STEP(DONE);
+        updates += step->action == STEP_ACTION(UPDATE);
+        if (step->action != STEP_ACTION(NONE) && step->state == STEP(STARTING))
+            g_hash_table_add(account->touched, g_strdup(step->name));
+        /* A worker that cannot evaluate the release gives its place as a canary to another. */
+        if (step->excused) g_hash_table_remove(account->touched, step->name);
+    }
+    /* A rollout continues the trial of the one that it supersedes, whose policy may differ. */
+    unsigned limit = change->update->canary;
+    account->replaces |= is_new && limit > 0 && updates > 0 && head->supersedes == NULL;
+    account->needs_promotion |= is_new && account->replaces && updates > limit;
+    unsigned touched = g_hash_table_size(account->touched);
+    /* Members that are down from the beginning all become canaries. */
+    if (account->first_turn == 0) account->first_turn = touched;
+    if (change->target->bound) limit = MAX(limit, account->first_turn);
+    if (account->replaces && !head->promoted && touched > limit)
+        world_fail("%s has reached %u replicas of %s without a promotion", head->id, touched,
+                   change->name);
+    if (head->state != ROLLOUT(SUCCEEDED)) return;
+    if (account->needs_promotion && !head->promoted)
+        world_fail("%s has succeeded without a promotion", head->id);
+    /* Either its outcome is not_tried, or there has never been a key that could evaluate it. */
+    if (change->count == COUNT_ON_DEMAND &&
+        (change->canary_state.lacks_proof || !service_has_working_key(state, change->name, 0)))
+        return;
+    if (touched > 0 && !account->has_passed && head->supersedes == NULL)
+        world_fail("%s has succeeded, and no replica of %s has passed", head->id, change->name);
+}
+
+static void check_rollout(const struct rollout *rollout, void *state)
+{
+    const Brood__Rollout *head = rollout->head;
+    if (head->modify_index != state_index(state) || head->kind != ROLLOUT_KIND(APPLY) ||
+        head->rolling_back || !(rollout_is_active(rollout) || head->state == ROLLOUT(SUCCEEDED)))
+        return;
+    for (size_t i = 0; i < rollout->change_count; i++) {
+        const struct change *change = &rollout->changes[i];
+        if (change->target == NULL || change->target->service == NULL ||
+            (change->before != NULL && release_of(change->before) == release_of(change->target)))
+            continue;
+        check_losses(state, change, account_of(change));
+        check_steps(state, change, account_of(change));
+    }
+}
+
+/* A resumed rollout may pause again at once, for another reason. */
+static void record_resume(const struct rollout *rollout)
+{
+    for (size_t i = 0; rollout != NULL && i < rollout->change_count; i++)
+        account_of(&rollout->changes[i])->is_halted = false;
+}
+
+void canary_checks_applied(const struct state *state, const Brood__Command *command)
+{
+    /* A recovered cluster does not know what has happened since its copy was made. */
+    if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) g_hash_table_remove_all(accounts);
+    if (command->kind_case == BROOD__COMMAND__KIND_ROLLOUT_REQUEST &&
+        command->rollout_request->kind == BROOD__ROLLOUT_REQUEST__KIND__RESUME)
+        record_resume(state_rollout(state, command->rollout_request->rollout));
+    EACH_ROLLOUT (rollout, state, UINT64_MAX)
+        check_rollout(rollout, (void *)state);
+}

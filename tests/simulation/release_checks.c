@@ -1,0 +1,44 @@
+#include "tests/simulation/release_checks.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/applications.h"
+#include "raft_fsm/store/rollouts.h"
+#include "tests/simulation/rollout_checks.h"
+#include "tests/simulation/world.h"
+
+static void check_commit(const char *name, const struct spec *spec, const char *git_sha)
+{
+    if (git_sha == NULL || g_ascii_strtoull(git_sha, NULL, 10) != release_of(spec))
+        world_fail("%s has the program %u, but is reported with the commit %s", name,
+                   release_of(spec), git_sha != NULL ? git_sha : "(none)");
+}
+
+static void check_service(const struct state *state, const struct service_record *service)
+{
+    const struct application *application = state_application_of(state, service->name);
+    const Brood__ReleaseRecord *newest = application_newest(application);
+    EACH_CHILD (replica, walk_replicas(state, service->name, NULL)) {
+        if (replica->modify_index != state_index(state)) continue;
+        struct release_label label = child_release_label(state, replica);
+        /* A replica that every rollout has failed to reach can be older than the history. */
+        if (label.number == 0 && newest->number > LIMIT_KEPT_RELEASES) continue;
+        check_commit(replica->name, child_assigned_spec(replica), label.git_sha);
+    }
+    if (service->modify_index != state_index(state)) return;
+    const struct change *change = state_change(state, service->name);
+    if (change == NULL || change->target == NULL) return;
+    const struct release_entry *entry = application_entry(application, service->name, RELEASE_NOW);
+    check_commit(service->name, service->spec, entry != NULL ? entry->git_sha : NULL);
+    if (newest->create_index != state_index(state) || newest->returns_to == 0) return;
+    const struct release_entry *target =
+        application_entry(application, service->name, newest->returns_to);
+    if (target != NULL) check_commit(service->name, service->spec, target->git_sha);
+}
+
+void release_checks_applied(const struct state *state)
+{
+    static const char *const names[] = {SERVICE_COUNTED, SERVICE_PER_NODE};
+    for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {
+        const struct service_record *service = state_service(state, names[i]);
+        if (service != NULL) check_service(state, service);
+    }
+}

@@ -1,0 +1,77 @@
+"""A release stays one unit: it is removed as a whole, and no request ends it unnoticed."""
+
+import pytest
+
+from tests.system.e2e.cli.test_commands import CONFLICT, DONE, check
+from tests.system.e2e.deploy.test_pipeline import says
+from tests.system.e2e.deploy.test_services import AWAITS_PROMOTION, apply, web
+
+
+def shop(release, **fields):
+    return web(release, 2, **fields), web(release, None, name="worker", **fields)
+
+
+def running(cluster):
+    return {child["name"]: child["spec"]["env"]["V"] for child in cluster.children("state=running")}
+
+
+@pytest.mark.cluster(servers=1, agents=1, closed=True)
+def test_one_rollback_restores_a_removed_application_with_its_states(cluster):
+    room = web(1, "on_demand", name="room", channel=True)
+    apply(cluster, DONE, *shop(1), room)
+    state = "/v1/services/room/workers/lobby/state"
+    cluster.api("PUT", state, {"visits": 7})
+    for remove in (
+        lambda: check(cluster, DONE, "rm", "supervisor/shop"),
+        lambda: cluster.api("DELETE", "/v1/applications/shop?wait"),
+    ):
+        remove()
+        assert cluster.children() == []
+        check(cluster, DONE, "rollback", "shop")
+        assert running(cluster) == {"web-0": "1", "web-1": "1", "worker": "1"}
+        assert cluster.api("GET", state) == {"visits": 7}
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_command_that_would_abort_a_release_says_so_first(cluster):
+    apply(cluster, DONE, *shop(1))
+    apply(cluster, AWAITS_PROMOTION, *shop(2), canary=1)
+    canary = cluster.api("GET", "/v1/services/web")["rollout"]
+    says(cluster, CONFLICT, f"{canary}, which awaits promotion", "rm", "worker")
+    entry = web(3, supervisor="shop", owner="git:shop")
+    assert cluster.api("PUT", "/v1/services/web", entry, status=409)["field"] == "/abort_release"
+    assert canary in apply(cluster, DONE, web(3), options=["--dry-run"])
+    assert cluster.api("GET", f"/v1/rollouts/{canary}")["awaits_promotion"]
+    check(cluster, DONE, "rm", "worker", "--abort-release")
+    check(cluster, DONE, "rollback", "shop", "--to", "1")
+    assert running(cluster) == {"web-0": "1", "web-1": "1", "worker": "1"}
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_release_that_succeeds_exits_with_0_and_warns(cluster):
+    stubborn = {"stop_signal": "SIGCONT", "shutdown_ms": 100}
+    apply(cluster, DONE, web(1, 1, **stubborn), web(1, None, name="worker"))
+    check(cluster, DONE, "stop", "worker")
+    said = apply(cluster, DONE, web(2, 1, **stubborn), web(2, None, name="worker"))
+    assert "warning: web-0 did not stop in time" in said
+    assert "warning: worker was updated, but" in said
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_removal_does_not_abort_a_change_of_secrets_unnoticed(cluster):
+    entries = shop(1, secrets={"PASSWORD": "old"})
+    apply(cluster, DONE, *entries, options=["--stable", "0s"], stable_ms=240_000)
+    cluster.api("PATCH", "/v1/services/web", {"secrets": {"PASSWORD": "new"}})
+    says(cluster, CONFLICT, "would abort the change of secrets", "rm", "web")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_the_plan_of_a_reversal_includes_the_restarts_for_a_new_secret(cluster):
+    mailer = web(1, None, name="mailer", secrets=["PASSWORD"])
+    apply(cluster, DONE, *shop(1, secrets={"PASSWORD": "old"}), mailer)
+    apply(cluster, AWAITS_PROMOTION, *shop(2, secrets={"PASSWORD": "new"}), mailer, canary=1)
+    plan = cluster.api("POST", "/v1/applications/shop/rollback?dry_run", {})["plan"]
+    assert {step["name"] for step in plan if step["restarts"]} == {"web", "worker", "mailer"}
+    before = {child["pid"] for child in cluster.children()}
+    says(cluster, DONE, "shop: undoing release 2", "rollback", "shop")
+    assert before.isdisjoint(child["pid"] for child in cluster.children())

@@ -1,0 +1,144 @@
+"""An application stores each secret once, and its tokens reach only those of their workloads."""
+
+import json
+
+import pytest
+
+from tests.system.e2e.security.test_authorization import SPEC, holder
+from tests.system.e2e.security.test_secrets import stored_secrets, variables_of
+
+SECRETS = "/v1/applications/shop/secrets"
+
+
+def brood(cluster, line, stdin=None, code=0):
+    done = cluster.run(*line.split(), stdin=stdin)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def manifest(version="1", **secrets):
+    """Has an entry for each keyword, with these secrets."""
+    common = {"command": ["/bin/sleep", "600"], "env": {"VERSION": version}}
+    children = [common | {"name": name, "secrets": each} for name, each in secrets.items()]
+    return json.dumps({"supervisor": "shop", "update": {"stable_ms": 0}, "children": children})
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
+def test_a_value_reaches_the_workloads_that_name_it_and_survives_a_rollback(cluster):
+    def values():
+        return variables_of(cluster, "web").get("KEY"), variables_of(cluster, "db").get("PGKEY")
+
+    entries = {"web": ["KEY"], "db": {"PGKEY": {"name": "KEY", "from_env": "SOURCE"}}, "cache": []}
+    cluster.environment["SOURCE"] = "first"
+    brood(cluster, "apply -f -", manifest(**entries))
+    assert values() == ("first", "first")
+    assert stored_secrets(cluster, "shop")["KEY"]["used_by"] == ["db", "web"]
+    assert brood(cluster, "secret ls shop -o name") == "KEY\n"
+    brood(cluster, "diff -f -", brood(cluster, "export"))
+
+    bystander = cluster.child("cache")["pid"]
+    for target, value in ("shop KEY", "second"), ("db PGKEY", "third"):
+        brood(cluster, f"secret set {target}", value)
+        assert values() == (value, value)
+    assert cluster.child("cache")["pid"] == bystander
+
+    cluster.environment["SOURCE"] = "fourth"
+    brood(cluster, "apply -f -", manifest("2", **entries | {"web": []}))
+    assert values() == (None, "fourth")
+    brood(cluster, "rollback shop")
+    assert values() == ("fourth", "fourth")
+
+    brood(cluster, "secret rm shop KEY", code=4)
+    assert "still in use" in brood(cluster, "secret rm db KEY")
+    assert values() == ("fourth", None)
+    brood(cluster, "secret rm web KEY")
+    assert stored_secrets(cluster, "shop") == {}
+    brood(cluster, "secret rm shop KEY", code=3)
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
+def test_a_plan_needs_no_values_and_a_mistake_stores_none(cluster):
+    text = manifest(web={"KEY": {"from_env": "SOURCE"}}, worker=["KEY"])
+    plan = json.loads(cluster.run("diff", "-f", "-", "-o", "json", stdin=text).stdout)
+    cluster.environment["SOURCE"] = "first"
+    brood(cluster, f"apply -f - --if-plan {plan['plan_id']}", text)
+    cluster.environment["SOURCE"] = "second"
+    assert "KEY" in brood(cluster, "diff -f -", text, code=1)
+    del cluster.environment["SOURCE"]
+    assert "not compared" in brood(cluster, "diff -f -", text)
+    assert "KEY" in brood(cluster, "diff -f -", manifest(web=[]), code=1)
+
+    before = stored_secrets(cluster, "shop")
+    for entries, status in (
+        ({"web": ["MISSING"]}, 400),
+        ({"web": ["KEY=hunter2"]}, 400),
+        ({"web": {"NEW": {"withheld": True}}}, 400),
+        ({"web": {"KEY": "hunter2"}, "worker": {"KEY": "other"}}, 400),
+        ({"newcomer": {"KEY": "hunter2"}}, 409),
+    ):
+        assert "hunter2" not in str(cluster.api("POST", "/v1/apply", manifest(**entries), status))
+    assert stored_secrets(cluster, "shop") == before
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
+def test_a_repeated_request_waits_for_the_process_that_tries_the_value(cluster):
+    ready = {"command": ["/bin/sh", "-c", 'test "$KEY" = first'], "timeout_ms": 600000}
+    release = json.loads(manifest(web={"KEY": "first"}))
+    release["children"][0]["ready"] = ready
+    brood(cluster, "apply -f -", json.dumps(release))
+    change = {"secrets": {"KEY": "second"}}
+    rollout = cluster.api("PATCH", SECRETS, change)["rollout"]
+    cluster.wait_state("web", "starting")
+    assert cluster.api("PATCH", SECRETS, change)["rollout"] == rollout
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_a_token_reaches_only_the_secrets_of_workloads_that_it_may_deploy(cluster):
+    def put(who, name, secrets, status=(200, 201), **fields):
+        spec = SPEC | {"name": name, "supervisor": "shop", "secrets": secrets} | fields
+        cluster.api("PUT", f"/v1/children/{name}", spec, status, headers=who)
+
+    def patch(who, path, secrets, status=200):
+        cluster.api("PATCH", path, {"secrets": secrets}, status, headers=who)
+
+    admin = {}
+    empty = "{supervisor: shop, children: []}"
+    assert empty in brood(cluster, "secret set shop KEY", "value", code=3)
+    brood(cluster, "apply -f -", empty)
+    narrow = holder(cluster, "narrow", "deploy prefix:web")
+    pipeline = holder(cluster, "pipeline", "deploy supervisor:shop")
+    put(admin, "db", {"ROOTS": "a", "SHARED": "b", "FORMER": "c"}, user="root")
+    put(admin, "db", ["ROOTS", "SHARED"], user="root")
+    put(admin, "web", {"SHARED": {}, "OWN": "d"})
+    patch(admin, SECRETS, {"ORPHAN": "e", "PREPARED": "f"})
+    put(admin, "gone", ["ORPHAN"], user="root")
+    brood(cluster, "rm gone")
+
+    for who in narrow, pipeline:
+        for name in "ROOTS", "FORMER", "ORPHAN":
+            put(who, "web", [name], 403)
+            put(who, "web", {"OWN": {"name": name}}, 403)
+            patch(who, "/v1/services/web", {name: {}}, 403)
+        for name, value in ("ROOTS", "a"), ("SHARED", "b"), ("SHARED", "x"), ("FORMER", "x"):
+            put(who, "web", {name: value}, 403)
+            patch(who, "/v1/services/web", {name: value}, 403)
+            patch(who, "/v1/applications/web/secrets", {name: value}, 403)
+            patch(who, "/v1/applications/web/secrets", {name: None}, 403)
+        put(who, "web", {"SHARED": {}, "OWN": "new"})
+
+    # Neither an existing mapping nor a job's inheritance avoids the checks.
+    put(narrow, "web", {"ALIAS": {"name": "SHARED"}})
+    patch(narrow, "/v1/services/web", {"ALIAS": "x"}, 409)
+    both = holder(cluster, "both", "deploy supervisor:shop", "deploy prefix:decoy")
+    put(both, "decoy", {"ROOTS": "x"}, supervisor="default")
+    job = {"command": ["/bin/true"], "supervisor": "shop", "restart": "temporary"}
+    cluster.api("POST", "/v1/children/decoy-job/runs?like=decoy", job, 403, headers=both)
+
+    def guess(value):
+        body = {"secrets": {"ORPHAN": value}}
+        return cluster.api("PATCH", SECRETS + "?dry_run", body, headers=pipeline)
+
+    assert guess("e") == guess("wrong")
+    put(narrow, "web", ["PREPARED"], 403)
+    put(pipeline, "web", ["PREPARED"])
+    patch(pipeline, SECRETS, {"PREPARED": "new"})

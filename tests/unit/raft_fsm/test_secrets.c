@@ -1,0 +1,368 @@
+/* The secrets of applications, and their rotation. */
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/applications.h"
+#include "raft_fsm/store/secret_store.h"
+#include "tests/unit/raft_fsm/service_rig.h"
+
+#define NAMED "{'set':true}"
+#define SET(value) put_secrets("shop", "'KEY':" value)
+
+static Brood__Command *shop(int number, const char *key, const char *update)
+{
+    return apply_manifest("{'supervisor':'shop','update':{%s},'children':["
+                          "{'name':'web','count':2,'command':['%d'],'secrets':{'KEY':%s}}]}",
+                          update, number, key);
+}
+
+static Brood__Command *child_with(const char *name, const char *supervisor, const char *key)
+{
+    Brood__Command *put = put_child(name, "x");
+    g_autofree char *text =
+        g_strdup_printf("{'name':'%s','supervisor':'%s','command':['x'],'secrets':{'KEY':%s}}",
+                        name, supervisor, key);
+    message_free(put->put_child->spec);
+    put->put_child->spec = message_of(&brood__child_spec__descriptor, text);
+    return put;
+}
+
+/* "worker" shares the secret, but is not in the manifest. */
+static void set_up_shop(void)
+{
+    state = state_new();
+    DO(register_node("n1", "n1", "boot"));
+    deploy(shop(1, "'a'", ""));
+    DO(child_with("worker", "shop", NAMED));
+    bring_up("worker");
+}
+
+static Brood__Command *rotation(int way)
+{
+    if (way == 0) return SET("'b'");
+    if (way == 1) return shop(1, "'b'", "");
+    if (way == 2) return WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'b'}}");
+    return child_with("worker", "shop", "'b'");
+}
+
+static void expect_state(Brood__Rollout__State expected)
+{
+    ck_assert_msg(state_rollout(state, current)->head->state == expected, "%s", picture());
+}
+
+START_TEST(a_new_value_restarts_exactly_its_users_and_is_no_release)
+{
+    DO(child_with("other", "default", "'a'"));
+    bring_up("other");
+    uint64_t epoch = state_child(state, "other")->epoch;
+    DO(rotation(_i));
+    current = state_index(state);
+    ck_assert(!child_is_up(state_child(state, "web-0")));
+    ck_assert(child_is_up(state_child(state, "web-1")));
+    settle();
+    expect_state(ROLLOUT(SUCCEEDED));
+    expect_children("other=xa web-0=1b web-1=1b worker=xb");
+    ck_assert_uint_eq(state_child(state, "other")->epoch, epoch);
+    ck_assert_uint_eq(application_newest(state_application(state, "shop"))->number, 1);
+    DO(rotation(_i));
+    ck_assert(child_is_up(state_child(state, "web-0")));
+}
+END_TEST
+
+START_TEST(a_wrong_value_stops_at_the_first_replica_until_it_is_corrected)
+{
+    DO(rotation(_i));
+    bring_up("web-0");
+    crash("web-0");
+    expect_state(ROLLOUT(FAILED));
+    expect_children("web-0=1b web-1=1(old) worker=x(old)");
+    deploy(SET("'c'"));
+    expect_children("web-0=1c web-1=1c worker=xc");
+}
+END_TEST
+
+START_TEST(the_same_request_finishes_an_aborted_rotation)
+{
+    DO(rotation(_i));
+    if (_i != 1) REFUSED(rollout_request(current, REQUEST(ROLLBACK)), CONFLICT);
+    DO(rollout_request(current, REQUEST(ABORT)));
+    deploy(rotation(_i));
+    expect_children("web-0=1b web-1=1b worker=xb");
+}
+END_TEST
+
+START_TEST(no_rollback_changes_a_value)
+{
+    DO(shop(2, "'b'", ""));
+    bring_up("web-0");
+    if (_i == 2) settle();
+    if (_i == 0) crash("web-0");
+    else DO(rollback_request("web", 0));
+    settle();
+    expect_state(_i == 2 ? ROLLOUT(SUCCEEDED) : ROLLOUT(ROLLED_BACK));
+    expect_children("web-0=1b web-1=1b worker=xb");
+}
+END_TEST
+
+START_TEST(a_rotation_waits_for_a_release_however_that_ends)
+{
+    static const Brood__RolloutRequest__Kind ends[] = {REQUEST(PROMOTE), REQUEST(ROLLBACK),
+                                                       REQUEST(ABORT)};
+    static const char *const expected[] = {"web-0=2b web-1=2b worker=xb",
+                                           "web-0=1b web-1=1b worker=xb",
+                                           "web-0=2b web-1=1b worker=xb"};
+    DO(shop(2, NAMED, "'canary':1"));
+    settle();
+    uint64_t canary = current;
+    DO(SET("'b'"));
+    uint64_t rotating = current;
+    pass("worker");
+    expect_state(ROLLOUT(RUNNING));
+    expect_children("web-0=2(old) web-1=1(old) worker=xb");
+    DO(rollout_request(canary, ends[_i]));
+    settle();
+    current = rotating;
+    settle();
+    expect_state(ROLLOUT(SUCCEEDED));
+    expect_children(expected[_i]);
+}
+END_TEST
+
+START_TEST(a_replica_that_is_down_does_not_wait_for_the_release)
+{
+    DO(shop(2, NAMED, "'on_failure':'pause'"));
+    bring_up("web-0");
+    crash("web-0");
+    DO(SET("'b'"));
+    expect_children("web-0=2b web-1=1(old) worker=xb");
+}
+END_TEST
+
+START_TEST(a_rollout_that_supersedes_a_rotation_finishes_it)
+{
+    DO(SET("'b'"));
+    deploy(_i == 0 ? shop(2, NAMED, "") : WEB("'restart'"));
+    expect_children(_i == 0 ? "web-0=2b web-1=2b worker=xb" : "web-0=1b web-1=1b worker=xb");
+}
+END_TEST
+
+START_TEST(a_change_that_needs_no_restart_does_not_hide_a_new_value)
+{
+    deploy(web_with(1, "'count':2,'description':'new','secrets':{'KEY':'b'}"));
+    expect_children("web-0=1b web-1=1b worker=xb");
+}
+END_TEST
+
+START_TEST(a_rotation_waits_until_an_assigned_job_has_started)
+{
+    Brood__Command *put = child_with("job", "default", "'a'");
+    MESSAGE_SET(put->put_child->spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
+    DO(put);
+    DO(assign(state, "job", "n1"));
+    DO(put_secrets("job", "'KEY':'b'"));
+    EXPECT("running:");
+    bring_up("job");
+    EXPECT("succeeded:");
+}
+END_TEST
+
+START_TEST(invalid_requests_change_no_value)
+{
+    g_autofree char *large = g_strnfill(LIMIT_EXEC_BYTES, 'x');
+    g_autofree char *entry = g_strdup_printf("'KEY':'%s'", large);
+    REFUSED(put_secrets("shop", entry), INVALID);
+    REFUSED(SET("null"), CONFLICT);
+    REFUSED(child_with("other", "default", NAMED), INVALID);
+    REFUSED(
+        web_with(2, "'secrets':{'KEY':'b'}},{'name':'db','command':['d'],'secrets':{'KEY':'c'}"),
+        INVALID);
+    Brood__Command *like = child_with("job", "shop", "'b'");
+    like->put_child->like = g_strdup("web");
+    REFUSED(like, CONFLICT);
+    expect_children("web-0=1a web-1=1a worker=xa");
+}
+END_TEST
+
+START_TEST(a_name_leaves_the_process_and_a_rollback_needs_its_value)
+{
+    DO(CHILD("worker", REMOVE));
+    deploy(web_with(2, "'count':2"));
+    expect_children("web-0=2 web-1=2");
+    DO(SET("null"));
+    REFUSED(rollback_request("web", 0), CONFLICT);
+    DO(SET("'b'"));
+    deploy(rollback_request("web", 0));
+    expect_children("web-0=1b web-1=1b");
+}
+END_TEST
+
+START_TEST(a_workload_takes_its_value_along_unless_the_supervisor_has_one)
+{
+    DO(adopting(child_with("worker", "default", NAMED)));
+    deploy(SET("'b'"));
+    expect_children("web-0=1b web-1=1b worker=xa");
+    DO(adopting(child_with("worker", "shop", NAMED)));
+    ck_assert(state_child(state, "worker")->want_down);
+    expect_children("web-0=1b web-1=1b worker=xb");
+}
+END_TEST
+
+START_TEST(the_rollback_of_a_move_keeps_the_current_value)
+{
+    deploy(apply_manifest("{'children':[{'name':'db','command':['1'],'secrets':{'KEY':'a'}}]}"));
+    deploy(apply_manifest("{'supervisor':'shop','adopt':true,'children':[{'name':'db','command':['"
+                          "2'],'secrets':{'KEY':'a'}}]}"));
+    deploy(SET("'b'"));
+    deploy(rollback_request("shop", 0));
+    expect_children("db=1b web-0=1b web-1=1b worker=xb");
+}
+END_TEST
+
+START_TEST(a_new_workload_does_not_inherit_from_a_removed_one)
+{
+    struct secret_scope scope = secret_scope_of("default", "db");
+    if (_i == 0) DO(child_with("db", "default", "'a'"));
+    else
+        deploy(
+            apply_manifest("{'children':[{'name':'db','command':['x'],'secrets':{'KEY':'a'}}]}"));
+    DO(CHILD("db", REMOVE));
+    if (_i == 1) settle();
+    ck_assert((state_secret(state, scope, "KEY") != NULL) == (_i == 1));
+    REFUSED(child_with("db", "default", NAMED), INVALID);
+    DO(put_child("db", "x"));
+    REFUSED(child_with("db", "default", NAMED), INVALID);
+}
+END_TEST
+
+START_TEST(a_purge_erases_a_secret_with_its_last_user)
+{
+    struct secret_scope scope = secret_scope_of("shop", "");
+    DO(WEB("'remove','purge':true"));
+    ck_assert_ptr_nonnull(state_secret(state, scope, "KEY"));
+    DO(service_request("{'name':'worker','kind':'remove','purge':true}"));
+    ck_assert_ptr_null(state_secret(state, scope, "KEY"));
+}
+END_TEST
+
+static Brood__Command *random_request(GRand *random)
+{
+    static const char *const updates[] = {"", "'canary':1", "'start_first':true",
+                                          "'on_failure':'pause'"};
+    static const Brood__RolloutRequest__Kind kinds[] = {
+        REQUEST(PROMOTE), REQUEST(ABORT), REQUEST(ROLLBACK), REQUEST(PAUSE), REQUEST(RESUME)};
+    int number = g_rand_int_range(random, 1, 4);
+    g_autofree char *entry = g_strdup_printf("'KEY':'%d'", g_rand_int_range(random, 0, 4));
+    const char *key = g_rand_boolean(random) ? NAMED : strchr(entry, ':') + 1;
+    switch (g_rand_int_range(random, 0, 11)) {
+    case 0: return shop(number, key, updates[g_rand_int_range(random, 0, 4)]);
+    case 1:
+        return apply_manifest("{'supervisor':'shop','children':[{'name':'db',%s'command':['%d'],'"
+                              "secrets':{'KEY':%s}}]}",
+                              g_rand_boolean(random) ? "'count':2," : "", number, key);
+    case 2: return child_with("worker", "shop", key);
+    case 3: return service_request("{'name':'web','kind':'scale','count':%d}", number);
+    case 4: return WEB("'restart'");
+    case 5: return rollback_request("shop", 0);
+    case 6: return rollout_request(current, kinds[g_rand_int_range(random, 0, 5)]);
+    case 7:
+        return service_request("{'name':'db','kind':'remove','purge':%s}",
+                               number == 1 ? "true" : "false");
+    default: return put_secrets("shop", entry);
+    }
+}
+
+/* Lets all children start, and all rollouts proceed. Returns false if none was active. */
+static bool proceed(void)
+{
+    g_autoptr(GPtrArray) children = state_supervised(state, "shop");
+    EACH_POINTER (const struct child_record, child, children)
+        if (state_child(state, child->name) != NULL) bring_up(child->name);
+    g_autoptr(GPtrArray) commands = g_ptr_array_new();
+    EACH_ACTIVE_ROLLOUT (rollout, state) {
+        const Brood__Rollout *head = rollout->head;
+        Brood__RolloutRequest__Kind kind =
+            head->awaits_promotion ? REQUEST(PROMOTE) : REQUEST(RESUME);
+        if (head->state == ROLLOUT(PAUSED))
+            g_ptr_array_add(commands, rollout_request(head->create_index, kind));
+        else g_ptr_array_add(commands, rollout_timeout(head->create_index, state_index(state), 0));
+    }
+    EACH_POINTER (Brood__Command, command, commands)
+        apply_code(state, command);
+    return commands->len > 0;
+}
+
+START_TEST(a_rotation_reaches_every_child_whatever_else_is_in_progress)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    for (int i = 0; i < 20; i++) {
+        ask(random_request(random));
+        if (g_rand_int_range(random, 0, 3) == 0) proceed();
+        if (g_rand_int_range(random, 0, 10) == 0 && child_is_up(state_child(state, "web-0")))
+            crash("web-0");
+    }
+    DO(SET("'last'"));
+    uint64_t index = state_index(state);
+    for (int round = 0; proceed(); round++)
+        ck_assert_msg(round < 40, "%s", picture());
+    EACH_CHILD (child, walk_children(state, NULL))
+        ck_assert_msg(child->epoch > index, "%s: %s", child->name, picture());
+}
+END_TEST
+
+START_TEST(a_plan_does_not_confirm_a_guess_of_an_unused_value)
+{
+    DO(child_with("one", "default", "'right'"));
+    DO(put_child("one", "x"));
+    message_autofree Brood__Command *right = child_with("one", "default", "'right'");
+    message_autofree Brood__Command *wrong = child_with("one", "default", "'wrong'");
+    struct apply_result hit, miss;
+    state_try(state, right, &hit);
+    state_try(state, wrong, &miss);
+    ck_assert(message_equal(hit.plan->pdata[0], miss.plan->pdata[0]));
+    apply_result_clear(&hit);
+    apply_result_clear(&miss);
+}
+END_TEST
+
+START_TEST(a_failing_workload_does_not_regain_a_secret_through_its_fallback)
+{
+    deploy(web_with(2, "'count':2"));
+    for (int number = 3; number >= 2; number--) {
+        DO(web_with(number, "'count':2,'update':{'max_parallel':0}"));
+        DO(rollout_request(current, REQUEST(ABORT)));
+    }
+    DO(web_with(4, "'count':2,'update':{'on_failure':'pause'}"));
+    g_autoptr(GTree) users = state_secret_users(state, secret_scope_of("shop", ""), "KEY");
+    ck_assert_ptr_null(g_tree_lookup_node(users, "web"));
+}
+END_TEST
+
+Suite *suite_secrets(void)
+{
+    Suite *suite = suite_create("secrets");
+    TCase *tests = tcase_create("secrets");
+    tcase_set_timeout(tests, 60);
+    tcase_add_checked_fixture(tests, set_up_shop, tear_down);
+    tcase_add_loop_test(tests, a_new_value_restarts_exactly_its_users_and_is_no_release, 0, 4);
+    tcase_add_loop_test(tests, a_wrong_value_stops_at_the_first_replica_until_it_is_corrected, 0,
+                        3);
+    tcase_add_loop_test(tests, the_same_request_finishes_an_aborted_rotation, 0, 3);
+    tcase_add_loop_test(tests, no_rollback_changes_a_value, 0, 3);
+    tcase_add_loop_test(tests, a_rotation_waits_for_a_release_however_that_ends, 0, 3);
+    tcase_add_test(tests, a_replica_that_is_down_does_not_wait_for_the_release);
+    tcase_add_loop_test(tests, a_rollout_that_supersedes_a_rotation_finishes_it, 0, 2);
+    tcase_add_test(tests, a_change_that_needs_no_restart_does_not_hide_a_new_value);
+    tcase_add_test(tests, a_rotation_waits_until_an_assigned_job_has_started);
+    tcase_add_test(tests, invalid_requests_change_no_value);
+    tcase_add_test(tests, a_name_leaves_the_process_and_a_rollback_needs_its_value);
+    tcase_add_test(tests, a_workload_takes_its_value_along_unless_the_supervisor_has_one);
+    tcase_add_loop_test(tests, a_new_workload_does_not_inherit_from_a_removed_one, 0, 2);
+    tcase_add_test(tests, a_purge_erases_a_secret_with_its_last_user);
+    tcase_add_test(tests, the_rollback_of_a_move_keeps_the_current_value);
+    tcase_add_test(tests, a_plan_does_not_confirm_a_guess_of_an_unused_value);
+    tcase_add_test(tests, a_failing_workload_does_not_regain_a_secret_through_its_fallback);
+    const char *seeds = g_getenv("ROLLOUT_SEEDS");
+    tcase_add_loop_test(tests, a_rotation_reaches_every_child_whatever_else_is_in_progress, 0,
+                        seeds != NULL ? atoi(seeds) : seed_count(8));
+    suite_add_tcase(suite, tests);
+    return suite;
+}
