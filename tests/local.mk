@@ -9,6 +9,7 @@ include tests/unit/lib/model/local.mk
 include tests/unit/raft_fsm/local.mk
 include tests/unit/lib/client/local.mk
 include tests/unit/cli/discovery/local.mk
+include tests/unit/agent/runner/local.mk
 include tests/unit/agent/warden/local.mk
 include tests/unit/agent/local.mk
 include tests/unit/controlplane/local.mk

@@ -56,10 +56,5 @@ tests_unit_agent_test_agent_CPPFLAGS = $(AM_CPPFLAGS) -DENDINGS=\"$(abs_top_srcd
 EXTRA_tests_unit_agent_test_agent_DEPENDENCIES = brood-runner
 tests_unit_agent_test_agent_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=job_pool_wait
 tests_unit_agent_test_agent_LDADD = $(AGENT_LIBS) $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/agent/test_private_tmp
-tests_unit_agent_test_private_tmp_SOURCES = tests/unit/agent/test_private_tmp.c \
-	agent/runner/exec_context.c agent/runner/private_tmp.c
-tests_unit_agent_test_private_tmp_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=flock
-tests_unit_agent_test_private_tmp_LDADD = $(brood_runner_LDADD) $(CHECK_LIBS)
 endif
 EXTRA_DIST += tests/unit/agent/decide/endings.txt
