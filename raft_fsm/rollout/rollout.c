@@ -643,6 +643,7 @@ static void succeed(struct state *state, struct rollout *rollout)
     if (undone == NULL) return;
     g_autofree char *reason = g_strdup_printf("it was rolled back by %s", head->id);
     rollout_enter(state, rollout_edit(state, undone), ROLLOUT(ROLLED_BACK), reason);
+    releases_record_undo(state, rollout_number(head->rollback_of));
 }
 
 /* The only remaining children have their target but cannot run on any node. The release is not at

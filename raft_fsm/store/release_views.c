@@ -3,7 +3,6 @@
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/serving.h"
-#include "raft_fsm/store/step_records.h"
 #include <string.h>
 
 #define READ BROOD__RULE__RIGHT__READ
@@ -105,18 +104,9 @@ char *rollout_releases_text(const struct state *state, uint64_t rollout)
 
 /* ------------------------------------------------------------------ one release */
 
-/* Known only while the rollout is kept. */
-static bool reversal_has_failed(const struct state *state, const Brood__ReleaseRecord *release)
+static const char *status_of(const Brood__ReleaseRecord *release)
 {
-    const struct rollout *rollout = state_rollout(state, release->rollout);
-    return rollout != NULL && rollout_was_reversed(rollout) &&
-           rollout->head->state == ROLLOUT(FAILED);
-}
-
-static const char *status_of(const struct state *state, const Brood__ReleaseRecord *release)
-{
-    if (reversal_has_failed(state, release)) return "failed";
-    if (release->rolled_back_by != 0) return "rolled_back";
+    if (release->rolled_back_by != 0 && !release->reversal_incomplete) return "rolled_back";
     if (release->status == RELEASE_STATUS(RUNNING)) return "in_progress";
     return json_enum_name(&brood__release_record__status__descriptor, (int)release->status);
 }
@@ -186,7 +176,7 @@ Brood__ApplicationRelease *release_describe(const struct state *state,
         g_strdup(json_enum_name(&brood__release_record__kind__descriptor, (int)release->kind));
     if (release->returns_to != 0) MESSAGE_SET(shown, returns_to, release->returns_to);
     MESSAGE_SET(shown, partial, release->partial);
-    shown->status = g_strdup(status_of(state, release));
+    shown->status = g_strdup(status_of(release));
     shown->worked = application != NULL ? release_has_worked(state, release) : release->worked;
     shown->current = application == NULL || release == application_current(application);
     if (application != NULL) add_entries(shown, application, release, token, limit);

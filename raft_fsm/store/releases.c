@@ -477,11 +477,24 @@ void releases_record_end(struct state *state, const struct rollout *rollout)
         if (end == ROLLOUT(SUCCEEDED)) {
             record_success(application, release);
             release->worked = release_has_worked(state, release);
+        } else if (end == ROLLOUT(FAILED)) {
+            release->status = RELEASE_STATUS(FAILED);
         } else if (release->status == RELEASE_STATUS(RUNNING)) {
-            release->status =
-                end == ROLLOUT(FAILED) ? RELEASE_STATUS(FAILED) : RELEASE_STATUS(ABORTED);
+            release->status = RELEASE_STATUS(ABORTED);
         }
+        if (release->rolled_back_by == release->number && end != ROLLOUT(ROLLED_BACK))
+            MESSAGE_SET(release, reversal_incomplete, true);
         settle_entries(state, application, release->number);
+    }
+}
+
+void releases_record_undo(struct state *state, uint64_t rollout)
+{
+    g_autoptr(GPtrArray) releases = rollout_releases(state, rollout);
+    EACH_POINTER (const Brood__ReleaseRecord, found, releases) {
+        if (!found->reversal_incomplete) continue;
+        Brood__ReleaseRecord *release = release_edit(state, found);
+        MESSAGE_SET(release, reversal_incomplete, false);
     }
 }
 

@@ -15,6 +15,8 @@ void releases_record_put(struct state *state, const struct child_record *child, 
 void releases_record_reversal(struct state *state, const struct rollout *rollout);
 /* Call after a rollout has ended. */
 void releases_record_end(struct state *state, const struct rollout *rollout);
+/* Call after a later rollout has rolled back the one with this number. */
+void releases_record_undo(struct state *state, uint64_t rollout);
 /* Call after the rollout with this number has been deleted. */
 void releases_record_expiry(struct state *state, uint64_t rollout);
 /* Call after a child's record was stored. `old` is NULL if it is new, and `next` if it is gone. */

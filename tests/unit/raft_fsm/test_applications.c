@@ -3,8 +3,8 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/blobs.h"
+#include "raft_fsm/store/release_views.h"
 #include "raft_fsm/store/state_internal.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
@@ -150,6 +150,49 @@ START_TEST(a_reversal_also_undoes_the_release_that_was_superseded)
     settle();
     expect_history("shop", "1:succeeded 2:aborted<3 3:failed<3");
     expect_content("shop", RELEASE_NOW, "web=1");
+}
+END_TEST
+
+static void expect_shown_status(uint64_t number, const char *expected)
+{
+    const struct application *web = state_application_of(state, "web");
+    message_autofree Brood__ApplicationRelease *shown =
+        release_describe(state, web, application_release(web, number), NULL, 0);
+    ck_assert_str_eq(shown->status, expected);
+}
+
+static void begin_reversal_of_release_2(void)
+{
+    DO(release(2, ""));
+    bring_up("web-0");
+    crash("web-0");
+    ck_assert(state_rollout(state, current)->head->rolling_back);
+}
+
+START_TEST(a_failed_reversal_is_shown_as_failed_after_its_rollout_has_expired)
+{
+    begin_reversal_of_release_2();
+    bring_up("web-0");
+    crash("web-0");
+    settle();
+    expect_shown_status(2, "failed");
+
+    uint64_t reversed = current;
+    g_autofree char *large = g_strnfill(60000, 'x'); /* large rollouts displace it sooner */
+    for (int i = 0; state_rollout(state, reversed) != NULL; i++)
+        deploy(apply_manifest("{'children':[{'name':'other','command':['%d','%s']}]}", i, large));
+    expect_shown_status(2, "failed");
+}
+END_TEST
+
+START_TEST(an_aborted_reversal_is_shown_as_rolled_back_only_once_it_is_completed)
+{
+    begin_reversal_of_release_2();
+    DO(rollout_request(current, REQUEST(ABORT)));
+    settle();
+    expect_shown_status(2, "failed");
+    deploy(rollout_request(current, REQUEST(ROLLBACK)));
+    expect_shown_status(2, "rolled_back");
 }
 END_TEST
 
@@ -398,6 +441,8 @@ Suite *suite_applications(void)
     tcase_add_test(tests, a_second_attempt_does_not_rewrite_the_result_of_a_failed_migration);
     tcase_add_test(tests, a_migration_that_outlasts_its_release_is_credited_to_that_release);
     tcase_add_test(tests, a_reversal_also_undoes_the_release_that_was_superseded);
+    tcase_add_test(tests, a_failed_reversal_is_shown_as_failed_after_its_rollout_has_expired);
+    tcase_add_test(tests, an_aborted_reversal_is_shown_as_rolled_back_only_once_it_is_completed);
     tcase_add_test(tests, what_an_aborted_release_has_not_reached_is_not_in_force);
     tcase_add_test(tests, a_rollback_is_a_release_with_the_commit_of_its_target);
     tcase_add_test(tests, failures_do_not_displace_the_release_that_worked);
