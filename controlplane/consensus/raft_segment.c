@@ -112,8 +112,9 @@ const char *raft_segment_read(const uint8_t *bytes, size_t size, bool open,
                               raft_segment_visit visit, void *data)
 {
     size_t at = WORD, batch_size;
-    if (open && only_zeros(bytes, size)) return NULL;
+    if (open && size == 0) return NULL; /* created, but not yet preallocated */
     if (size < WORD) return "the file is too short";
+    if (open && only_zeros(bytes, size)) return NULL;
     if (get64(bytes) != FORMAT) return "unknown file format";
     if (!open && size == WORD) return "the file is empty";
     while (at < size) {

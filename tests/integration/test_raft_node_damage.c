@@ -21,9 +21,11 @@
 #include <unistd.h>
 
 #define WRITES 40
+#define LAST_WRITES 4 /* of those, the ones in the open segment */
 
 static uv_loop_t loop;
 static char *directory, *address;
+static unsigned snapshot_threshold = 128;
 
 struct counts {
     unsigned applied, over;
@@ -53,7 +55,7 @@ static struct raft_node *open_node(struct counts *counts, GError **error)
                                         .address = address,
                                         .election_timeout_ms = 300,
                                         .heartbeat_ms = 30,
-                                        .snapshot_threshold = 128,
+                                        .snapshot_threshold = snapshot_threshold,
                                         .snapshot_trailing = 64,
                                         .bootstrap = &member,
                                         .bootstrap_count = 1};
@@ -90,29 +92,40 @@ static bool is_settled(void)
     return snapshots > 0 && snapshots >> 16 == (snapshots & 0xffff);
 }
 
+/* Opens the node, and commits the batches with the numbers from `first` up to `end`. */
+static struct raft_node *open_and_write(struct counts *counts, unsigned first, unsigned end)
+{
+    g_autoptr(GError) error = NULL;
+    struct raft_node *node = open_node(counts, &error);
+    ck_assert_msg(node != NULL, "%s", error ? error->message : "");
+    while (!raft_node_is_ready(node))
+        uv_run(&loop, UV_RUN_ONCE);
+    for (unsigned i = first; i < end; i++) {
+        uint8_t *entries[BATCH];
+        size_t sizes[BATCH];
+        unsigned over = counts->over;
+        for (size_t j = 0; j < BATCH; j++)
+            entries[j] = put_entry(5, i * BATCH + j + 1, &sizes[j]);
+        ck_assert(raft_node_propose(node, entries, sizes, BATCH));
+        while (counts->over == over)
+            uv_run(&loop, UV_RUN_ONCE);
+    }
+    return node;
+}
+
 /* A server that has taken snapshots, and has closed and open segments, as kill -9 leaves them. */
 static void write_log(void)
 {
     struct counts counts = {0};
-    g_autoptr(GError) error = NULL;
-    uint64_t sequence = 0;
-    struct raft_node *node = open_node(&counts, &error);
-    ck_assert_msg(node != NULL, "%s", error ? error->message : "");
-    while (!raft_node_is_ready(node))
-        uv_run(&loop, UV_RUN_ONCE);
-    for (unsigned i = 0; i < WRITES; i++) {
-        uint8_t *entries[BATCH];
-        size_t sizes[BATCH];
-        unsigned over = counts.over;
-        for (size_t j = 0; j < BATCH; j++)
-            entries[j] = put_entry(5, ++sequence, &sizes[j]);
-        ck_assert(raft_node_propose(node, entries, sizes, BATCH));
-        while (counts.over == over)
-            uv_run(&loop, UV_RUN_ONCE);
-    }
+    struct raft_node *node = open_and_write(&counts, 0, WRITES - LAST_WRITES);
     for (int turns = 0; turns < 1000 && !is_settled(); turns++)
         uv_run(&loop, UV_RUN_ONCE); /* the node's timers turn it */
     ck_assert(is_settled());
+    close_node(node);
+
+    /* A snapshot closes the open segment whenever it is ready, so none may be taken from now on. */
+    snapshot_threshold = UINT_MAX;
+    open_and_write(&counts, WRITES - LAST_WRITES, WRITES);
     raise(SIGKILL);
 }
 
@@ -316,6 +329,15 @@ START_TEST(each_kind_of_damage_is_found)
 }
 END_TEST
 
+/* libraft cannot load it, although it has never held an entry. */
+START_TEST(an_unused_segment_without_a_format_number_is_damaged)
+{
+    g_autofree char *path = g_build_filename(directory, "raft", "open-99", NULL);
+    ck_assert(g_file_set_contents(path, "\0\0\0\0", 4, NULL));
+    expect_damage("open-99");
+}
+END_TEST
+
 START_TEST(a_lost_term_and_vote_is_found_with_and_without_a_log)
 {
     g_autofree char *one = find("metadata1", "", true);
@@ -467,6 +489,7 @@ TCase *damage_tests(void)
     tcase_add_checked_fixture(damage, set_up, tear_down);
     tcase_add_test(damage, the_log_of_a_killed_server_is_intact_and_loads);
     tcase_add_loop_test(damage, each_kind_of_damage_is_found, 0, G_N_ELEMENTS(kinds));
+    tcase_add_test(damage, an_unused_segment_without_a_format_number_is_damaged);
     tcase_add_test(damage, a_lost_term_and_vote_is_found_with_and_without_a_log);
     tcase_add_loop_test(damage, a_damaged_snapshot_is_found, 0, 2);
     tcase_add_test(damage, the_size_of_a_snapshots_content_is_checked);
