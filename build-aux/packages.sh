@@ -5,7 +5,7 @@
 packages_build="libc6-dev ca-certificates check $(build-aux/needs debian | tr '\n' ' ')"
 # Additional packages for all tests, and for those that pytest runs.
 packages_test="curl jq binutils openssl xz-utils zstd iproute2 tzdata"
-packages_pytest="python3-pytest python3-pytest-timeout python3-pytest-xdist python3-jsonschema python3-websocket bind9-dnsutils clang flake8 man-db nftables patchelf shellcheck tcpdump wrk"
+packages_pytest="python3-pytest python3-pytest-timeout python3-jsonschema python3-websocket bind9-dnsutils clang flake8 man-db nftables patchelf shellcheck tcpdump wrk"
 # For tests that are skipped where these cannot be installed.
 packages_format="clang-format-19"
 packages_format_python="black"
@@ -110,4 +110,12 @@ build_in() {
         mv "$stamp.now" "$stamp"
     fi
     make -C "$build_dir" -j"$(nproc)" all >>"$build_log" 2>&1
+}
+
+# build_tests_in DIRECTORY [CONFIGURE-ARGUMENT...]: like build_in, and also builds the test programs.
+# Of those, only the simulation needs the optimizer.
+build_tests_in() {
+    build_in "$@" || { tail -n 100 "$1/build.log"; return 1; }
+    make -s -C "$1" -j"$(nproc)" tests/simulation/simulate >/dev/null &&
+        make -s -C "$1" -j"$(nproc)" check TESTS= CFLAGS='-O0 -g1' >/dev/null
 }

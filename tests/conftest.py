@@ -11,26 +11,32 @@ import shutil
 import signal
 import sys
 import tempfile
-import threading
 
 import pytest
 
 # pytest rewrites assertions so that they show their operands. Helper modules must be registered for
-# that before they are imported. Without cached bytecode, rewriting would cost each worker seconds.
+# that before they are imported. Without cached bytecode, rewriting would cost each run seconds.
 pytest.register_assert_rewrite("tests.lib", "tests.system", "tests.vm")
 sys.dont_write_bytecode = False
 
-from tests.lib import forked, harness  # noqa: E402
+from tests.lib import harness, pool  # noqa: E402
 from tests.lib.closed import ClosedCluster  # noqa: E402
 from tests.lib.cluster import DevCluster  # noqa: E402
 
 TIMEOUT_S, BACKGROUND_TIMEOUT_S = 60, 3600  # of a test without the marker `timeout`
 GRACE_S = 180  # added, so that a test's own deadline, which has a better message, expires first
 
+# The tests that --sanitizers repeats, the test that makes their build, and their value of --slow.
+SANITIZED = ("tests/test_programs.py::test_the_program", "tests/system/e2e/", "tests/fuzz/")
+SANITIZER_BUILD = "test_the_source_builds_with_the_sanitizers"
+SANITIZER_SLOWNESS = 3
+
 
 def pytest_addoption(parser):
     add, path = parser.getgroup("brood").addoption, os.path.abspath
     add("--build", type=path, default=str(harness.ROOT / "build"), help="the build directory")
+    add("--sanitizers", type=path, help="make this build directory, and repeat tests with it")
+    add("--jobs", type=int, help="the most tests at a time (default: as the load allows)")
     add("--slow", type=float, default=1.0, help="the factor by which time limits are multiplied")
     add("--seed", type=int, help="the seed of randomized tests (default: a random one)")
     add("--keep", action="store_true", help="keep the logs and data of tests that pass")
@@ -46,13 +52,9 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
-    config.pluginmanager.register(forked)
-    # Now and then execnet 1.9 runs a worker of xdist in another thread, which cannot set a handler.
-    if threading.current_thread() is threading.main_thread():
-        signal.signal(signal.SIGTERM, signal.default_int_handler)
-    if hasattr(config, "workerinput"):  # a worker of xdist inherits the environment
-        return
-    shared = os.environ["TEST_RUN_DIRECTORY"] = tempfile.mkdtemp(prefix="brood-run.")
+    config.pluginmanager.register(pool)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    shared = tempfile.mkdtemp(prefix="brood-run.")
     config.add_cleanup(lambda: shutil.rmtree(shared))
     # Scripts and children get this interpreter. The first python3 in PATH may lack the modules
     # that the tests need, or be a version manager's slow wrapper.
@@ -88,32 +90,55 @@ def time_limit(item):
         return 0
     default = BACKGROUND_TIMEOUT_S if item.get_closest_marker("background") else TIMEOUT_S
     mark = item.get_closest_marker("timeout")
-    return (mark.args[0] if mark else default) * item.config.option.slow + GRACE_S
+    return (mark.args[0] if mark else default) * slowness(item) + GRACE_S
 
 
-@pytest.hookimpl(tryfirst=True)  # before xdist reads the groups
+def pytest_generate_tests(metafunc):
+    is_repeated = metafunc.definition.nodeid.startswith(SANITIZED)
+    if metafunc.config.option.sanitizers and is_repeated and "sanitizers" in metafunc.fixturenames:
+        metafunc.parametrize("sanitizers", [False, True], ids=["plain", "sanitizers"])
+
+
+def has_sanitizers(item):
+    return hasattr(item, "callspec") and item.callspec.params.get("sanitizers", False)
+
+
+def slowness(item):
+    return item.config.option.slow * (SANITIZER_SLOWNESS if has_sanitizers(item) else 1)
+
+
+def is_wanted(item):
+    """Of a test that exists for both builds, whether this instance runs."""
+    marks = {mark.name for mark in item.iter_markers()}
+    if has_sanitizers(item):
+        return "sanitized" in marks or not marks & {"slow", "alone"}
+    return "sanitized_only" not in marks or not item.config.option.sanitizers
+
+
+def position(item):
+    """The tests that run alone come first, so that the sanitizers' build can use the time that they
+    leave. Otherwise long tests come first."""
+    marks = {mark.name for mark in item.iter_markers()}
+    is_first = "alone" in marks or item.name == SANITIZER_BUILD
+    return not is_first, "shared_process" not in marks, -time_limit(item)
+
+
 def pytest_collection_modifyitems(config, items):
     known = {name for item in items for name in changed_parameters(item)}
     if unknown := {word.partition("=")[0] for word in config.option.set} - known:
         raise pytest.UsageError(f"--set: no test has the parameter {', '.join(unknown)}")
-
-    def position(item):
-        """Long tests start first. Those that need the machine for themselves come last."""
-        marks = {mark.name for mark in item.iter_markers()}
-        return "heavy" in marks, "shared_process" not in marks, -time_limit(item)
-
-    items.sort(key=position)
+    items[:] = sorted(filter(is_wanted, items), key=position)
     for item in items:
         item.add_marker(pytest.mark.timeout(time_limit(item), func_only=True), append=False)
-        if mark := item.get_closest_marker("shared_process"):
-            item.add_marker(pytest.mark.xdist_group(*mark.args))
-        elif item.get_closest_marker("background"):
-            item.add_marker(pytest.mark.xdist_group("background"))
-        elif item.get_closest_marker("busy"):
-            item.add_marker(pytest.mark.xdist_group("busy"))
+        if has_sanitizers(item):
+            item.add_marker(pytest.mark.after(SANITIZER_BUILD))
 
 
 def pytest_runtest_setup(item):
+    if has_sanitizers(item):
+        # Quarantine 16 MiB of freed memory instead of 256: the page faults would take a quarter of
+        # the sanitizers' time.
+        os.environ["ASAN_OPTIONS"] = "quarantine_size_mb=16:" + os.environ.get("ASAN_OPTIONS", "")
     if item.get_closest_marker("root") and os.geteuid() != 0:
         pytest.skip("needs root")
     for mark in item.iter_markers("needs"):
@@ -132,14 +157,21 @@ def pytest_terminal_summary(terminalreporter):
 
 
 @pytest.fixture
-def options(request):
+def sanitizers():
+    """Whether this is the repetition of a test that --sanitizers has added."""
+    return False
+
+
+@pytest.fixture
+def options(request, sanitizers):
     """Has `build`, `slow`, `keep`, `seed`, and the values of the marker `parameters`."""
     given = request.config.option
     seed = random.randrange(1 << 30) if given.seed is None else given.seed
     print(f"--seed={seed}")
     values = marker_settings(request.node, "parameters") | changed_parameters(request.node)
+    build = given.sanitizers if sanitizers else given.build
     return argparse.Namespace(
-        build=given.build, slow=given.slow, keep=given.keep, seed=seed, **values
+        build=build, slow=slowness(request.node), keep=given.keep, seed=seed, **values
     )
 
 

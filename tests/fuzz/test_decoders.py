@@ -11,7 +11,8 @@ TARGETS = re.findall(r"^tests_fuzz_(\w+)_SOURCES", (ROOT / "tests/fuzz/local.mk"
 
 
 @pytest.mark.extended
-@pytest.mark.timeout(300)
+@pytest.mark.sanitized_only
+@pytest.mark.background
 @pytest.mark.parametrize("target", TARGETS)
 def test_the_decoder_survives_random_input(options, target):
     # The limit is on CPU time, so that it does not depend on the load.

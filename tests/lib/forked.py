@@ -1,12 +1,12 @@
-"""A pytest plugin that runs each test, with its fixtures, in a forked process.
+"""Runs tests, with their fixtures, in a forked process.
 
 A test may therefore enter namespaces, change its environment or leave threads behind. Afterwards
 its remaining processes are killed, and its temporary directory is removed unless it failed.
 docs/design/structure.md#tests explains why this is not pytest-forked."""
 
 import contextlib
-import fcntl
 import gc
+import math
 import multiprocessing
 import os
 import pathlib
@@ -14,6 +14,7 @@ import pickle
 import shutil
 import signal
 import tempfile
+import time
 
 import pytest
 from _pytest.runner import runtestprotocol
@@ -21,40 +22,64 @@ from _pytest.runner import runtestprotocol
 from tests.lib.harness import kill_all, processes_of, wait_until
 from tests.lib.isolation import LIBC, PR_SET_PDEATHSIG
 
-REPORTS = pytest.StashKey[list]()
 FIXTURES_S = 900  # what setup and teardown may add to the time limits of a process's tests
 INTERRUPTED_S = 5  # for the teardown after an interruption
 LOG_LINES = 20
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtest_protocol(item):
-    item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
-    if REPORTS not in item.stash:
-        with share_of_machine(item):
-            run_forked(tests_in_process_of(item))
-    for report in item.stash[REPORTS]:
-        item.ihook.pytest_runtest_logreport(report=report)
-    item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
-    return True
+class TestProcess:
+    """A process that runs `items`, a list of tests, one after another. It starts at once."""
 
+    __test__ = False
 
-def tests_in_process_of(item):
-    if mark := item.get_closest_marker("shared_process"):
-        return [each for each in item.session.items if each.get_closest_marker(mark.name) == mark]
-    return [item]
+    def __init__(self, items, has_low_priority):
+        self.items = items
+        # The name is short, because socket paths are limited to 107 bytes.
+        parent = "/var/tmp" if items[0].get_closest_marker("real_disk") else None
+        self.scratch = tempfile.mkdtemp(prefix="brood.", dir=parent)
+        os.chmod(self.scratch, 0o755)  # some children run as other users
+        limits = [item.get_closest_marker("timeout").args[0] for item in items]
+        self.deadline = time.monotonic() + sum(limits) + FIXTURES_S if all(limits) else math.inf
+        self.results = tempfile.TemporaryFile()
+        self.process = multiprocessing.get_context("fork").Process(
+            target=run_in_child, args=(list(items), self.scratch, self.results, has_low_priority)
+        )
+        self.process.start()
 
+    def is_over(self):
+        """Whether the process has exited, or has exceeded its time."""
+        return not self.process.is_alive() or time.monotonic() > self.deadline
 
-@contextlib.contextmanager
-def share_of_machine(item):
-    """Waits until the test may run beside those of the other workers. A `heavy` test takes the
-    lock exclusively, and ordinary tests share it."""
-    with open(os.path.join(os.environ["TEST_RUN_DIRECTORY"], "lock"), "w+b") as file:
-        if item.get_closest_marker("heavy"):
-            fcntl.lockf(file, fcntl.LOCK_EX)
-        elif not item.get_closest_marker("background"):
-            fcntl.lockf(file, fcntl.LOCK_SH)
-        yield
+    def interrupt(self):
+        """Makes the current test fail and tear its fixtures down. Does not wait for that."""
+        self.process.terminate()
+
+    def finish(self):
+        """Ends all of its processes, and returns a list of reports for each test."""
+        self.interrupt()
+        self.process.join(INTERRUPTED_S)
+        scratch = self.scratch
+        kill_all([-self.process.pid, *processes_of(scratch), *processes_of(scratch, "TMPDIR")])
+        self.process.join()
+        with self.results:
+            self.results.seek(0)
+            reports = [self.read_reports(item) for item in self.items]
+        self.process.close()
+        has_failed = any(report.failed for of_test in reports for report in of_test)
+        if not has_failed and not self.items[0].config.option.keep:
+            shutil.rmtree(scratch, ignore_errors=True)
+        return reports
+
+    def read_reports(self, item):
+        """The next test's reports, or a failure if the process ended without writing them."""
+        decode = item.ihook.pytest_report_from_serializable
+        try:
+            return [decode(config=item.config, data=data) for data in pickle.load(self.results)]
+        except (EOFError, pickle.UnpicklingError):
+            text = f"the test's process ended early, with {self.process.exitcode}"
+            report = pytest.TestReport(item.nodeid, item.location, {}, "failed", text, "call")
+            report.sections.append(log_tails(self.scratch))
+            return [report]
 
 
 def lower_priority():
@@ -66,7 +91,15 @@ def lower_priority():
         wait_until("the session's priority is lowered", lambda: autogroup.write_text("19"))
 
 
-def run_in_child(items, scratch, results):
+def capture_separately(config):
+    """The files in which pytest captures output are shared with all other forked processes."""
+    capture = config.pluginmanager.getplugin("capturemanager")
+    capture.stop_global_capturing()
+    capture.start_global_capturing()
+    capture.suspend_global_capture()
+
+
+def run_in_child(items, scratch, results, has_low_priority):
     """Runs the tests, and writes the reports of each to the file `results`."""
 
     def interrupt(*_):
@@ -78,15 +111,16 @@ def run_in_child(items, scratch, results):
     os.setsid()
     signal.signal(signal.SIGTERM, interrupt)
     LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
+    capture_separately(items[0].config)
     os.environ["TMPDIR"] = tempfile.tempdir = scratch
-    if items[0].get_closest_marker("background") and hasattr(items[0].config, "workerinput"):
+    if has_low_priority:
         lower_priority()
     while items:
         item = items.pop(0)
         reports = runtestprotocol(item, log=False, nextitem=items[0] if items else None)
         for report in reports:
             if report.failed:
-                report.sections.append((f"logs and data are in {scratch}", log_tails(scratch)))
+                report.sections.append(log_tails(scratch))
         encode = item.ihook.pytest_report_to_serializable
         pickle.dump([encode(config=item.config, report=report) for report in reports], results)
         results.flush()
@@ -94,49 +128,10 @@ def run_in_child(items, scratch, results):
 
 
 def log_tails(scratch):
+    """A section of a report: its title and its text."""
     lines = []
     for pattern in ("*/*.log", "*/*/*.log", "*/*/log/*.log"):
         for log in sorted(filter(os.path.isfile, pathlib.Path(scratch).glob(pattern))):
             with contextlib.suppress(OSError):
                 lines += [f"==> {log}", *log.read_text(errors="replace").splitlines()[-LOG_LINES:]]
-    return "\n".join(line[:500] for line in lines)
-
-
-def read_reports(item, results, exit_code):
-    """The next test's reports, or a failure if its process ended without writing them."""
-    decode = item.ihook.pytest_report_from_serializable
-    try:
-        return [decode(config=item.config, data=data) for data in pickle.load(results)]
-    except (EOFError, pickle.UnpicklingError):
-        output = item.config.pluginmanager.getplugin("capturemanager").read_global_capture()
-        text = f"the test's process ended early, with {exit_code}\n{output.out}{output.err}"
-        return [pytest.TestReport(item.nodeid, item.location, {}, "failed", text, "call")]
-
-
-def run_forked(items):
-    """Runs the tests in one new process, and stores their reports in their stashes."""
-    # The name is short, because socket paths are limited to 107 bytes.
-    parent = "/var/tmp" if items[0].get_closest_marker("real_disk") else None
-    scratch = tempfile.mkdtemp(prefix="brood.", dir=parent)
-    os.chmod(scratch, 0o755)  # some children run as other users
-    limits = [item.get_closest_marker("timeout").args[0] for item in items]
-    keep = items[0].config.option.keep
-    with tempfile.TemporaryFile() as results:
-        context = multiprocessing.get_context("fork")
-        child = context.Process(target=run_in_child, args=(items, scratch, results))
-        child.start()
-        try:
-            try:
-                child.join(sum(limits) + FIXTURES_S if all(limits) else None)
-            finally:
-                child.terminate()
-                child.join(INTERRUPTED_S)
-                kill_all([-child.pid, *processes_of(scratch), *processes_of(scratch, "TMPDIR")])
-                child.join()
-            results.seek(0)
-            for item in items:
-                item.stash[REPORTS] = read_reports(item, results, child.exitcode)
-                keep |= any(report.failed for report in item.stash[REPORTS])
-        finally:
-            if not keep:
-                shutil.rmtree(scratch, ignore_errors=True)
+    return f"logs and data are in {scratch}", "\n".join(line[:500] for line in lines)

@@ -49,12 +49,9 @@ def test_shellcheck_finds_nothing():
     run("shellcheck", "-x", "-e", "SC2046,SC2086,SC2317,SC2329", *SHELL_SCRIPTS)
 
 
-def test_the_examples_of_the_benchmarks_verdict_hold():
-    run(sys.executable, "-B", "-m", "doctest", "tests/bench/verdict.py")
-
-
-def test_the_history_check_of_the_counters_rejects_wrong_histories():
-    run(sys.executable, "-B", "-m", "doctest", "tests/lib/counters.py")
+@pytest.mark.parametrize("path", ["bench/verdict.py", "lib/counters.py", "lib/pool.py"])
+def test_the_examples_in_the_docstrings_hold(path):
+    run(sys.executable, "-B", "-m", "doctest", f"tests/{path}")
 
 
 @pytest.mark.extended

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from tests.lib.cluster import DevCluster
-from tests.lib.harness import ROOT, call, free_port, run
+from tests.lib.harness import ROOT, call, free_port, run, skip_part
 
 
 @pytest.mark.extended
@@ -93,6 +93,20 @@ def test_the_tarball_is_complete_and_passes_distcheck(options):
         packed = {name.partition("/")[2] for name in call("tar", "-tf", tarball).splitlines()}
         tracked = call("git", "ls-files", ":!:*.gitignore", ":!:*.gitkeep", cwd=ROOT).splitlines()
         assert sorted(set(tracked) - packed) == [], "the files that the tarball lacks"
+
+
+@pytest.mark.extended
+@pytest.mark.background
+def test_the_source_builds_with_the_sanitizers(pytestconfig):
+    """Makes the build with which --sanitizers repeats other tests."""
+    build = pytestconfig.option.sanitizers or pytest.skip("--sanitizers is not given")
+    arguments = ["--enable-sanitizers=address,undefined", "--enable-werror", "CFLAGS=-Og -g1"]
+    if libraft := os.environ.get("CHECKED_LIBRAFT"):
+        arguments.append(f"--with-libraft={os.path.realpath(libraft)}")
+    else:
+        skip_part("assertions and sanitizers inside libraft need CHECKED_LIBRAFT")
+    script = '. build-aux/packages.sh && build_tests_in "$@"'
+    run("sh", "-c", script, "sh", os.path.relpath(build, ROOT), *arguments)
 
 
 @pytest.mark.manual

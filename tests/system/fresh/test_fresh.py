@@ -14,8 +14,6 @@ from tests.lib.distribution import mirror
 from tests.lib.harness import ROOT, remark
 from tests.system.fresh.machine import Machine, why_not
 
-pytestmark = pytest.mark.heavy
-
 MACHINES = "/var/tmp/brood-machines"
 START, TEST, STOP = "./quickstart --detach", "./runtests", "./quickstart --stop"
 # ann is an ordinary user with sudo.

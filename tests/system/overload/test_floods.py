@@ -19,7 +19,7 @@ from tests.system.e2e.security.test_authorization import (
 )
 from tests.system.overload.flood import Flood
 
-pytestmark = [pytest.mark.extended, pytest.mark.heavy]
+pytestmark = [pytest.mark.extended, pytest.mark.alone]
 
 GROWTH_MAX_KIB = 256 * 1024
 SIMULATED_NODES = 20

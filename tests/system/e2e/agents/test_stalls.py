@@ -205,7 +205,7 @@ def has_sanitizer(pid):
 
 
 @pytest.mark.extended
-@pytest.mark.heavy
+@pytest.mark.alone
 @pytest.mark.timeout(240)
 @pytest.mark.cluster(servers=1, agents=1)
 def test_output_to_a_frozen_disk_uses_bounded_memory_and_costs_no_lease(cluster):

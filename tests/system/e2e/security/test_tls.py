@@ -693,7 +693,7 @@ def replace_all_certificates(cluster, new):
 
 
 @pytest.mark.slow
-@pytest.mark.heavy
+@pytest.mark.alone
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(closed=True, lease_ms=10000)
 def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):

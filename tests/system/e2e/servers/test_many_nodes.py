@@ -29,7 +29,7 @@ def loop_turn_ms(cluster, server):
 
 
 @pytest.mark.slow
-@pytest.mark.heavy
+@pytest.mark.alone
 @pytest.mark.timeout(160 + CHILDREN / 500)
 @pytest.mark.cluster(agents=0, lease_ms=30000)
 def test_a_thousand_nodes_keep_their_leases_during_mass_placement_and_failover(cluster):

@@ -1,0 +1,177 @@
+"""A pytest plugin that runs all tests in one pool of forked processes.
+
+Most tests spend most of their time waiting, so the pool has no fixed size: another test starts
+whenever the processors have time to spare. Markers describe the exceptions:
+
+    background  runs at the lowest priority, and so uses only the time that other tests leave
+    busy        runs beside no other busy test
+    alone       runs beside background tests only
+    after       starts when another test has passed
+
+docs/design/structure.md#tests explains why this is not pytest-xdist."""
+
+import collections
+import dataclasses
+import os
+import time
+
+import pytest
+
+from tests.lib.forked import TestProcess
+
+CPUS = os.sched_getaffinity(0)
+TICK_S = 0.05  # at most one test starts in this time, so that its load is seen before the next
+WINDOW_TICKS = 4  # over which the load is measured
+MAX_LOAD = 0.85  # the fraction of processor time that is used at normal priority
+MIN_TESTS = 2 * len(CPUS)  # these run at any load, which may come from other programs
+MAX_TESTS = 16 * len(CPUS)  # the default of --jobs
+MAX_BACKGROUND = 2  # most of them use all processors
+
+
+@dataclasses.dataclass(eq=False)
+class Job:
+    """The tests of one process."""
+
+    kind: str  # "background", "busy", "alone" or "ordinary"
+    after: str | None = None  # the name of a test
+    items: list = dataclasses.field(default_factory=list)
+
+
+def may_start(kind, running, load, max_tests):
+    """Whether a job of this kind may start beside the running ones, a Counter of their kinds.
+
+    >>> def allowed(load, max_tests=100, **running):
+    ...     kinds = "background", "busy", "alone", "ordinary"
+    ...     running = collections.Counter(running)
+    ...     return [kind for kind in kinds if may_start(kind, running, load, max_tests)]
+    >>> allowed(load=1, background=1)
+    ['background', 'busy', 'alone', 'ordinary']
+    >>> allowed(load=0, alone=1)
+    ['background']
+    >>> allowed(load=0, busy=1, ordinary=50, background=MAX_BACKGROUND)
+    ['ordinary']
+    >>> allowed(load=1, ordinary=MIN_TESTS)
+    ['background']
+    >>> allowed(load=0, max_tests=1, background=1)
+    []
+    """
+    if running.total() >= max_tests:
+        return False
+    if kind == "background":
+        return running["background"] < MAX_BACKGROUND
+    foreground = running.total() - running["background"]
+    if running["alone"] or (kind == "alone" and foreground):
+        return False
+    if kind == "busy" and running["busy"]:
+        return False
+    return foreground < MIN_TESTS or load < MAX_LOAD
+
+
+class LoadMeter:
+    """Measures the load of our processors, without the processes of low priority."""
+
+    def __init__(self):
+        self.samples = collections.deque([self.sample()], maxlen=WINDOW_TICKS + 1)
+
+    @staticmethod
+    def sample():
+        """The spare and the total time since boot, in clock ticks. See proc_stat(5)."""
+        spare = total = 0
+        with open("/proc/stat", encoding="ascii") as file:
+            for name, *fields in map(str.split, file):
+                if name.startswith("cpu") and name[3:].isdigit() and int(name[3:]) in CPUS:
+                    user, nice, system, idle, iowait, *others = map(int, fields[:8])
+                    spare += nice + idle + iowait
+                    total += user + nice + system + idle + iowait + sum(others)
+        return spare, total
+
+    def read(self):
+        """The load during the last calls, from 0 to 1."""
+        self.samples.append(self.sample())
+        spare, total = (last - first for first, last in zip(self.samples[0], self.samples[-1]))
+        return 1 - spare / total if total > 0 else 1
+
+
+def jobs_of(items):
+    """Keeps the order of the tests."""
+    jobs = {}
+    names = {item.name for item in items}
+    for item in items:
+        marks = {mark.name: mark for mark in item.iter_markers()}
+        kind = next((kind for kind in ("background", "alone", "busy") if kind in marks), "ordinary")
+        after = marks["after"].args[0] if "after" in marks else None
+        key = marks["shared_process"].args if "shared_process" in marks else item
+        jobs.setdefault(key, Job(kind, after if after in names else None)).items.append(item)
+    return list(jobs.values())
+
+
+class Pool:
+    def __init__(self, session):
+        self.session = session
+        option = session.config.option
+        # Output that is not captured would be interleaved.
+        self.max_tests = option.jobs or (1 if option.capture == "no" else MAX_TESTS)
+        self.waiting = jobs_of(session.items)
+        self.running = {}  # the TestProcess of each Job
+        self.has_passed = {}  # by the name of each test that has ended
+        self.meter = LoadMeter()
+
+    def next_job(self):
+        running = collections.Counter(job.kind for job in self.running)
+        load = self.meter.read()
+        is_reserved = False  # for a job that waits to be alone
+        for job in self.waiting:
+            if job.after and not self.has_passed.get(job.after):
+                continue
+            if is_reserved and job.kind != "background":
+                continue
+            if may_start(job.kind, running, load, self.max_tests):
+                return job
+            is_reserved |= job.kind == "alone"
+        return None
+
+    def start(self, job):
+        self.waiting.remove(job)
+        has_low_priority = job.kind == "background" and self.max_tests > 1
+        self.running[job] = TestProcess(job.items, has_low_priority)
+
+    def finish(self, job):
+        for item, reports in zip(job.items, self.running.pop(job).finish()):
+            item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
+            for report in reports:
+                item.ihook.pytest_runtest_logreport(report=report)
+            item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
+            self.has_passed[item.name] = all(report.passed for report in reports)
+
+    def run(self):
+        while not self.session.shouldfail:
+            for job in [job for job, process in self.running.items() if process.is_over()]:
+                self.finish(job)
+            if job := self.next_job():
+                self.start(job)
+            elif not self.running:
+                break
+            time.sleep(TICK_S)
+        if self.session.shouldfail:
+            raise self.session.Failed(self.session.shouldfail)
+        if self.waiting:
+            needed = self.waiting[0].after
+            raise self.session.Failed(f"{len(self.waiting)} tests did not run: they need {needed}")
+
+    def abandon(self):
+        for process in self.running.values():
+            process.interrupt()
+        for process in self.running.values():
+            process.finish()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtestloop(session):
+    if session.testsfailed or session.config.option.collectonly:
+        return None  # pytest's own loop reports the errors of the collection, and runs nothing
+    pool = Pool(session)
+    try:
+        pool.run()
+    finally:
+        pool.abandon()
+    return True

@@ -1,0 +1,41 @@
+"""Runs each test program of `make check`, so that it shares the pool with all other tests."""
+
+import os
+import re
+import subprocess
+
+import pytest
+
+from tests.lib.harness import ROOT, call, run
+
+MAKEFILES = "\n".join(path.read_text() for path in sorted(ROOT.glob("tests/**/local.mk")))
+LISTS = re.findall(r"^(?:check_PROGRAMS|TESTS) \+= (tests/(?:.*\\\n)*.*)", MAKEFILES, re.M)
+PROGRAMS = " ".join(LISTS).replace("\\", "").split()
+VARIABLES = re.search(r"^AM_TESTS_ENVIRONMENT = ([^;]*);", MAKEFILES, re.M)[1]
+# Check forks for each test, and half of the sanitizers' time goes into looking for leaks when a
+# process exits. The tests of these programs can share a process.
+SELF_CONTAINED = r"/model/|/raft_fsm/|/test_(agent|decisions|verdict|cli|fixture)$"
+
+
+def sanitizer_environment(program):
+    # All seeds run without the sanitizers, and test_decoders.py gives the decoders random inputs.
+    environment = dict(os.environ, FEWER_SEEDS="1", FUZZ_ITERATIONS="0")
+    if re.search(SELF_CONTAINED, program):
+        environment["CK_FORK"] = "no"
+    if program.endswith("/test_raft_node_strangers"):
+        del environment["ASAN_OPTIONS"]  # it sets its own
+    return environment
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("program", PROGRAMS)
+def test_the_program_passes(options, sanitizers, program):
+    path = ROOT / program if (ROOT / program).is_file() else f"{options.build}/{program}"
+    command = ["env", *VARIABLES.split(), f"srcdir={ROOT}", path]
+    environment = sanitizer_environment(program) if sanitizers else None
+    run(*command, cwd=options.build, env=environment, stderr=subprocess.STDOUT)
+
+
+def test_these_are_the_programs_of_make_check(options):
+    listed = call("make", "-s", "-C", options.build, "--eval=list: ; @echo $(TESTS)", "list")
+    assert sorted(PROGRAMS) == sorted(listed.split())
