@@ -22,7 +22,7 @@ include tests/integration/local.mk
 include tests/system/e2e/local.mk
 include tests/system/partitions/local.mk
 include tests/system/linearizability/local.mk
-include tests/system/sequences/local.mk
+include tests/system/product/local.mk
 include tests/fuzz/local.mk
 include tests/bench/local.mk
 include tests/lint/local.mk
@@ -35,7 +35,7 @@ endif
 EXTRA_DIST += tests/coverage tests/lib/skip.h tests/lib/timeout.h tests/system/architectures/run tests/system/archive/check tests/system/fresh/boot \
 	tests/system/import/cases tests/system/openapi tests/system/proxy/nginx tests/system/shipping/run tests/system/web/axe \
 	tests/system/routing/yjs \
-	$(wildcard $(addprefix $(srcdir)/tests/,*.py */*.py system/*/*.py system/e2e/*/*.py))
+	$(wildcard $(addprefix $(srcdir)/tests/,*.py */*.py system/*/*.py system/*/*/*.py))
 dist-hook:
 	rm -rf $(distdir)/tests/system/openapi/__pycache__
 

@@ -40,9 +40,9 @@ class Operation:
     number: int = None  # its position in the key's history
 
 
-def linearizability_violation(history):
+def linearizability_violation(history, count=0):
     """Returns why the finished operations of one counter have no sequential explanation, or None.
-    No search is needed, because the counts determine the order.
+    It began at `count`. No search is needed, because the counts determine the order.
 
     >>> def judge(*rows):
     ...     found = linearizability_violation([Operation(*row) for row in rows])
@@ -55,7 +55,7 @@ def linearizability_violation(history):
     >>> judge(("add", 0, 9, 1), ("read", 1, 2, 1), ("read", 3, 4, 0))
     'wrong order'
     """
-    count, last_begun = 0, None
+    last_begun = None
     for each in sorted(history, key=lambda each: (each.count, each.kind == "read", each.began)):
         if each.kind == "add":
             count += 1

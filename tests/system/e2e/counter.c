@@ -3,11 +3,11 @@
  *   counter JOURNAL
  *
  * The message "add" increments the count and stores it with the reply, and "read" only returns it.
- * Any other message is a number that identifies the call; its increment is stored only by a
- * hand-off. Some values of $VERSION make the program crash.
+ * "sleep" stores it and exits. "remind-N" sets it to N reminders that are due at the same time, and
+ * each alarm takes one off. Any other message is a number that identifies the call; its increment
+ * is stored only by a hand-off. Some values of $VERSION make the program crash.
  *
- * All counters
- * append lines "EVENT KEY PID NODE COUNT DETAIL" to JOURNAL. Each holds a lock on JOURNAL.KEY while
+ * All counters append lines "EVENT KEY PID NODE COUNT DETAIL" to JOURNAL. Each holds a lock on JOURNAL.KEY while
  * it lives, and records "overlap" if another process holds it. tests/lib/counters.py reads them. */
 #include <err.h>
 #include <fcntl.h>
@@ -16,10 +16,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <time.h>
 #include <unistd.h>
 
+enum { REMINDER_S = 4 };
+
 static int journal;
-static long long count;
+static long long count, alarm_at_ms;
 
 static const char *variable(const char *name)
 {
@@ -50,22 +53,55 @@ static void crash_in_version(const char *version)
     if (strcmp(variable("VERSION"), version) == 0) errx(1, "this version %s", version);
 }
 
+/* `fields` are added to the reply. */
+static void reply(int channel, const char *line, const char *fields)
+{
+    dprintf(channel, "{\"type\":\"reply\",\"id\":%s,\"body\":%lld%s}\n", field(line, "\"id\""),
+            count, fields);
+}
+
+static void reply_and_store(int channel, const char *line)
+{
+    char fields[96];
+    int size = snprintf(fields, sizeof fields, ",\"state\":%lld", count);
+    if (alarm_at_ms != 0)
+        snprintf(fields + size, sizeof fields - (size_t)size, ",\"alarm_at\":%lld", alarm_at_ms);
+    reply(channel, line, fields);
+}
+
 static void handle_call(int channel, const char *line)
 {
-    char state[32] = "";
     crash_in_version("crashes-on-calls");
+    if (strstr(line, "\"id\"") == NULL) return; /* a message that expects no reply */
     const char *body = field(line, "\"body\"");
     if (strcmp(body, "add") == 0) {
         count++;
         record("add", "-");
-        snprintf(state, sizeof state, ",\"state\":%lld", count);
-    } else if (strcmp(body, "read") != 0) {
+        reply_and_store(channel, line);
+    } else if (strcmp(body, "read") == 0) {
+        reply(channel, line, "");
+    } else if (strcmp(body, "sleep") == 0) {
+        reply_and_store(channel, line);
+        exit(0);
+    } else if (sscanf(body, "remind-%lld", &count) == 1) {
+        alarm_at_ms = (time(NULL) + REMINDER_S) * 1000LL;
+        reply_and_store(channel, line);
+    } else {
         count++;
         record("call", body);
+        reply(channel, line, "");
     }
-    dprintf(channel, "{\"type\":\"reply\",\"id\":%s,\"body\":%lld%s}\n", field(line, "\"id\""),
-            count, state);
     crash_in_version("crashes-after-replies");
+}
+
+static void handle_state(int channel, const char *line)
+{
+    count = strtoll(field(line, "\"state\""), NULL, 10);
+    if (strstr(line, "\"alarm_at\"") != NULL)
+        alarm_at_ms = strtoll(field(line, "\"alarm_at\""), NULL, 10);
+    record("import", "-");
+    if (strcmp(variable("VERSION"), "botches-the-conversion") == 0)
+        dprintf(channel, "{\"type\":\"save\",\"id\":1,\"state\":-1}\n");
 }
 
 static void handle(int channel, const char *line)
@@ -78,8 +114,14 @@ static void handle(int channel, const char *line)
         dprintf(channel, "{\"type\":\"resume\",\"id\":%s,\"state\":%lld}\n", field(line, "\"id\""),
                 count);
     } else if (strstr(line, "\"end_handoff\"") != NULL) {
-        count = strtoll(field(line, "\"state\""), NULL, 10);
-        record("import", "-");
+        handle_state(channel, line);
+    } else if (strstr(line, "\"saved\"") != NULL) {
+        crash_in_version("botches-the-conversion");
+    } else if (strstr(line, "\"alarm\"") != NULL) {
+        count--;
+        if (count <= 0) alarm_at_ms = 0;
+        record("alarm", "-");
+        reply_and_store(channel, line);
     }
 }
 

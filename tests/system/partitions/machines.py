@@ -144,9 +144,9 @@ class Wires:
             self.rules.append((*pair, 100, f"meta length > {size} "))
         self._apply()
 
-    def block_http_port(self, machine):
-        """Drops what other machines send to its HTTP port, like a firewall."""
-        self.rules.append((None, machine, 100, f"tcp dport {HTTP_PORT} "))
+    def block_ports(self, machine, ports=HTTP_PORT):
+        """Drops what other machines send to a TCP port or to a range FIRST-LAST, like a firewall."""
+        self.rules.append((None, machine, 100, f"tcp dport {ports} "))
         self._apply()
 
     def drop_requests(self, machine, start):

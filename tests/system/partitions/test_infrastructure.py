@@ -51,7 +51,7 @@ def set_round_trip(cluster, milliseconds):
 @pytest.mark.timeout(300)
 @machines(DEFAULT_LEASE, servers=1, agents=1)
 def test_an_agent_behind_a_firewall_is_reported_until_its_port_is_open(cluster):
-    cluster.wires.block_http_port("n1")
+    cluster.wires.block_ports("n1")
     wait_until("the warning", lambda: "agent_unreachable" in cluster.problems(), 150, every=1)
     assert cluster.node("n1")["state"] == "ready", cluster.node("n1")
     cluster.wires.mend()

@@ -1,0 +1,445 @@
+"""Performs the operator's actions. The common requests are written twice, as a command and as an
+HTTP request. faults.py adds what happens to machines."""
+
+import json
+import shlex
+import time
+import typing
+import uuid
+
+from tests.lib.harness import DEADLINE_S, ROOT, wait_until
+from tests.lib.programs import send_request
+from tests.system.product.fleet import is_accepted
+from tests.system.product.model import (
+    COUNTER,
+    MIGRATION,
+    NOTES,
+    OWNER,
+    TIMER,
+    Target,
+    commit_of,
+    migration_of,
+)
+from tests.system.product.users import PROXY_PORT
+
+REMINDER_S = 4  # as in counter.c
+PATIENCE_S = 150  # longer than brood may take to notice any fault, or to recover from it
+
+
+class Style(typing.NamedTuple):
+    """The choices between equivalent ways to make a request."""
+
+    http: bool = False
+    several_files: bool = False  # a manifest for each entry, instead of one for each supervisor
+    repeated: bool = False  # a second request follows when the first has ended
+    resent: bool = False  # an HTTP client stops waiting, and sends the same Idempotency-Key again
+
+
+class Reply(typing.NamedTuple):
+    code: int  # the exit code or the HTTP status
+    body: dict
+    text: str
+    is_http: bool = False
+    preview: dict | None = None  # of a rollback: the response to its dry run
+
+    @property
+    def has_succeeded(self):
+        return self.code in (0, 200, 201, 202, 204)
+
+
+def policy_of(workload):
+    update = {"canary": workload.canary} if workload.canary else {}
+    if workload.max_parallel is not None:
+        update |= {"max_parallel": workload.max_parallel, "stable_ms": workload.stable_ms}
+    if workload.unavailable_node:
+        update["deadline_ms"] = 500
+    return {"update": update} if update else {}
+
+
+class Driver:
+    """With `counted`, a workload with a single instance has `count: 1`. Before each action, set
+    `style`, and `model` to the state that the action should lead to."""
+
+    def __init__(self, fleet, users, counted):
+        self.fleet, self.users, self.journal, self.counted = fleet, users, users.journal, counted
+        self.style, self.model = Style(), None
+        self.admin = None  # the Machine at which the operator works
+        self.rollouts = {}  # ids, by the label that was passed to `apply`
+        self.commits = {}  # the workloads, by each commit that was applied
+        self.applies = 0
+        self.recorder = fleet.install("tests/system/product/recorder")
+        self.counter = fleet.install("tests/system/e2e/counter")
+
+    def wait(self, what, condition):
+        return wait_until(what, condition, PATIENCE_S * self.fleet.slow, every=0.25)
+
+    def in_turn(self, *actions):
+        """Performs several actions as one step. Returns the reply to the last request; all other
+        requests must succeed."""
+        last = None
+        for action in actions:
+            if isinstance(reply := action(self), Reply):
+                assert last is None or last.has_succeeded, last.text
+                last = reply
+        return last
+
+    def pause(self, seconds):
+        self.fleet.note(f"$ sleep {seconds:.1f}")
+        time.sleep(seconds)
+
+    # ------------------------------------------------------------ transport
+
+    def send(self, arguments, method, path, body=None, stdin=None):
+        if not self.style.http:
+            return self.cli(arguments, stdin)
+        self.fleet.commands.append(arguments)
+        headers = {"Idempotency-Key": str(uuid.uuid4())} if method == "POST" else {}
+        paths = [path]
+        if self.style.resent and headers and "?wait" in path:
+            paths.insert(0, path.replace("?wait", "?wait&timeout_ms=1"))
+        for each in paths:
+            words = [method, f"/v1/{each}", *(f"--header={k}: {v}" for k, v in headers.items())]
+            words += [body if isinstance(body, str) else json.dumps(body)] if body else []
+            self.admin.note(f"brood cluster api {shlex.join(words)}")
+            reply = self.http(method, each, body, headers)
+        return reply
+
+    def cli(self, arguments, stdin=None):
+        done = self.admin.attempt(*arguments, stdin=stdin)
+        body = json.loads(done.stdout or "{}") if "--output=json" in arguments else {}
+        return Reply(done.returncode, body, done.stderr + done.stdout)
+
+    def http(self, method, path, body=None, headers=None):
+        """Like `curl --retry`, repeats a request whose server has failed."""
+        seconds = PATIENCE_S * self.fleet.slow
+
+        def attempt():
+            connection = self.admin.connect(seconds)
+            response = send_request(connection, method, f"/v1/{path}", body, headers)
+            connection.close()
+            assert response.status < 503 or "outcome" in response.json, response
+            decoded = response.json if response.body else {}
+            return Reply(response.status, decoded, response.text, is_http=True)
+
+        return wait_until(f"{method} {path} is answered", attempt, seconds, 0.1)
+
+    def get(self, path):
+        reply = self.http("GET", path)
+        assert reply.code == 200, f"GET {path}: {reply.text}"
+        return reply.body
+
+    def items(self, path):
+        """The items of a list, by name."""
+        found, after = {}, ""
+        while True:
+            page = self.get(f"{path}?limit=1000{after}")
+            found.update((item["name"], item) for item in page["items"])
+            if not page["next_cursor"]:
+                return found
+            after = f"&cursor={page['next_cursor']}"
+
+    # ------------------------------------------------------------ manifests
+
+    def command(self, version):
+        return [self.recorder, self.fleet.records, version]
+
+    def entry(self, name, workload):
+        entry = {"name": name, "command": self.command(workload.version)}
+        if name == "web":
+            entry |= {"ports": {"http": 0}, "expose": "http", "after": {MIGRATION: "completed"}}
+        if workload.count is not None or self.counted:
+            entry["count"] = 1 if workload.count is None else workload.count
+        if workload.max_parallel is not None:
+            entry |= {"ready": {"type": "notify"}, "reload": {"signal": "SIGHUP"}}
+        if workload.note:
+            entry["meta"] = {"note": workload.note}
+        if workload.version.startswith("stubborn"):
+            entry["shutdown_ms"] = 100
+        if workload.unavailable_node:
+            entry["placement"] = {"require": [f"node == {workload.unavailable_node}"]}
+        if workload.bound:
+            entry.setdefault("placement", {})["bind_to_data"] = True
+        return entry
+
+    def migration(self, workloads):
+        """Its entry, and its update policy."""
+        entry = {"name": MIGRATION, "command": self.command(migration_of(workloads))}
+        entry["restart"] = "temporary"
+        if node := workloads["web"].migration_node:
+            entry["placement"] = {"require": [f"node == {node}"]}
+            return entry, {"update": {"deadline_ms": 500}}
+        return entry, {}
+
+    def manifests(self, workloads, secrets):
+        entries = [
+            (each, self.entry(name, each), policy_of(each)) for name, each in workloads.items()
+        ]
+        if "web" in workloads:
+            entries.insert(0, (workloads["web"], *self.migration(workloads)))
+        manifests = {}
+        for workload, entry, policy in entries:
+            head = {"supervisor": workload.supervisor, "git_sha": commit_of(workloads)}
+            if workload.uses_secret:
+                value = secrets.get(workload.supervisor)
+                entry["secrets"] = {"SECRET": value} if value else ["SECRET"]
+            if self.style.several_files:
+                manifests[entry["name"]] = head | policy | {"children": [entry]}
+            else:
+                manifest = manifests.setdefault(workload.supervisor, head | {"children": []})
+                manifest["children"].append(entry | policy)
+        return list(manifests.values())
+
+    def service_manifest(self, name, service):
+        manifest = {"name": name, "count": "on_demand"}
+        if name == COUNTER:
+            manifest["command"] = [self.counter, str(self.users.counter_log.path)]
+            manifest |= {"env": {"VERSION": service.version}, "channel": True}
+        else:
+            manifest["command"] = self.command(service.version)
+            manifest |= {"ports": {"http": 0}, "expose": "http"}
+        if name == NOTES:
+            manifest["placement"] = {"bind_to_data": True}
+        if service.idle_ms:
+            manifest["on_demand"] = {"idle_ms": service.idle_ms}
+        if service.is_hurried:
+            manifest["update"] = {"max_parallel": 8, "stable_ms": 0}
+        if service.artifact:
+            manifest["artifacts"] = [{"blob": service.artifact, "to": "file"}]
+        return json.dumps(manifest)
+
+    # ------------------------------------------------------------ releases
+
+    def apply(self, workloads, label=None, owner=OWNER, allow_empty=True, wait=True, secrets=None):
+        manifests = self.manifests(workloads, secrets or {})
+        self.commits[commit_of(workloads)] = dict(workloads)
+        self.applies += 1
+        folder = f"deploy{self.applies}"
+        if not self.style.http:
+            self.fleet.note(f"$ mkdir {folder}")
+            for number, manifest in enumerate(manifests):
+                self.fleet.write(f"{folder}/{number}.json", json.dumps(manifest))
+        flags = ["--allow-empty"] * allow_empty + ["--no-wait"] * (not wait)
+        reply = self.send(
+            ["apply", "-f", folder, "--owner", owner, "--prune", "--output=json", *flags],
+            "POST",
+            "apply?wait" if wait else "apply",
+            {"manifests": manifests, "owner": owner, "prune": True, "allow_empty": allow_empty},
+        )
+        if rollout := label and (reply.body.get("result", {}).get("id") or reply.body["rollout"]):
+            self.rollouts.setdefault(label, rollout)
+        return reply
+
+    def apply_service(self, name, service, wait=True):
+        manifest = self.service_manifest(name, service)
+        arguments = ["apply", "-f", "-"] + ["--no-wait"] * (not wait)
+        return self.send(arguments, "POST", "apply" + "?wait" * wait, manifest, stdin=manifest)
+
+    def apply_proxy(self):
+        recipe = ROOT / "examples/recipes/proxy.yaml"
+        values = "domain=test", f"brood={self.fleet.brood}", f"listen=0.0.0.0:{PROXY_PORT}"
+        return self.cli(["apply", "-f", recipe, *(f"--var={value}" for value in values)])
+
+    def apply_export(self):
+        export = self.send(["export"], "GET", "export").text
+        return self.send(["apply", "-f", "-"], "POST", "apply?wait", export, stdin=export)
+
+    def send_rollback(self, arguments, path, body=None):
+        """Reads the plan first, and then requests exactly that plan."""
+        arguments = ["rollback", *arguments]
+        dry_run = [*arguments, "--dry-run", "--output=json"]
+        preview = self.send(dry_run, "POST", f"{path}?dry_run", body).body
+        if "plan_id" not in preview:
+            reply = self.send(arguments, "POST", f"{path}?wait", body)
+            assert reply.code not in (0, 200), f"only the dry run was refused: {preview}"
+            return reply
+        arguments.append(f"--if-plan={preview['plan_id']}")
+        reply = self.send(arguments, "POST", f"{path}?wait&if_plan={preview['plan_id']}", body)
+        return reply._replace(preview=preview)
+
+    def rollback(self, name, to=None, only=None):
+        """`to` is a commit, whose release is looked up in the history."""
+        arguments, body = [name], {}
+        if to:
+            releases = self.get(f"applications/{name}/releases")["items"]
+            body["to"] = min(each["number"] for each in releases if each["git_sha"] == to)
+            arguments.append(f"--to={body['to']}")
+        if only:
+            body["only"] = [only]
+            arguments.append(f"--only={only}")
+        return self.send_rollback(arguments, f"applications/{name}/rollback", body)
+
+    def rollback_owner(self):
+        return self.send_rollback([f"--owner={OWNER}"], "rollback", {"owner": OWNER})
+
+    def rollback_rollout(self, label):
+        name = self.rollouts[label]
+        return self.send_rollback([name], f"rollouts/{name}/rollback")
+
+    def steer(self, verb, label):
+        """Promotes, pauses, resumes or aborts a rollout."""
+        name = self.rollouts[label]
+        path = f"rollouts/{name}/{verb}" + "?wait" * (verb == "promote")
+        return self.send(["rollout", verb, name] + ["--no-wait"] * (verb == "resume"), "POST", path)
+
+    def await_release(self, name):
+        def has_worked():
+            release = self.get(f"applications/{name}")["release"]
+            return release["status"] == "succeeded" and release["worked"]
+
+        self.wait(f"{name} is released", has_worked)
+
+    def finish_rollouts(self):
+        """A rollout pauses on purpose if nodes go down while they run its release."""
+
+        def have_ended():
+            rollouts = self.get("rollouts?limit=20")["items"]
+            for rollout in rollouts:
+                if rollout["state"] == "paused":
+                    assert rollout["halt"] in ("nodes_lost", "nothing_passed"), rollout
+                    self.admin.brood("rollout", "resume", rollout["id"], "--no-wait")
+            unfinished = [each for each in rollouts if each["ended_at"] is None]
+            assert not unfinished, unfinished
+            return True
+
+        self.wait("all rollouts have ended", have_ended)
+
+    # ------------------------------------------------------------ workloads
+
+    def control(self, verb, name):
+        return self.send([verb, name], "POST", f"services/{name}/{verb}?wait")
+
+    def restart_replica(self, name, force=False):
+        path = f"children/{name}/restart?wait" + "&force" * force
+        return self.send(["restart", name] + ["--force"] * force, "POST", path)
+
+    def scale(self, name, count):
+        path = f"services/{name}/scale?wait"
+        return self.send(["scale", name, str(count)], "POST", path, {"count": count})
+
+    def set_secret(self, application, value):
+        arguments, body = ["secret", "set", application, "SECRET"], {"secrets": {"SECRET": value}}
+        path = f"applications/{application}/secrets?wait"
+        return self.send(arguments, "PATCH", path, body, stdin=value)
+
+    def mistype_secret(self, application, wrong, correct):
+        reply = self.set_secret(application, wrong)
+        assert reply.code == (409 if self.style.http else 6), reply.text
+        return self.set_secret(application, correct)
+
+    def set_secret_of_workload(self, name, value):
+        arguments, body = ["secret", "set", name, "SECRET"], {"secrets": {"SECRET": value}}
+        return self.send(arguments, "PATCH", f"services/{name}?wait", body, stdin=value)
+
+    def remove(self, name, purge=False):
+        path = f"services/{name}?wait" + "&purge" * purge
+        return self.send(["rm", name] + ["--purge"] * purge, "DELETE", path)
+
+    def remove_application(self, name):
+        return self.send(["rm", f"supervisor/{name}"], "DELETE", f"applications/{name}?wait")
+
+    def run(self, name, version, like=None, replace=False):
+        options = ([f"like={like}"] if like else []) + ["replace"] * replace
+        command = self.command(version)
+        return self.send(
+            ["run", name, "--attach", *(f"--{option}" for option in options), "--", *command],
+            "POST",
+            f"children/{name}/runs?" + "&".join(["wait", *options]),
+            {"command": command, "restart": "temporary"},
+        )
+
+    def schedule(self, name, version):
+        """The job is due only in leap years."""
+        return self.cli(["run", name, "--schedule=0 3 29 2 *", "--", *self.command(version)])
+
+    def control_node(self, verb, node):
+        path = f"nodes/{node}/{verb}" + "?wait" * (verb == "drain")
+        return self.send(["node", verb, node], "POST", path)
+
+    def expect_output(self, action, text, is_present=True):
+        reply = action(self)
+        assert (text in reply.text) == is_present, f"'{text}' in {reply.text}"
+        return reply
+
+    # ------------------------------------------------------------ keys
+
+    def child_of(self, target):
+        return self.get(f"services/{target.service}/workers/{target.key}")["name"]
+
+    def stranded_keys(self):
+        """The keys whose files are on a machine that is no longer a member."""
+        notes = [key for key in self.model.keys if key.service == NOTES]
+        return [key for key in notes if self.users.home(key) not in (None, *self.model.members)]
+
+    def abandon_files(self, deletes):
+        """Lets each stranded key start again without its files."""
+        for target in self.stranded_keys():
+            if deletes:
+                self.admin.brood("child", "worker", "rm", *target)
+            else:
+                self.admin.brood("child", "move", self.child_of(target), "--rebind", "--no-wait")
+            self.users.discard([str(target)])
+
+    def set_count(self, target, count):
+        """None deletes the stored state."""
+        words = ["rm", COUNTER] if count is None else ["set", COUNTER, str(count)]
+        reply = self.cli(["child", "state", *words, "--worker", target.key])
+        self.users.histories.pop(target, None)
+        self.users.counts[target] = count or 0
+        return reply
+
+    def remind(self, count):
+        arguments = ["child", "call", COUNTER, "--worker", TIMER.key, f'"remind-{count}"']
+        self.users.read()
+        reply = self.cli([*arguments, f"--idempotency-key={uuid.uuid4()}"])
+        self.users.reminders, self.users.reminders_due = count, time.monotonic() + REMINDER_S
+        return reply
+
+    def await_reminders(self):
+        self.pause(max(0, self.users.reminders_due - time.monotonic()))
+
+    def send_message(self):
+        """To a worker, which is woken first."""
+        target = Target(COUNTER, "busy")
+        self.admin.brood("child", "worker", "start", *target)
+        return self.cli(["child", "send", self.child_of(target), '"read"'])
+
+    def visit_crowd(self, targets, avoiding=None):
+        """Each of these users comes once, after the previous one has left."""
+        self.fleet.note(f"# {targets[0]} to {targets[-1]} are each visited once")
+        proxies = [name for name in self.model.nodes if name != avoiding]
+        with self.users.client(proxies, []) as client:
+            for target in targets:
+                client.page(target, DEADLINE_S)
+
+    def delete_crowd(self, targets):
+        existing = {each["key"] for each in self.items(f"services/{NOTES}/workers").values()}
+        keys = [target.key for target in targets if target.key in existing]
+        return self.cli(["child", "worker", "rm", NOTES, *keys])
+
+    def delete_unused_data(self):
+        for node in self.model.nodes:
+            data = json.loads(self.admin.brood("node", "data", "ls", node, "--unused", "-o", "json"))
+            if names := {each["name"] for each in data["items"]}:
+                self.admin.brood("node", "data", "rm", node, *sorted(names))
+
+    # ------------------------------------------------------------ files and tokens
+
+    def push(self, text):
+        self.fleet.write("artifact", text)
+        return self.cli(["artifact", "push", "artifact"])
+
+    def try_token(self, name):
+        """Creates a token and revokes it. Every server must learn of both changes."""
+        servers = [self.fleet[server] for server in self.model.sound_servers]
+        token = self.admin.brood("token", "create", name, "--read", "all").strip()
+        for server in servers:
+            self.wait(f"{server} accepts the token", lambda: is_accepted(server, token=token))
+        reply = self.cli(["token", "rm", name])
+        for server in servers:
+            self.wait(f"{server} refuses the token", lambda: not is_accepted(server, token=token))
+        return reply
+
+    def recover_token(self):
+        arguments = ["server", "recover-token", "--data-dir", self.admin.home / "server"]
+        token = self.admin.brood(*arguments).strip()
+        assert is_accepted(self.admin, token=token), "the new token is accepted"

@@ -1,0 +1,328 @@
+"""Performs faults, and the operator's work on machines."""
+
+import contextlib
+import shutil
+import signal
+import socket
+
+from tests.lib.harness import assert_stays, call, process_alive, wait_until
+from tests.lib.programs import send_request
+from tests.system.product.driver import Driver
+from tests.system.product.fleet import Credentials
+from tests.system.product.model import COUNTER, WEB, instance_of
+from tests.system.product.users import HOPELESS_S, PROXY_PORT, host_header
+
+LEASE_S = 15  # the default
+EXIT_TIMED_OUT, EXIT_REMOVED = 7, 78
+MIB = 1 << 20
+
+
+class FaultDriver(Driver):
+    def __init__(self, fleet, users, counted):
+        super().__init__(fleet, users, counted)
+        self.suspended = []  # (machine, daemon, pid)
+        self.stolen = {}  # the Credentials that each member had before a fault, by its name
+        self.revoked = []  # those of all machines that were ever removed
+
+    def machines(self, names):
+        return [self.fleet[name] for name in names]
+
+    # ------------------------------------------------------------ observations
+
+    def leader(self):
+        def find():
+            host = self.get("cluster")["leader"]["http"].split(":")[0]
+            return next(name for name in self.model.servers if self.fleet[name].address == host)
+
+        self.wait("there is a leader", lambda: self.get("cluster")["leader"])
+        return find()
+
+    def problems(self):
+        """The errors and warnings."""
+        return [each for each in self.get("status")["problems"] if each["severity"] != "info"]
+
+    def await_report(self, code, subject=None):
+        def is_reported():
+            found = [(each["code"], subject and each["subject"]) for each in self.problems()]
+            assert (code, subject) in found, found
+            return True
+
+        self.fleet.note(f"# until the status reports {code}")
+        self.wait(f"{code} is reported", is_reported)
+
+    def await_all_clear(self, code):
+        self.fleet.note(f"# until the status no longer reports {code}")
+        self.wait(f"{code} ends", lambda: code not in [each["code"] for each in self.problems()])
+
+    def await_node(self, name, *states):
+        self.fleet.note(f"# until the node {name} is {' or '.join(states)}")
+        self.wait(f"{name} is {states}", lambda: self.get(f"nodes/{name}")["state"] in states)
+
+    def has_all_machines(self):
+        servers = self.get("cluster")["servers"]
+        reached = {server["http"].split(":")[0] for server in servers if server["reachable"]}
+        assert reached >= {server.address for server in self.machines(self.model.sound_servers)}
+        if len(self.model.servers) > 2:
+            assert [server["role"] for server in servers] == ["voter"] * len(self.model.servers)
+        states = {name: node["state"] for name, node in self.items("nodes").items()}
+        assert all(states.get(name) in ("ready", "cordoned") for name in self.model.nodes), states
+        for server in self.machines(self.model.sound_servers):
+            with contextlib.closing(server.connect(HOPELESS_S)) as connection:
+                assert send_request(connection, "GET", "/v1/nodes").status == 200, server
+        return True
+
+    def await_machines(self):
+        self.wait("all machines are back", self.has_all_machines)
+
+    def has_all_proxies(self):
+        for machine in self.machines(self.model.nodes):
+            socket.create_connection((machine.address, PROXY_PORT), HOPELESS_S).close()
+        return True
+
+    # ------------------------------------------------------------ processes
+
+    def kill_process(self, name):
+        for process in self.journal.alive:
+            if instance_of(process) == name:
+                self.fleet[process.node].signal(name, process.pid)
+
+    def kill_workers(self, targets):
+        self.users.read()
+        for target in filter(self.users.is_awake, targets):
+            process = self.users.process(target)
+            self.fleet[process.node].signal(target, int(process.pid))
+
+    def signal_proxy(self, name, number):
+        self.fleet[name].signal("the proxy", self.get(f"children/proxy-{name}")["pid"], number)
+
+    def kill_daemons(self, daemon, names):
+        """Returns when they have been replaced."""
+        pids = {machine: machine.pid(daemon) for machine in self.machines(names)}
+        for machine, pid in pids.items():
+            machine.signal(f"the {daemon}", pid)
+        for machine, pid in pids.items():
+            wait_until(f"the {daemon} of {machine} has exited", lambda: not process_alive(pid))
+            machine.pid(daemon)
+
+    def kill_leader(self):
+        self.kill_daemons("server", [self.leader()])
+
+    def kill_node(self, name):
+        """The warden is suspended first, because it and the agent would replace each other."""
+        machine = self.fleet[name]
+        warden = machine.pid("warden")
+        machine.signal("the warden", warden, signal.SIGSTOP)
+        machine.signal("the agent", machine.pid("agent"))
+        machine.signal("the warden", warden)
+
+    def suspend_node(self, name):
+        """Only the fence can then end its children."""
+        machine = self.fleet[name]
+        self.suspended = [(machine, each, machine.pid(each)) for each in ("warden", "agent")]
+        for _, daemon, pid in self.suspended:
+            machine.signal(f"the {daemon}", pid, signal.SIGSTOP)
+
+    def resume_node(self):
+        for machine, daemon, pid in self.suspended:
+            machine.signal(f"the {daemon}", pid, signal.SIGCONT)
+
+    def stop_unit(self, kind, name):
+        self.fleet[name].stop(kind)
+
+    def start_units(self, name):
+        self.fleet[name].start_units()
+
+    def reload_agent(self, name, *flags):
+        self.fleet[name].reconfigure_agent(*flags)
+
+    def stop_all_servers(self):
+        """Running processes must be served for longer than a lease."""
+        targets = [WEB, *(key for key in self.model.targets if key.key in ("busy", "sleeper1"))]
+        targets = [target for target in targets if target.service != COUNTER]
+        self.wait("the witnesses are chosen", lambda: self.get("cluster")["lease_settled"])
+        with self.users.client(self.model.nodes, []) as client, contextlib.ExitStack() as streams:
+
+            def failures():
+                pairs = [(target, machine) for target in targets for machine in self.model.nodes]
+                pages = [client.page(each, 5 * HOPELESS_S, machine=via) for each, via in pairs]
+                return [page for page in pages if not page.has_succeeded]
+
+            # Open streams ensure that these workers are awake when the outage begins.
+            for target in targets[1:]:
+                stream = streams.enter_context(socket.create_connection(self.proxy_address()))
+                host = host_header(target)["Host"]
+                stream.sendall(f"GET /events HTTP/1.1\r\nHost: {host}\r\n\r\n".encode())
+                assert stream.recv(12) == b"HTTP/1.1 200", f"the stream of {target}"
+            assert failures() == []
+            for server in self.machines(self.model.servers):
+                server.stop("server")
+            streams.close()
+            self.fleet.note(f"$ sleep {1.5 * LEASE_S}")
+            assert_stays("the failures during the outage", failures, 1.5 * LEASE_S, [], every=2)
+        for server in self.machines(self.model.servers):
+            server.start_units()
+
+    def proxy_address(self):
+        return self.fleet[self.model.nodes[0]].address, PROXY_PORT
+
+    def crash_victims(self, name, workloads):
+        """Kills their processes on one machine. Each must run again, or be reported."""
+        self.journal.read()
+        victims = {each for each in self.journal.alive if each.workload in workloads}
+        victims = {each for each in victims if each.node == name}
+        for process in victims:
+            self.fleet[name].signal(process.name, process.pid)
+
+        def is_accounted_for():
+            self.journal.read()
+            running = set(map(instance_of, self.journal.ready - victims))
+            errors = [each for each in self.problems() if each["severity"] == "error"]
+            named = {name for each in errors for name in (each["subject"], *each["children"])}
+            for each in victims:
+                is_reported = {each.name, each.workload} & named
+                assert instance_of(each) in running or is_reported, f"{each} is not in {errors}"
+            return True
+
+        self.wait("every missing process is reported", is_accounted_for)
+
+    # ------------------------------------------------------------ networks, disks and clocks
+
+    def cut(self, name):
+        self.fleet[name].note("iptables -A INPUT -j DROP; iptables -A OUTPUT -j DROP")
+        self.fleet.wires.cut(name)
+
+    def block(self, ports, names):
+        """`ports` is a number or FIRST-LAST."""
+        for machine in self.machines(names):
+            machine.note(f"iptables -A INPUT -p tcp --dport {str(ports).replace('-', ':')} -j DROP")
+            self.fleet.wires.block_ports(machine.name, ports)
+
+    def mend(self):
+        self.fleet.note("# on all machines: iptables -F")
+        self.fleet.wires.mend()
+
+    def fill_disk(self, name, free_mib):
+        disk = self.fleet[name].disk
+        size = disk.fill(free_mib * MIB)
+        self.fleet[name].note(f"fallocate -l {size} {disk.filler}  # leaves {free_mib} MiB")
+
+    def free_disk(self, name):
+        self.fleet[name].note(f"rm {self.fleet[name].disk.filler}")
+        self.fleet[name].disk.filler.unlink()
+
+    def break_disk(self, name):
+        """As after an I/O error."""
+        self.fleet[name].note(f"mount -o remount,abort {self.fleet[name].home}")
+        call("mount", "-o", "remount,abort", self.fleet[name].home)
+
+    def set_clock(self, name, error_s):
+        self.fleet[name].set_clock(error_s)
+
+    def let_days_pass(self, days):
+        self.fleet.note(f"# {days} days pass")
+        self.fleet.date_s += days * 24 * 3600
+        for machine in self.fleet.machines.values():
+            machine.write_clock(self.fleet.date_s)
+
+    def power_off(self, names):
+        for machine in self.machines(names):
+            if machine.is_on and machine.name in self.model.members + self.model.removed:
+                self.copy_credentials(machine.name)
+            machine.power_off()
+
+    def boot(self, names):
+        for machine in self.machines(names):
+            machine.boot()
+
+    def change_addresses(self, names):
+        for machine in self.machines(names):
+            machine.address = self.fleet.new_address()
+
+    # ------------------------------------------------------------ membership
+
+    def create(self):
+        first, *others = self.model.servers
+        self.admin.set_up("init", "--cluster", "shop")
+
+        def has_node():
+            return self.admin.inspect("node", "show", first).returncode == 0
+
+        self.wait("the first node has registered", has_node)
+        self.fleet.token = self.admin.brood("token", "create", "test", "--admin", "all").strip()
+        for name in others:
+            self.join(name, is_server=True)
+        self.await_machines()
+        # Otherwise the check of removed machines could not fail.
+        assert sorted(Credentials(self.admin).accepted_by(self.admin)) == ["agent", "server", "token"]
+        return self.apply_proxy()
+
+    def join(self, name, is_server):
+        role = ["--server"] * is_server
+        self.fleet[name].boot()
+        self.fleet[name].set_up("join", *role, token=self.admin.brood("token", "join", *role))
+
+    def copy_credentials(self, name):
+        with contextlib.suppress(OSError):  # the disk may be broken
+            self.stolen[name] = Credentials(self.fleet[name])
+
+    def remove_machines(self, names, *flags):
+        for machine in self.machines(names):
+            if machine.is_on:
+                self.copy_credentials(machine.name)
+        self.revoked += [self.stolen[name] for name in names]
+        self.leader()
+        return self.cli(["machine", "rm", *names, *flags])
+
+    def await_exit(self, name):
+        machine = self.fleet[name]
+        self.wait(f"the server of {name} has exited", lambda: not machine.runs("server"))
+        assert machine.units["server"].returncode == EXIT_REMOVED
+
+    def leave(self, name, *flags):
+        machine = self.fleet[name]
+        machine.stop("agent")
+        machine.stop("server")
+        machine.brood("leave", "--dir", machine.home, *flags)
+        machine.enabled = []
+
+    # ------------------------------------------------------------ keys of the cluster, and recovery
+
+    def first_secrets_keys(self):
+        servers = self.machines(self.model.servers)
+        return {(server.home / "secrets.key").read_text().split()[0] for server in servers}
+
+    def rotate_key_during(self, timeout_s, action):
+        former = self.first_secrets_keys()
+        reply = self.cli(["cluster", "rotate-key", f"--timeout={timeout_s}s"])
+        assert reply.code in (0, EXIT_TIMED_OUT), reply.text
+        action(self)
+        self.wait("it is done", lambda: not self.get("cluster")["key_rotation"]["rotating"])
+        assert not self.first_secrets_keys() & former
+
+    def recover(self, name):
+        self.admin = self.fleet[name]
+        self.admin.stop("server")
+        self.admin.brood("server", "recover", "--data-dir", self.admin.home / "server", "--yes")
+        self.admin.start_units()
+        self.wait("the recovered server leads", lambda: self.items("nodes"))
+
+    def back_up(self):
+        self.admin.note(f"cp {self.admin.home}/secrets.key .")
+        shutil.copy(self.admin.home / "secrets.key", self.fleet.workspace)
+        return self.cli(["cluster", "snapshot", "save", "snapshot"])
+
+    def restore(self, name, survivors):
+        """Follows docs/guides/recovery.md. The survivors have lost only their servers' data."""
+        for machine in self.machines(survivors):
+            machine.stop("server")
+            machine.enabled = ["agent"]
+            machine.note(f"rm -r {machine.home}/server")
+            shutil.rmtree(machine.home / "server")
+        self.admin = self.fleet[name]
+        self.admin.boot()
+        self.admin.set_up("init", "--restore", "snapshot", "--secrets-key", "secrets.key")
+        self.wait("the restored server leads", lambda: self.items("nodes"))
+        for survivor in survivors:
+            self.join(survivor, is_server=False)
+        self.await_machines()
+        self.wait("the era has settled", lambda: not self.get("cluster")["settling"])

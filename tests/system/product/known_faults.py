@@ -1,0 +1,157 @@
+"""Faults of brood that the test finds, and that are not fixed yet.
+
+Each function recognizes the violations that one fault causes, and no others. A sequence reports
+them and goes on. test_product.py also runs each fault's example as a strict expected failure, so
+whoever fixes a fault must delete its function."""
+
+import typing
+
+from tests.system.product.model import COUNTER, DRAFTS, NOTES, TIMER, Target
+
+KNOWN_FAULTS = {}  # by name
+
+STATUS = "every_visit_succeeds_if_the_status_reports_no_problem"
+SUCCESS = "a_successful_command_or_rollback_stops_nothing_else"
+VISITS = "every_visit_succeeds_unless_a_fault_excuses_it"
+REQUESTS = "no_request_fails_needlessly"
+LOSS = "nothing_acknowledged_is_lost"
+HAND_OFF = "a_planned_stop_keeps_a_count_that_is_handed_off"
+PROCESSES = "the_processes_are_those_requested"
+
+
+class KnownFault(typing.NamedTuple):
+    explains: typing.Callable  # is called with a Violation and its Observation
+    properties: tuple  # the names of those that it violates
+    example: str  # operations that show it, as in `--set only=`
+    lingering: tuple  # codes of the problems that the status reports for minutes afterwards
+
+
+def known_fault(*properties, example, lingering=()):
+    def register(function):
+        KNOWN_FAULTS[function.__name__] = KnownFault(function, properties, example, lingering)
+        return function
+
+    return register
+
+
+def explanation(violation, seen):
+    """The name of the known fault that has caused the violation, or None."""
+    for name, fault in KNOWN_FAULTS.items():
+        if violation.property in fault.properties and fault.explains(violation, seen):
+            return name
+    return None
+
+
+def is_in(seen, operation):
+    return seen.after.situations[-1:] == [operation]
+
+
+def whereabouts(violation, seen):
+    """For a key of NOTES whose machine runs nothing, the reason."""
+    home = seen.homes.get(violation.target)
+    if violation.target.service != NOTES or home in (None, *seen.after.nodes):
+        return None
+    return seen.after.vacant.get(home, "removed")
+
+
+# ---------------------------------------------------------------- files
+
+
+@known_fault(LOSS, example="drain,drain,drain,drain")
+def a_key_wakes_without_its_files(violation, seen):
+    """Without `bind_to_data`, a key starts on another node with an empty directory."""
+    if violation.target.service != DRAFTS:
+        return False
+    missing, home = seen.audits[violation.target][1], seen.users.home(violation.target)
+    return bool(missing) and all(seen.users.written_on[note] != home for note in missing)
+
+
+@known_fault(STATUS, SUCCESS, example="at_night>drain")
+def a_drain_strands_sleeping_keys(violation, seen):
+    """Neither the drain nor the status counts the keys that are asleep on an empty node."""
+    return whereabouts(violation, seen) in ("drained", "shut down")
+
+
+@known_fault(STATUS, SUCCESS, example="at_night>replace_a_server")
+def the_keys_of_a_removed_machine_are_all_well(violation, seen):
+    """`machine rm` exits with 0, and the status reports nothing, although keys are stranded."""
+    return whereabouts(violation, seen) == "removed"
+
+
+@known_fault(LOSS, example="restore_a_backup")
+def a_restore_empties_a_new_key(violation, seen):
+    """A key that was created after the backup starts without the files that its node still has."""
+    return is_in(seen, "restore_a_backup") and violation.target == seen.after.keys[-1]
+
+
+# ---------------------------------------------------------------- machines
+
+
+@known_fault(VISITS, REQUESTS, example="low_disk_on_the_leader")
+def a_low_disk_on_the_leader_stops_all_workers(violation, seen):
+    """The leader refuses all writes, but does not hand over to a server that would accept them."""
+    needs_write = violation.target.service == COUNTER or not seen.users.is_awake(violation.target)
+    return needs_write and seen.after.faults.get(seen.driver.leader()) == "low disk"
+
+
+@known_fault(STATUS, example="blocked_ports_of_children")
+def a_blocked_port_is_all_well(violation, seen):
+    """No problem is reported when the proxies cannot connect to a node's children."""
+    return violation.target.service != COUNTER and "blocked children" in seen.after.faults.values()
+
+
+# ---------------------------------------------------------------- releases
+
+
+@known_fault(
+    *(PROCESSES, "no_process_is_stopped_needlessly", REQUESTS, VISITS, STATUS, SUCCESS),
+    example="release_with_a_refused_password",
+)
+def a_rollback_spreads_a_wrong_secret(violation, seen):
+    """The rollback of a failed release restarts the healthy processes with its new secret."""
+    has_spread = any(each.secret.startswith("refused") for each in seen.journal.alive)
+    is_of_shop = violation.target in (None, Target("web"))
+    return has_spread and is_of_shop and seen.step.outcome == "rolled_back"
+
+
+@known_fault(PROCESSES, example="rejected_canary>scale_up_and_back")
+def scaling_adds_nothing_beside_a_canary(violation, seen):
+    """The new replicas wait for the canary's promotion."""
+    counts = [len(model.instances("web")) for model in (seen.before, seen.after)]
+    running = sum(each.workload == "web" for each in seen.journal.alive)
+    return "web" in seen.after.trials and running == counts[0] < counts[1]
+
+
+@known_fault(LOSS, HAND_OFF, example="at_night>release_that_botches_the_states")
+def a_failed_release_destroys_states(violation, seen):
+    """brood tries a release on real keys, and rolls back only the code."""
+    starts = [each for each in seen.users.records if each.event == "start"]
+    tried = {Target(COUNTER, each.key) for each in starts if each.detail.startswith("botches")}
+    return violation.target in tried
+
+
+# ---------------------------------------------------------------- keys
+
+
+@known_fault(HAND_OFF, example="remove_and_restore_the_counters")
+def an_undone_removal_returns_an_old_state(violation, seen):
+    """A worker whose service is removed is not asked to hand off its state."""
+    return is_in(seen, "remove_and_restore_the_counters")
+
+
+@known_fault("every_alarm_fires", example="reminders_for_the_same_time")
+def an_alarm_that_is_set_to_the_same_time_is_lost(violation, seen):
+    """brood takes the time in the reply to an alarm for unchanged, and clears the alarm."""
+    is_second = violation.text.startswith("1 ") and violation.target == TIMER
+    return is_second and "reminders_for_the_same_time" in seen.after.situations
+
+
+@known_fault(
+    *(REQUESTS, "an_ordinary_operation_raises_no_problem"),
+    example="crowd_of_users",
+    lingering=("workers_refused", "worker_limit_near"),
+)
+def idle_workers_lock_out_other_keys(violation, seen):
+    """At `max_running`, a new key gets 429 although no other worker is in use."""
+    is_refusal = ": 429 " in violation.text or "workers_refused" in violation.text
+    return is_in(seen, "crowd_of_users") and is_refusal

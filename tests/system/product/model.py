@@ -1,0 +1,244 @@
+"""What the user has asked for, and may therefore expect. The model never reads brood's state, and
+does not know how a request is sent, so all equivalent requests must have the same result."""
+
+import dataclasses
+import hashlib
+import typing
+
+from tests.system.product.journal import NO_KEY
+
+OWNER = "git:shop"
+NO_SECRET = "-"
+MIGRATION = "migrate"  # the job that precedes each version of `web`
+ANY = "*"  # in a collection of names or labels
+
+# The on-demand services. The first two keep notes in files; only the first is bound to them.
+NOTES, DRAFTS, COUNTER = SERVICES = "notes", "drafts", "counter"
+
+
+class Workload(typing.NamedTuple):
+    """A manifest entry. Its name contains no hyphen. By default, the entry is the shortest one."""
+
+    version: str  # also selects the behaviour: see recorder.c
+    count: int | str | None = None  # None is written as `count: 1`, or not at all
+    supervisor: str = "shop"
+    max_parallel: int | None = None  # a number adds an update policy, `ready` and `reload`
+    note: str | None = None  # metadata, which changes without a restart
+    canary: int = 0
+    unavailable_node: str | None = None  # it requires this node, and has a short deadline
+    migration_node: str | None = None  # likewise, for its migration
+    bound: bool = False  # to its data
+    uses_secret: bool = False  # that of its application
+    stable_ms: int = 0  # of the update policy
+
+    @property
+    def budget(self):
+        """How many instances may be down at a time."""
+        return {None: 1, 0: float("inf")}.get(self.max_parallel, self.max_parallel)
+
+
+class Service(typing.NamedTuple):
+    """The manifest of an on-demand service. By default, it is the shortest one."""
+
+    version: str
+    idle_ms: int | None = None
+    is_hurried: bool = False  # it has an update policy that does not wait
+    artifact: str | None = None  # the checksum of a pushed file
+
+
+class Target(typing.NamedTuple):
+    """A name or a key that users visit. The beginning of a key says how it is used:
+
+    busy     gets requests during every step, as does `web`
+    lazy     likewise, but is a counter that stores its count only in a hand-off
+    drowsy   gets a request at about the time when it falls asleep
+    sleeper  is put to sleep after each visit, as is the counter `timer`, which has alarms"""
+
+    service: str
+    key: str = NO_KEY
+
+    def __str__(self):
+        return self.service if self.key == NO_KEY else f"{self.service}/{self.key}"
+
+    @property
+    def labels(self):
+        """The words by which a Step can refer to it."""
+        return {ANY, "calls" if self.service == COUNTER else "pages", self.service, str(self)}
+
+
+WEB, TIMER = Target("web"), Target(COUNTER, "timer")
+FIRST_KEYS = [
+    *(Target(NOTES, key) for key in ("busy", "drowsy", "sleeper1", "sleeper2", "sleeper3")),
+    *(Target(DRAFTS, key) for key in ("busy", "sleeper1")),
+    *(Target(COUNTER, key) for key in ("busy", "lazy", "sleeper1", "sleeper2")),
+    TIMER,
+]
+
+
+def empty(kind):
+    return dataclasses.field(default_factory=kind)
+
+
+@dataclasses.dataclass
+class Model:
+    workloads: dict = empty(dict)  # by name
+    services: dict = empty(dict)  # on-demand services, by name
+    keys: list = empty(list)  # of Target
+    secrets: dict = empty(dict)  # the value, by application
+    migration: str | None = None  # the version of the job that was applied last
+    stopped: set = empty(set)  # names of workloads and services
+    # Unfinished releases, which have reached one instance: the version, by the workload's name.
+    trials: dict = empty(dict)
+    waiting: set = empty(set)  # workloads whose release cannot begin
+    is_night: bool = False  # nobody uses a key, and all keys are asleep
+
+    servers: list = empty(list)  # names of machines; each is a node too
+    plain_nodes: list = empty(list)
+    removed: list = empty(list)  # machines that still have their disks
+    blank: list = empty(list)  # machines that have run `brood leave`
+    # By machine, why it runs no process: "drained", "shut down" or "lost".
+    vacant: dict = empty(dict)
+    # By machine, a lasting fault that leaves its processes running: "low disk", "broken disk",
+    # "wrong clock", "blocked raft" or "blocked children".
+    faults: dict = empty(dict)
+
+    situations: list = empty(list)  # the operations in progress, the outermost first
+    serial: int = 0
+    machine_count: int = 0
+
+    def unique(self, prefix):
+        self.serial += 1
+        return f"{prefix}{self.serial}"
+
+    def new_machine(self):
+        if self.blank:
+            return self.blank.pop()
+        self.machine_count += 1
+        return f"m{self.machine_count}"
+
+    @property
+    def members(self):
+        return self.servers + self.plain_nodes
+
+    @property
+    def nodes(self):
+        """The machines that run processes."""
+        return [name for name in self.members if name not in self.vacant]
+
+    @property
+    def sound_servers(self):
+        """The servers that users and operators can rely on."""
+        unsound = self.faults.keys() | {name for name, why in self.vacant.items() if why == "lost"}
+        return [name for name in self.servers if name not in unsound]
+
+    @property
+    def targets(self):
+        """Everything that should be served."""
+        keys = [key for key in self.keys if key.service in self.services.keys() - self.stopped]
+        return [WEB] * bool(self.instances(WEB.service)) + keys
+
+    def changed(self, name, **fields):
+        """Returns a copy of the workloads in which one differs."""
+        return self.workloads | {name: self.workloads[name]._replace(**fields)}
+
+    def secret(self, name):
+        workload = self.workloads[name]
+        return self.secrets[workload.supervisor] if workload.uses_secret else NO_SECRET
+
+    def rotate(self, application, kind="secret"):
+        """Gives the application a new value, KIND.APPLICATION.SERIAL, and returns it."""
+        self.secrets[application] = self.unique(f"{kind}.{application}.")
+        return self.secrets[application]
+
+    def migrate(self, workloads):
+        """Records an apply of these workloads, and returns the runs that it should cause."""
+        former, self.migration = self.migration, migration_of(workloads)
+        return [] if self.migration == former else [(self.migration, self.secrets["shop"])]
+
+    def instances(self, name):
+        """The names of the processes that a workload should have."""
+        workload = self.workloads.get(name)
+        if workload is None or name in self.stopped:
+            return []
+        if workload.count == "per_node":
+            return [f"{name}-{node}" for node in self.nodes]
+        return [f"{name}-{i}" for i in range(1 if workload.count is None else workload.count)]
+
+    def wants(self, process):
+        name = process.workload
+        return (
+            instance_of(process) in self.instances(name)
+            and process.version in (self.workloads[name].version, self.trials.get(name))
+            and process.secret == self.secret(name)
+            and process.node in self.nodes
+        )
+
+    def excuse(self, target, home):
+        """Why a fault or the documentation allows a visit to fail, or None. `home` is the machine
+        on which the key has last run."""
+        if target.service != COUNTER and "blocked children" in self.faults.values():
+            return "a firewall blocks the ports of children"
+        if target.service == NOTES and home and home not in self.nodes:
+            return f"its files are on {home}, which is {self.vacant.get(home, 'removed')}"
+        if target.service in (NOTES, DRAFTS) and self.faults.get(home) == "broken disk":
+            return f"its files are on the broken disk of {home}"
+        return None
+
+
+def migration_of(workloads):
+    """The version of the job that an apply of these workloads contains."""
+    return f"job{workloads['web'].version}"
+
+
+def commit_of(workloads):
+    """The commit of a repository with these workloads."""
+    return hashlib.sha256(repr(sorted(workloads.items())).encode()).hexdigest()[:40]
+
+
+def instance_of(process):
+    """The name that the process would have if its workload had a count."""
+    return process.name if "-" in process.name else f"{process.name}-0"
+
+
+class Call(typing.NamedTuple):
+    """A call of a method of the Driver."""
+
+    method: str
+    arguments: tuple
+    keywords: dict
+
+    def __call__(self, driver):
+        return getattr(driver, self.method)(*self.arguments, **self.keywords)
+
+
+def call(method, *arguments, **keywords):
+    return Call(method, arguments, keywords)
+
+
+def brood(command, *arguments, **keywords):
+    """A command that the operator runs, such as brood("node cordon", "m1")."""
+    return call("cli", [*command.split(), *map(str, arguments)], **keywords)
+
+
+@dataclasses.dataclass
+class Step:
+    """One request or fault, and what is expected of it beyond the change of the model. `restarts`
+    and `may_stop` contain names of workloads, instances or machines. `may_fail`, `avoids` and
+    `discards` contain labels of targets; the first may also name machines."""
+
+    action: Call
+    # A key of properties.RESPONSES, or a tuple of those that are right. None for a fault.
+    outcome: str | tuple | None = "succeeded"
+    again: str | None = None  # the outcome of a repetition; None if that would be a new operation
+    waits: bool = True  # the effect is complete when the action returns
+    budgeted: bool = True
+    resumable: bool = False  # a client that loses its server can send it again for the same answer
+    restarts: typing.Collection = ()  # their processes must be replaced
+    reloads: typing.Collection = ()  # their processes must reload
+    may_stop: typing.Collection = ()  # their processes may be replaced, even repeatedly
+    runs: typing.Collection = ()  # the (version, secret) of each job that must run once
+    attempts: dict | None = None  # the workloads of a failing release, whose budgets also apply
+    may_fail: typing.Collection = ()  # requests to these, or through these machines, during the step
+    avoids: typing.Collection = ()  # these get no requests during the step
+    discards: typing.Collection = ()  # likewise, and their data is deleted or may be lost
+    reports: typing.Collection = ()  # codes of the problems that the step is meant to raise

@@ -1,0 +1,200 @@
+"""Operations on the on-demand services and their keys."""
+
+import hashlib
+
+from tests.system.product.model import (
+    COUNTER,
+    DRAFTS,
+    FIRST_KEYS,
+    NOTES,
+    SERVICES,
+    Service,
+    Step,
+    Target,
+    brood,
+    call,
+)
+from tests.system.product.operations.dice import (
+    BYSTANDERS,
+    EVERYTHING,
+    Kind,
+    fault,
+    meanwhile,
+    operation,
+    repeatable,
+    resumable,
+)
+
+IDLE_MS = 300
+CROWD = 110  # more than the default of `max_running`
+
+
+def first_release(model):
+    model.keys = list(FIRST_KEYS)
+    model.services = {name: Service(model.unique("v")) for name in SERVICES}
+    yield Step(call("in_turn", *(call("apply_service", *each) for each in model.services.items())))
+
+
+def deploy_service(model, name, **fields):
+    model.services[name] = model.services[name]._replace(version=model.unique("v"), **fields)
+    return repeatable(call("apply_service", name, model.services[name]))
+
+
+@operation(Kind.KEYS)
+def at_night(model, dice):
+    """Nobody uses a key, so all are asleep."""
+    model.is_night = True
+    yield Step(call("pause", 0), None)
+    yield from meanwhile(model, dice, EVERYTHING)
+    model.is_night = False
+    yield Step(call("pause", 0), None)
+
+
+# ---------------------------------------------------------------- releases
+
+
+@operation(Kind.KEYS)
+def release_a_service(model, dice):
+    name = dice.choice(SERVICES)
+    earlier = model.services[name]
+    yield deploy_service(model, name, idle_ms=None, is_hurried=dice.random() < 0.7)
+    yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.4)
+    if dice.random() < 0.5:
+        model.services[name] = earlier
+        yield resumable(call("rollback", name))
+
+
+@operation(Kind.KEYS)
+def with_light_sleep(model, dice):
+    """Workers fall asleep between requests."""
+    for name in SERVICES:
+        yield deploy_service(model, name, idle_ms=IDLE_MS, is_hurried=True)
+    yield Step(call("pause", 3), None)
+    yield from meanwhile(model, dice, EVERYTHING, 2)
+    for name in SERVICES:
+        yield deploy_service(model, name, idle_ms=None)
+
+
+@operation(Kind.KEYS)
+def broken_release_of_a_service(model, dice):
+    name = dice.choice(SERVICES)
+    version = "crashes-at-start" if name == COUNTER else model.unique("crash")
+    broken = model.services[name]._replace(version=version, is_hurried=False)
+    yield Step(call("apply_service", name, broken), "rolled_back", may_fail=[name])
+
+
+@operation(Kind.KEYS)
+def release_that_botches_the_states(model, dice):
+    """The new version stores a wrong state when it starts, and then crashes."""
+    broken = model.services[COUNTER]._replace(version="botches-the-conversion", is_hurried=False)
+    yield Step(call("apply_service", COUNTER, broken), "rolled_back", may_fail=[COUNTER])
+
+
+@operation(Kind.KEYS, "artifact push", "artifact rm")
+def release_an_artifact(model, dice):
+    used, unused = model.unique("build"), model.unique("build")
+    yield Step(call("in_turn", call("push", used), call("push", unused)))
+    used, unused = (hashlib.sha256(text.encode()).hexdigest() for text in (used, unused))
+    yield deploy_service(model, dice.choice(SERVICES), artifact=used, is_hurried=True)
+    yield Step(brood("artifact rm", unused))
+    yield Step(brood("artifact rm", used), "refused")
+
+
+# ---------------------------------------------------------------- whole services
+
+
+@operation(Kind.KEYS)
+def restart_a_service(model, dice):
+    yield resumable(call("control", "restart", dice.choice(SERVICES)))
+
+
+@operation(Kind.KEYS)
+def stop_a_service(model, dice):
+    name = dice.choice(SERVICES)
+    model.stopped.add(name)
+    yield repeatable(call("control", "stop", name))
+    yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.5)
+    model.stopped.remove(name)
+    yield repeatable(call("control", "start", name))
+
+
+def remove_and_restore(model, name):
+    service = model.services.pop(name)
+    yield Step(call("remove", name))
+    model.services[name] = service
+    yield resumable(call("rollback", name))
+
+
+@operation(Kind.KEYS)
+def remove_and_restore_a_notebook(model, dice):
+    yield from remove_and_restore(model, dice.choice((NOTES, DRAFTS)))
+
+
+@operation(Kind.KEYS)
+def remove_and_restore_the_counters(model, dice):
+    yield from remove_and_restore(model, COUNTER)
+
+
+# ---------------------------------------------------------------- single keys
+
+
+def delete(model, targets):
+    """Returns the step that deletes these keys of one service."""
+    model.keys = [key for key in model.keys if key not in targets]
+    command = brood("child worker rm", targets[0].service, *(target.key for target in targets))
+    return Step(command, discards=list(map(str, targets)))
+
+
+@operation(Kind.KEYS, "child worker start", "child worker rm", "node data rm")
+def create_and_delete_a_key(model, dice):
+    target = Target(NOTES, model.unique(dice.choice(("sleeper", "user"))))
+    model.keys.append(target)
+    yield Step(brood("child worker start", *target))
+    yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.5)
+    yield delete(model, [target])
+    yield Step(call("delete_unused_data"), None)
+
+
+@operation(Kind.KEYS, "child state set", "child state rm")
+def replace_a_state(model, dice):
+    for count in dice.randrange(1000), None:
+        target = Target(COUNTER, dice.choice(("busy", "sleeper1")))
+        yield Step(call("set_count", target, count), avoids=[str(target)])
+
+
+@operation(Kind.KEYS, "child send")
+def send_a_message(model, dice):
+    yield Step(call("send_message"))
+
+
+@operation(Kind.KEYS | Kind.CRASH)
+def crash_of_workers(model, dice):
+    """Only the requests for these keys may fail."""
+    targets = dice.sample([key for key in model.keys if key.key in ("busy", "lazy")], 2)
+    yield fault(call("kill_workers", targets), may_fail=list(map(str, targets)))
+
+
+@operation(Kind.ALONE, is_long=True)
+def crowd_of_users(model, dice):
+    targets = [Target(NOTES, model.unique("guest")) for _ in range(CROWD)]
+    action = call("in_turn", call("visit_crowd", targets), call("delete_crowd", targets))
+    yield Step(action, discards=list(map(str, targets)), reports=["worker_limit_near"])
+
+
+# ---------------------------------------------------------------- alarms
+
+
+def remind(model, dice, count):
+    yield Step(call("remind", count))
+    yield from meanwhile(model, dice, Kind.CRASH | Kind.OUTAGE | Kind.DRAIN, 0.7)
+    yield Step(call("await_reminders"), None)
+
+
+@operation(Kind.KEYS | Kind.ALARMS, "child call")
+def one_reminder(model, dice):
+    yield from remind(model, dice, 1)
+
+
+@operation(Kind.KEYS | Kind.ALARMS)
+def reminders_for_the_same_time(model, dice):
+    yield from remind(model, dice, 2)

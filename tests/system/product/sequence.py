@@ -1,0 +1,208 @@
+"""Performs operations on a new cluster, and judges every step."""
+
+import collections
+import concurrent.futures
+import contextlib
+import copy
+import dataclasses
+import threading
+import time
+
+import pytest
+
+from tests.lib.harness import wait_until
+from tests.system.product import known_faults, properties
+from tests.system.product.driver import PATIENCE_S, Reply, Style
+from tests.system.product.faults import FaultDriver
+from tests.system.product.journal import Journal
+from tests.system.product.model import Model
+from tests.system.product.operations import keys, machines, workloads
+from tests.system.product.operations.dice import OPERATIONS, Dice, perform
+from tests.system.product.properties import Observation, violations
+from tests.system.product.users import Users
+
+FAULT_PROBABILITY = 0.06  # for each request
+STATUS_EVERY_S = 0.2
+
+
+class Sequence:
+    """The seeds 2n and 2n + 1 have the same operations and expect the same results, but make the
+    opposite choice wherever two requests are equivalent. A seed determines the operations, but
+    neither their timing nor the cluster's choices."""
+
+    def __init__(self, fleet, seed, has_time):
+        self.fleet, self.parity = fleet, seed % 2
+        self.dice, self.model = Dice(seed // 2, has_time), Model()
+        self.journal = Journal(fleet.records)
+        self.users = Users(fleet, self.journal)
+        self.driver = FaultDriver(fleet, self.users, self.parity == 1)
+        self.memory = {}
+        self.last = None  # the Observation of the previous step
+        self.steps = 0
+        self.found = collections.Counter()  # the steps in which each known fault has occurred
+
+    def set_up(self):
+        for module in machines.first_machines, workloads.first_release, keys.first_release:
+            self.follow(module(self.model))
+
+    def perform(self, names, is_scripted=False):
+        """Performs the first operation, and in it the second, and so on. Unless `is_scripted`,
+        further operations are drawn within the last one."""
+        self.dice.script, self.dice.is_scripted = names[1:], is_scripted
+        self.follow(perform(self.model, self.dice, names[0]))
+        self.require(self.eventually(properties.AT_REST, self.last), self.last)
+
+    def follow(self, steps):
+        result = None
+        with contextlib.suppress(StopIteration):
+            while True:
+                result = self.take(steps.send(result))
+
+    def take(self, step):
+        """Takes a step in a random style, and perhaps with a fault or twice. Returns its result."""
+        dice, model = self.dice, self.model
+        self.driver.style = Style(*(dice.randrange(2) == self.parity for _ in Style._fields))
+        is_sound = len(model.sound_servers) == 3 and not model.faults and not model.vacant
+        has_fault = dice.random() < FAULT_PROBABILITY and step.resumable and is_sound
+        result = self.observe(step, machines.harmless_fault(model, dice) if has_fault else None)
+        if self.driver.style.repeated and step.again:
+            # Only a release that was rolled back is tried again.
+            may_stop = step.may_stop if step.again == "rolled_back" else ()
+            self.observe(dataclasses.replace(step, outcome=step.again, runs=(), may_stop=may_stop))
+        return result
+
+    # ------------------------------------------------------------ one step
+
+    def observe(self, step, fault=None):
+        before, after = self.last.after if self.last else Model(), copy.deepcopy(self.model)
+        seen = Observation(step, before, after, self.driver, self.memory)
+        if self.last:
+            seen.served_before = {key for key, visit in self.last.visits.items() if visit.has_succeeded}
+        self.steps += 1
+        self.fleet.note(f"\n# {time.strftime('%T')}, step {self.steps}: {' > '.join(after.situations)}")
+        self.journal.begin_period()
+        self.users.begin_period()
+        self.driver.model = after
+        self.choose_admin(before, after)
+        term = self.last and self.driver.get("cluster")["term"]
+        with self.users.traffic(step, before, after), self.status_watched(seen):
+            result = self.act(step.action, fault)
+            seen.reply = result if isinstance(result, Reply) else None
+            found = violations([properties.the_response_has_the_expected_outcome], seen)
+            self.require(found, seen)
+            self.choose_admin(after)
+            found = self.reach_goals(seen)
+        self.users.discard(step.discards)
+        # With the default timeouts, a stall of this machine can cause an election too.
+        has_election = term != self.driver.get("cluster")["term"]
+        seen.has_fault = step.outcome is None or fault is not None or has_election
+        found += self.inspect(seen)
+        self.require(found + violations(properties.INVARIANTS, seen), seen)
+        self.last = seen
+        return result
+
+    def choose_admin(self, *models):
+        """The operator works at a server that is in order in all of these states, if there is one."""
+        sound = [model.sound_servers for model in models]
+        names = [name for name in sound[-1] if name in sound[0]] or sound[0] or sound[-1]
+        self.driver.admin = self.fleet[names[0]]
+
+    def act(self, action, fault):
+        """The fault strikes when the action first affects a process, or after it."""
+        if fault is None:
+            return action(self.driver)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            result = pool.submit(action, self.driver)
+            self.driver.wait("it has an effect", lambda: result.done() or self.journal.has_news())
+            fault(self.driver)
+            result.result()
+        self.driver.await_machines()
+        return result.result()
+
+    @contextlib.contextmanager
+    def status_watched(self, seen):
+        """Collects the problems that appear during the `with` block of a request."""
+        seen.new_problems, finished = [], threading.Event()
+        if seen.step.outcome is None or seen.step.may_fail:
+            yield
+            return
+
+        def watch(earlier):
+            while not finished.wait(STATUS_EVERY_S):
+                for problem in self.driver.problems():
+                    if (identity := (problem["code"], problem["subject"])) not in earlier:
+                        earlier.add(identity)
+                        seen.new_problems.append(problem)
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            earlier = {(each["code"], each["subject"]) for each in self.driver.problems()}
+            watcher = pool.submit(watch, earlier)
+            try:
+                yield
+            finally:
+                finished.set()
+        watcher.result()
+
+    def eventually(self, checks, seen):
+        """Waits until the properties hold. Returns their violations if they never do."""
+        found = []
+
+        def hold():
+            self.journal.read()
+            found[:] = violations(checks, seen)
+            return not found
+
+        with contextlib.suppress(AssertionError):
+            wait_until("", hold, PATIENCE_S * self.fleet.slow, 0.2)
+            return []
+        return found or violations(checks, seen)
+
+    def reach_goals(self, seen):
+        if seen.step.waits:
+            self.journal.read()
+            return violations(properties.GOALS, seen)
+        found = self.eventually(properties.GOALS, seen)
+        self.driver.wait("the proxies listen", self.driver.has_all_proxies)
+        return found
+
+    def inspect(self, seen):
+        """Reads the status, and only then visits every name and key, because a visit can raise a
+        problem. Returns the violations that it notices on the way."""
+        users, model = self.users, seen.after
+        users.read()
+        seen.requests = list(users.requests)
+        seen.homes = {target: users.home(target) for target in model.targets}
+        found = violations([properties.every_alarm_fires], seen)
+        seen.status = self.driver.admin.inspect("status").returncode
+        seen.visits = users.visit_all(model, is_recovering=seen.has_fault or bool(seen.step.may_fail))
+        served = [target for target, visit in seen.visits.items() if visit.has_succeeded]
+        seen.audits = {target: users.audit(target, seen.visits[target]) for target in served}
+        first = len(users.requests)
+        users.leave_all(model, [target for target in served if not users.excuse(model, target)])
+        seen.requests += users.requests[first:]
+        return found
+
+    def require(self, found, seen):
+        """Fails unless known faults explain all of these violations."""
+        names = [known_faults.explanation(violation, seen) for violation in found]
+        for name in set(filter(None, names)):
+            self.fleet.note(f"# a known fault: {name}")
+            self.found[name] += 1
+            lingering = self.memory.setdefault("lingering", set())
+            lingering.update(known_faults.KNOWN_FAULTS[name].lingering)
+        unexplained = [
+            f"{each.property}: {each.target or ''}: {each.text}"
+            for each, name in zip(found, names)
+            if name is None
+        ]
+        if unexplained:
+            status = self.driver.admin.inspect("status")
+            pytest.fail("\n".join([*unexplained, "", status.stdout + status.stderr]), pytrace=False)
+
+    def check_commands(self):
+        """commands.py relies on the commands that the operations declare."""
+        issued = [" ".join(map(str, words)) + " " for words in self.fleet.commands]
+        for name in set(self.dice.performed):
+            for command in OPERATIONS[name].commands:
+                is_issued = any(line.startswith(f"{command} ") for line in issued)
+                assert is_issued, f"{name} has not run 'brood {command}'"

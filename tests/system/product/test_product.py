@@ -1,0 +1,113 @@
+"""Random operations and faults on a cluster from `brood init`, judged by what its children record
+and by what its users get. tests/README.md says how to repeat a failure, and how to extend it."""
+
+import contextlib
+import itertools
+import os
+import pathlib
+import random
+import time
+
+import pytest
+
+from tests.lib.harness import remark
+from tests.system.product import fleet
+from tests.system.product.known_faults import KNOWN_FAULTS
+from tests.system.product.operations.dice import OPERATIONS
+from tests.system.product.sequence import Sequence
+
+# In a round, the operations are dealt out to lanes, each of which has a cluster of its own.
+SHORT_LANES, LONG_LANES, MANUAL_LANES = 6, 8, 4
+NIGHT_PROBABILITY = 0.3  # that all keys are asleep during an operation
+
+
+class KnownFaultOccurs(Exception):
+    pass
+
+
+def raise_priority():
+    """The daemons have their default timeouts, which assume a machine that is not overloaded."""
+    os.nice(-10)
+    with contextlib.suppress(OSError):
+        pathlib.Path("/proc/self/autogroup").write_text("-10")
+
+
+@contextlib.contextmanager
+def new_sequence(options, directory, seed, has_time):
+    if reason := fleet.why_not():
+        pytest.skip(reason)
+    raise_priority()
+    with contextlib.closing(fleet.Fleet(options, directory)) as machines:
+        sequence = Sequence(machines, seed, has_time)
+        sequence.set_up()
+        yield sequence
+        sequence.check_commands()
+    found = "".join(f"; {name}" for name in sorted(sequence.found))
+    remark(f"{len(sequence.dice.performed)} operations, {sequence.steps} steps{found}")
+
+
+def perform_at_random(sequence, name):
+    is_night = sequence.dice.random() < NIGHT_PROBABILITY and name != "at_night"
+    sequence.perform(["at_night"] * is_night + [name])
+
+
+def perform_script(sequence, text):
+    """In "a>b,c", the operation b is performed within a, and c afterwards."""
+    for part in text.split(","):
+        sequence.perform(part.split(">"), is_scripted=True)
+
+
+def run_lane(options, directory, round, lane, is_long):
+    names = sorted(name for name, each in OPERATIONS.items() if each.is_long == is_long)
+    random.Random(round // 2).shuffle(names)
+    lanes = LONG_LANES if is_long else SHORT_LANES
+    seed = 2 * (round // 2 * lanes + lane) + round % 2
+    print(f"# the seed is {seed}")
+    with new_sequence(options, directory, seed, has_time=is_long) as sequence:
+        for name in names[lane::lanes]:
+            perform_at_random(sequence, name)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parameters(round=0)
+@pytest.mark.parametrize("lane", range(SHORT_LANES), ids="lane{}".format)
+@pytest.mark.parametrize("style", [0, pytest.param(1, marks=pytest.mark.slow)], ids="style{}".format)
+def test_short_operations_keep_every_promise(options, directory, lane, style):
+    run_lane(options, directory, 2 * options.round + style, lane, is_long=False)
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(1800)
+@pytest.mark.parameters(round=0)
+@pytest.mark.parametrize("lane", range(LONG_LANES), ids="lane{}".format)
+def test_long_operations_keep_every_promise(options, directory, lane):
+    run_lane(options, directory, 2 * options.round + lane % 2, lane, is_long=True)
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(600)
+@pytest.mark.xfail(strict=True, raises=KnownFaultOccurs, reason="a known fault")
+@pytest.mark.parametrize("name", KNOWN_FAULTS)
+def test_the_fault_is_fixed(options, directory, name):
+    with new_sequence(options, directory, 0, has_time=True) as sequence:
+        perform_script(sequence, KNOWN_FAULTS[name].example)
+    if name in sequence.found:
+        raise KnownFaultOccurs(KNOWN_FAULTS[name].explains.__doc__)
+
+
+@pytest.mark.manual
+@pytest.mark.timeout(3600)
+@pytest.mark.parameters(minutes=20, only="")
+@pytest.mark.parametrize("lane", range(MANUAL_LANES), ids="lane{}".format)
+def test_random_operations_keep_every_promise(options, directory, lane):
+    seed = options.seed + lane
+    print(f"# to repeat this sequence: -m manual -k lane0 --seed={seed}")
+    deadline = time.monotonic() + 60 * options.minutes
+    with new_sequence(options, directory, seed, has_time=True) as sequence:
+        if options.only:
+            return perform_script(sequence, options.only)
+        rounds = (sequence.dice.sample(sorted(OPERATIONS), len(OPERATIONS)) for _ in itertools.count())
+        for name in itertools.chain.from_iterable(rounds):
+            perform_at_random(sequence, name)
+            if time.monotonic() > deadline:
+                break
