@@ -142,11 +142,13 @@ static bool is_same_setting(const cJSON *a, const cJSON *b)
     return cJSON_Compare(a, b, true);
 }
 
-/* The joined manifest must have one update policy and stay within the limit. */
+/* The joined manifest must stay within the limit, and must not extend an update policy to the
+ * entries of a manifest that has another one, or none. */
 static bool may_join(const cJSON *to, const cJSON *from)
 {
     const cJSON *policy = json_member(to, "update"), *other = json_member(from, "update");
-    if (policy != NULL && other != NULL && !is_same_setting(policy, other)) return false;
+    if ((policy == NULL) != (other == NULL)) return false;
+    if (policy != NULL && !is_same_setting(policy, other)) return false;
     double count = 0;
     const cJSON *const both[] = {children_of(to), children_of(from)};
     for (size_t i = 0; i < G_N_ELEMENTS(both); i++) {

@@ -15,7 +15,8 @@ bool manifests_add(cJSON *manifests, cJSON *document, GError **error);
 
 /* After reader_convert: manifests of the same supervisor become one, and a child without a manifest
  * goes into that of its supervisor, where there is one. They then share their settings. Manifests
- * with different values of `update` stay apart. Returns false if they contradict each other. */
+ * stay apart unless they have the same `update`, or both have none. Returns false if they
+ * contradict each other. */
 bool manifests_join(cJSON *manifests, GError **error);
 
 /* Reads the body of a request, and returns it in wire form, for diagnostics_find and cJSON_Delete.

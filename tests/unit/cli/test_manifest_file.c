@@ -84,6 +84,18 @@ START_TEST(a_child_joins_the_manifest_of_its_supervisor)
 }
 END_TEST
 
+START_TEST(an_update_policy_stays_with_the_entries_of_its_manifest)
+{
+    const char *with = "{\"supervisor\":\"shop\",\"update\":{\"canary\":1},\"children\":[]}";
+    const char *without = "{\"supervisor\":\"shop\",\"children\":[{\"name\":\"db\"}]}";
+    const char *first = _i == 0 ? with : without, *second = _i == 0 ? without : with;
+    write_file("a.json", first);
+    write_file("b.json", second);
+    g_autofree char *both = g_strdup_printf("[%s,%s]", first, second);
+    expect_manifests(NULL, both);
+}
+END_TEST
+
 START_TEST(manifests_of_the_same_supervisor_are_merged)
 {
     write_file("a.json",
@@ -140,6 +152,7 @@ Suite *manifest_file_suite(void)
     tcase_add_test(all, a_file_may_contain_a_child_a_list_or_a_manifest);
     tcase_add_test(all, a_folder_is_read_in_the_order_of_its_names);
     tcase_add_test(all, a_child_joins_the_manifest_of_its_supervisor);
+    tcase_add_loop_test(all, an_update_policy_stays_with_the_entries_of_its_manifest, 0, 2);
     tcase_add_test(all, manifests_of_the_same_supervisor_are_merged);
     tcase_add_test(all, unreadable_manifests_are_refused_with_their_file);
     tcase_add_test(all, a_file_that_holds_nothing_is_refused_in_every_format);
