@@ -223,7 +223,8 @@ const struct command nodes_remove_command = {
     .usage = "NODE",
     .description =
         "Removes a node that is lost or has left. If its agent starts again, it registers\n"
-        "as a new node. See also 'brood machine rm'.",
+        "as a new node; on a secured cluster, it first needs a new certificate from\n"
+        "'brood join'. See also 'brood machine rm'.",
     .arguments = {1, 1},
     .run = run_nodes_remove,
 };

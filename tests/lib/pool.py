@@ -26,13 +26,14 @@ MAX_LOAD = 0.85  # the fraction of processor time that is used at normal priorit
 MIN_TESTS = 2 * len(CPUS)  # these run at any load, which may come from other programs
 MAX_TESTS = 16 * len(CPUS)  # the default of --jobs
 MAX_BACKGROUND = 2  # most of them use all processors
+KINDS = "background", "alone", "busy", "ordinary"
 
 
 @dataclasses.dataclass(eq=False)
 class Job:
     """The tests of one process."""
 
-    kind: str  # "background", "busy", "alone" or "ordinary"
+    kind: str  # one of KINDS
     after: str | None = None  # the name of a test
     items: list = dataclasses.field(default_factory=list)
 
@@ -41,11 +42,10 @@ def may_start(kind, running, load, max_tests):
     """Whether a job of this kind may start beside the running ones, a Counter of their kinds.
 
     >>> def allowed(load, max_tests=100, **running):
-    ...     kinds = "background", "busy", "alone", "ordinary"
     ...     running = collections.Counter(running)
-    ...     return [kind for kind in kinds if may_start(kind, running, load, max_tests)]
+    ...     return [kind for kind in KINDS if may_start(kind, running, load, max_tests)]
     >>> allowed(load=1, background=1)
-    ['background', 'busy', 'alone', 'ordinary']
+    ['background', 'alone', 'busy', 'ordinary']
     >>> allowed(load=0, alone=1)
     ['background']
     >>> allowed(load=0, busy=1, ordinary=50, background=MAX_BACKGROUND)
@@ -98,7 +98,7 @@ def jobs_of(items):
     names = {item.name for item in items}
     for item in items:
         marks = {mark.name: mark for mark in item.iter_markers()}
-        kind = next((kind for kind in ("background", "alone", "busy") if kind in marks), "ordinary")
+        kind = next((kind for kind in KINDS if kind in marks), "ordinary")
         after = marks["after"].args[0] if "after" in marks else None
         key = marks["shared_process"].args if "shared_process" in marks else item
         jobs.setdefault(key, Job(kind, after if after in names else None)).items.append(item)
@@ -119,15 +119,14 @@ class Pool:
     def next_job(self):
         running = collections.Counter(job.kind for job in self.running)
         load = self.meter.read()
-        is_reserved = False  # for a job that waits to be alone
-        for job in self.waiting:
+        allowed = {kind for kind in KINDS if may_start(kind, running, load, self.max_tests)}
+        for job in self.waiting if allowed else ():
             if job.after and not self.has_passed.get(job.after):
                 continue
-            if is_reserved and job.kind != "background":
-                continue
-            if may_start(job.kind, running, load, self.max_tests):
+            if job.kind in allowed:
                 return job
-            is_reserved |= job.kind == "alone"
+            if job.kind == "alone":
+                allowed &= {"background"}  # or it would never find the machine empty
         return None
 
     def start(self, job):

@@ -7,8 +7,9 @@
  * each alarm takes one off. Any other message is a number that identifies the call; its increment
  * is stored only by a hand-off. Some values of $VERSION make the program crash.
  *
- * All counters append lines "EVENT KEY PID NODE COUNT DETAIL" to JOURNAL. Each holds a lock on JOURNAL.KEY while
- * it lives, and records "overlap" if another process holds it. tests/lib/counters.py reads them. */
+ * All counters append lines "EVENT KEY PID NODE COUNT DETAIL" to JOURNAL. Each holds a lock on
+ * JOURNAL.KEY while it lives, and records "overlap" if another process holds it.
+ * tests/lib/counters.py reads them. */
 #include <err.h>
 #include <fcntl.h>
 #include <limits.h>

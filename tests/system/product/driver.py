@@ -418,7 +418,9 @@ class Driver:
 
     def delete_unused_data(self):
         for node in self.model.nodes:
-            data = json.loads(self.admin.brood("node", "data", "ls", node, "--unused", "-o", "json"))
+            data = json.loads(
+                self.admin.brood("node", "data", "ls", node, "--unused", "-o", "json")
+            )
             if names := {each["name"] for each in data["items"]}:
                 self.admin.brood("node", "data", "rm", node, *sorted(names))
 

@@ -253,7 +253,11 @@ class FaultDriver(Driver):
             self.join(name, is_server=True)
         self.await_machines()
         # Otherwise the check of removed machines could not fail.
-        assert sorted(Credentials(self.admin).accepted_by(self.admin)) == ["agent", "server", "token"]
+        assert sorted(Credentials(self.admin).accepted_by(self.admin)) == [
+            "agent",
+            "server",
+            "token",
+        ]
         return self.apply_proxy()
 
     def join(self, name, is_server):

@@ -164,12 +164,17 @@ class Machine:
         self.start_units()
 
     def reconfigure_agent(self, *flags):
-        self.brood("agent", "reload", "--reconfigure", f"--config={self.home}/agent.conf", *flags)
+        self.brood("agent", "reload", "--reconfigure", *self.options_of("agent"), *flags)
 
     # ------------------------------------------------------------ units
 
     def runs(self, kind):
         return kind in self.units and self.units[kind].poll() is None
+
+    def options_of(self, kind):
+        pid_files = ["pid-file"] if kind == "server" else ["agent-pid-file", "warden-pid-file"]
+        options = [f"--{option}={self.hardware}/{option}" for option in pid_files]
+        return [f"--config={self.home}/{kind}.conf", *options]
 
     def start_units(self):
         for kind in self.enabled:
@@ -179,9 +184,7 @@ class Machine:
             cgroup = os.path.join(self.cgroup, kind)
             machines.destroy(cgroup)
             os.makedirs(cgroup)
-            daemon = self.command(kind, f"--config={self.home}/{kind}.conf")
-            pid_files = ["pid-file"] if kind == "server" else ["agent-pid-file", "warden-pid-file"]
-            daemon += [f"--{option}={self.hardware}/{option}" for option in pid_files]
+            daemon = self.command(kind, *self.options_of(kind))
             unit = ["unshare", "--mount", "--time", f"--boottime=-{self.booted_s}"]
             unit += ["sh", "-c", UNIT, self.hardware / "boot_id", cgroup]
             with open(f"{self.fleet.directory}/{self}-{kind}.log", "ab") as log:

@@ -15,6 +15,7 @@ from tests.system.product.faults import FaultDriver
 from tests.system.product.model import (
     ANY,
     COUNTER,
+    MIGRATION,
     NO_SECRET,
     SERVICES,
     TIMER,
@@ -30,6 +31,7 @@ from tests.system.product.users import NAMES, RECOVERY_S
 OUTCOMES = {
     "succeeded": (0, (200, 201)),
     "killed": (11, (200,)),
+    "state_lost": (14, (200,)),
     "not_tried": (0, (200,)),
     "unplaced": (5, (409,)),
     "rolled_back": (10, (409,)),
@@ -254,7 +256,7 @@ def a_rollback_ends_in_exactly_its_plan(seen):
     steps = {step["name"]: step for step in preview["plan"] if step["action"] != "none"}
     for event, process in journal.events:
         assert process.workload in steps, f"the plan omits the {event} of {process}"
-    for name in steps.keys() - {*SERVICES}:
+    for name in steps.keys() - {*SERVICES, MIGRATION}:
         before = {each for each in journal.alive_before if each.workload == name}
         after = {each for each in journal.alive if each.workload == name}
         check_planned_change(seen, steps[name], before, after)

@@ -11,8 +11,8 @@
  * hang      never becomes ready
  * stubborn  ignores SIGTERM
  *
- * A $SECRET that begins with "refused" is a password that the database rejects. A job fails with it,
- * but a web server connects only when it needs to, so it starts and then responds with 500.
+ * A $SECRET that begins with "refused" is a password that the database rejects. A job fails with
+ * it, but a web server connects only when it needs to, so it starts and then responds with 500.
  *
  * With the port `http`, it is a notebook. "POST /" appends the body to DIRECTORY/requests.log and,
  * if the process has a key, to a file in its data directory. "POST /sleep" then exits, which puts a
@@ -134,7 +134,8 @@ static bool read_body(FILE *input, char *body, size_t capacity)
     char line[1024];
     size_t size = 0;
     while (fgets(line, sizeof line, input) != NULL) {
-        if (strcmp(line, "\r\n") == 0) return size < capacity && fread(body, 1, size, input) == size;
+        if (strcmp(line, "\r\n") == 0)
+            return size < capacity && fread(body, 1, size, input) == size;
         if (strncasecmp(line, length, strlen(length)) == 0)
             size = strtoul(line + strlen(length), NULL, 10);
     }

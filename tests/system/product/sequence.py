@@ -15,7 +15,7 @@ from tests.system.product import known_faults, properties
 from tests.system.product.driver import PATIENCE_S, Reply, Style
 from tests.system.product.faults import FaultDriver
 from tests.system.product.journal import Journal
-from tests.system.product.model import Model
+from tests.system.product.model import ANY, Model
 from tests.system.product.operations import keys, machines, workloads
 from tests.system.product.operations.dice import OPERATIONS, Dice, perform
 from tests.system.product.properties import Observation, violations
@@ -77,9 +77,13 @@ class Sequence:
         before, after = self.last.after if self.last else Model(), copy.deepcopy(self.model)
         seen = Observation(step, before, after, self.driver, self.memory)
         if self.last:
-            seen.served_before = {key for key, visit in self.last.visits.items() if visit.has_succeeded}
+            seen.served_before = {
+                key for key, visit in self.last.visits.items() if visit.has_succeeded
+            }
         self.steps += 1
-        self.fleet.note(f"\n# {time.strftime('%T')}, step {self.steps}: {' > '.join(after.situations)}")
+        self.fleet.note(
+            f"\n# {time.strftime('%T')}, step {self.steps}: {' > '.join(after.situations)}"
+        )
         self.journal.begin_period()
         self.users.begin_period()
         self.driver.model = after
@@ -95,7 +99,8 @@ class Sequence:
         self.users.discard(step.discards)
         # With the default timeouts, a stall of this machine can cause an election too.
         has_election = term != self.driver.get("cluster")["term"]
-        seen.has_fault = step.outcome is None or fault is not None or has_election
+        is_fault = step.outcome is None or ANY in step.may_fail
+        seen.has_fault = is_fault or fault is not None or has_election
         found += self.inspect(seen)
         self.require(found + violations(properties.INVARIANTS, seen), seen)
         self.last = seen
@@ -174,7 +179,9 @@ class Sequence:
         seen.homes = {target: users.home(target) for target in model.targets}
         found = violations([properties.every_alarm_fires], seen)
         seen.status = self.driver.admin.inspect("status").returncode
-        seen.visits = users.visit_all(model, is_recovering=seen.has_fault or bool(seen.step.may_fail))
+        seen.visits = users.visit_all(
+            model, is_recovering=seen.has_fault or bool(seen.step.may_fail)
+        )
         served = [target for target, visit in seen.visits.items() if visit.has_succeeded]
         seen.audits = {target: users.audit(target, seen.visits[target]) for target in served}
         first = len(users.requests)

@@ -71,7 +71,9 @@ def run_lane(options, directory, round, lane, is_long):
 @pytest.mark.timeout(900)
 @pytest.mark.parameters(round=0)
 @pytest.mark.parametrize("lane", range(SHORT_LANES), ids="lane{}".format)
-@pytest.mark.parametrize("style", [0, pytest.param(1, marks=pytest.mark.slow)], ids="style{}".format)
+@pytest.mark.parametrize(
+    "style", [0, pytest.param(1, marks=pytest.mark.slow)], ids="style{}".format
+)
 def test_short_operations_keep_every_promise(options, directory, lane, style):
     run_lane(options, directory, 2 * options.round + style, lane, is_long=False)
 
@@ -106,7 +108,9 @@ def test_random_operations_keep_every_promise(options, directory, lane):
     with new_sequence(options, directory, seed, has_time=True) as sequence:
         if options.only:
             return perform_script(sequence, options.only)
-        rounds = (sequence.dice.sample(sorted(OPERATIONS), len(OPERATIONS)) for _ in itertools.count())
+        rounds = (
+            sequence.dice.sample(sorted(OPERATIONS), len(OPERATIONS)) for _ in itertools.count()
+        )
         for name in itertools.chain.from_iterable(rounds):
             perform_at_random(sequence, name)
             if time.monotonic() > deadline:

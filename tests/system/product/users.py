@@ -40,7 +40,9 @@ class Request:
         return self.status in (200, 201)
 
     def __repr__(self):
-        return f"{self.target} {self.body} through {self.machine}: {self.status} {self.text[:200]!r}"
+        return (
+            f"{self.target} {self.body} through {self.machine}: {self.status} {self.text[:200]!r}"
+        )
 
 
 class Client:
@@ -258,7 +260,9 @@ class Users:
 
         with concurrent.futures.ThreadPoolExecutor(len(habits)) as pool:
             threads = [
-                pool.submit(keep_using, *habit) for habit in habits if habit[0] and servers and proxies
+                pool.submit(keep_using, *habit)
+                for habit in habits
+                if habit[0] and servers and proxies
             ]
             try:
                 yield
@@ -302,15 +306,13 @@ class Users:
 
         def leave(client, target):
             falls_asleep = is_sleeper(model, target)
+            process = self.process(target)
             request = client.leave(target, DEADLINE_S, falls_asleep)
-            return falls_asleep and request.has_succeeded
+            if falls_asleep and request.has_succeeded:
+                wait_until(f"{target} has exited", lambda: not process_alive(process.pid))
 
-        results = self.for_each(model, targets, leave)
+        self.for_each(model, targets, leave)
         self.read()
-        for target in filter(results.get, results):
-            pid = self.process(target).pid
-            if target != TIMER:  # an alarm may have woken it again
-                wait_until(f"{target} has exited", lambda: not process_alive(pid))
 
     def audit(self, target, visit):
         """Compares a successful visit with what was acknowledged, and then accepts what it has

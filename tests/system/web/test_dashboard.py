@@ -656,7 +656,7 @@ def test_a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(view):
     view.wait_text(card, "dash-websucceeded")
     view.click(f"{card} [data-action=rollback]")
     view.expect_refusal("only created")
-    rollout, card = roll_out(view, "echo 2", stable_ms=100000)
+    rollout, card = roll_out(view, "echo 2", stable_ms=3_600_000)
     view.wait_text(f"{card} .rollout-steps", "dash-web-0")
     view.shot("rollout")
     for action, shown, state in (

@@ -304,7 +304,9 @@ def clock_error_s(dice):
 def wrong_clock(model, dice):
     name = yield from leader_or_follower(model, dice, is_leader=dice.random() < 0.5)
     model.faults[name] = "wrong clock"
-    yield fault(call("set_clock", name, clock_error_s(dice)), call("await_report", "node_clock_skew"))
+    yield fault(
+        call("set_clock", name, clock_error_s(dice)), call("await_report", "node_clock_skew")
+    )
     yield from meanwhile(model, dice, WITH_TWO_MACHINES & ~Kind.ALARMS & ~Kind.SETTINGS, 2)
     del model.faults[name]
     yield fault(call("set_clock", name, 0), call("await_all_clear", "node_clock_skew"))
@@ -330,7 +332,8 @@ def during_releases(model, dice, *actions):
     attempt = model.services[COUNTER]._replace(version=version)
     begin = [begin_a_slow_release(model), call("apply_service", COUNTER, attempt, wait=False)]
     fix = keys.deploy_service(model, COUNTER, is_hurried=True).action
-    yield fault(*begin, *actions, AWAIT_MACHINES, fix, call("finish_rollouts"), **UPHEAVAL)
+    action = call("in_turn", *begin, *actions, AWAIT_MACHINES, fix, call("finish_rollouts"))
+    yield Step(action, ("succeeded", "state_lost"), waits=False, **UPHEAVAL)
 
 
 def power_cycle(dice, names, *meanwhile_off):
@@ -468,10 +471,16 @@ def forget_a_node(model, dice):
     model.vacant[name] = "shut down"
     yield fault(call("stop_unit", "agent", name), brood("node rm", name), budgeted=False)
     del model.vacant[name]
-    yield fault(call("start_units", name), AWAIT_MACHINES)
+    yield fault(call("join", name, is_server=False), AWAIT_MACHINES)
 
 
 # ---------------------------------------------------------------- recovery
+
+
+def confirm_the_new_era(model):
+    """What docs/guides/recovery.md asks for, once the applications' manifests are applied."""
+    applies = [call("apply_service", *each, wait=False) for each in model.services.items()]
+    return [*applies, brood("node confirm-list"), brood("token confirm")]
 
 
 @operation(Kind.MEMBERS | Kind.ALONE, "server recover", "node confirm-list", "token confirm")
@@ -488,7 +497,7 @@ def recover_from_one_server(model, dice):
     else:
         actions += [call("boot", lost), *(call("await_exit", name) for name in lost)]
         actions += [call("join", name, is_server=True) for name in lost]
-    actions += [begin_a_slow_release(model), brood("node confirm-list"), brood("token confirm")]
+    actions += [begin_a_slow_release(model), *confirm_the_new_era(model)]
     actions += [AWAIT_MACHINES, call("abandon_files", deletes=True), call("finish_rollouts")]
     # Only what the survivor had stored belongs to the new era.
     yield fault(*actions, discards=[COUNTER, "names"], avoids=[NOTES], **UPHEAVAL)
@@ -502,8 +511,7 @@ def restore(model, dice):
         call("restore", model.servers[0], survivors),
         brood("node stop-process forgotten"),
         call("apply", model.workloads, wait=False),
-        brood("node confirm-list"),
-        brood("token confirm"),
+        *confirm_the_new_era(model),
         call("finish_rollouts"),
         runs=model.migrate(model.workloads),
         may_fail=[ANY],

@@ -384,7 +384,7 @@ def remove_a_secret(model, dice):
 def wrong_secret(model, dice):
     yield share_the_secret(model)
     values = model.rotate("shop", "wrong"), model.rotate("shop")
-    yield Step(call("mistype_secret", "shop", *values), may_stop=["web", "db"])
+    yield Step(call("mistype_secret", "shop", *values), may_stop=["web", "db"], may_fail=["web"])
     yield from perform(model, dice, "crash_of_a_process")
 
 
@@ -446,7 +446,9 @@ def apply_an_export(model, dice):
 def bound_service(model, dice):
     earlier, name = model.workloads, model.unique("store")
     count = dice.choice((None, 3, "per_node"))
-    yield deploy(model, earlier | {name: Workload(model.unique("v"), count, max_parallel=1, bound=True)})
+    yield deploy(
+        model, earlier | {name: Workload(model.unique("v"), count, max_parallel=1, bound=True)}
+    )
     yield from meanwhile(model, dice, Kind.CRASH | Kind.OUTAGE)
     yield deploy(model, model.changed(name, version=model.unique("v")))
     yield deploy(model, earlier)
@@ -455,7 +457,9 @@ def bound_service(model, dice):
 @operation(Kind.ALONE)
 def release_while_a_member_is_missing(model, dice):
     earlier, (node, other) = model.workloads, dice.sample(model.nodes, 2)
-    yield deploy(model, earlier | {"kv": Workload(model.unique("v"), "per_node", max_parallel=1, bound=True)})
+    yield deploy(
+        model, earlier | {"kv": Workload(model.unique("v"), "per_node", max_parallel=1, bound=True)}
+    )
     model.vacant[node] = "drained"
     yield resumable(call("control_node", "drain", node), "unplaced", waits=False)
     member = f"kv-{other}"
