@@ -119,7 +119,7 @@ paths:
       operationId: getAssignments
       tags: ["agents"]
       summary: "Get a node’s assignments"
-      description: "With index=0, returns all of the node’s assignments; otherwise, those made after the index. The server responds from its local state. The request blocks until there is an assignment. On timeout, the list is empty and the index unchanged."
+      description: "With index=0, returns all of the node’s assignments; otherwise, those made after the index. The server responds from its local state. The request blocks until there is an assignment. On timeout, the list is empty and the index unchanged. If the new assignments have already ended, the list is empty and the index advances."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/index"}

@@ -55,6 +55,7 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->session = node != NULL ? node->session : 0;
     collected->index = state_index(state);
     collected->after = index;
+    collected->has_changed = state_node_wanted_index(state, name) > index;
     collected->forbids_root = state_forbids_root_by_default(state);
     collected->route_key = g_strdup(state_route_key(state));
     collected->route_secrets_key = g_strdup(state_route_secrets_key(state));
@@ -233,9 +234,10 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
         if (collected->forbids_root) MESSAGE_SET(assignment, forbids_root, true);
     Brood__Assignments *response = message_new(&brood__assignments__descriptor);
     /* The response is complete up to our index, so the agent continues from there. If nothing is
-     * new it keeps its index, which may be ahead of this server. */
-    MESSAGE_SET(response, index,
-                collected->after > 0 && all->len == 0 ? collected->after : collected->index);
+     * new it keeps its index, which may be ahead of this server. It must also get past a change
+     * whose child has left the node since, or that change would end each of its polls at once. */
+    bool keeps_index = collected->after > 0 && all->len == 0 && !collected->has_changed;
+    MESSAGE_SET(response, index, keeps_index ? collected->after : collected->index);
     MESSAGE_SET(response, session, collected->session);
     response->assignments = (Brood__Assignment **)g_ptr_array_steal(all, &response->n_assignments);
     add_states(response, collected->children);

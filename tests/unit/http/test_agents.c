@@ -1,5 +1,7 @@
 #include "http/auth/foreign_agents.h"
+#include "lib/base/clock.h"
 #include "tests/lib/stepped_clock.h"
+#include "tests/lib/timeout.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
 
@@ -41,7 +43,7 @@ static void report(const char *name, double epoch, const char *fields)
 /* The assignment of a child, once the agent hears of it. */
 static const cJSON *assignment_of(const char *name, uint64_t after)
 {
-    for (int i = 0; i < 20; i++) {
+    for (uint64_t end_ms = clock_boot_ms() + TEST_TIMEOUT_MS; clock_boot_ms() < end_ms;) {
         struct response *response = assignments(after);
         const cJSON *item = NULL;
         cJSON_ArrayForEach(item, cJSON_GetObjectItem(response->json, "assignments"))
@@ -257,6 +259,27 @@ START_TEST(a_mass_placement_holds_back_only_new_children)
 }
 END_TEST
 
+START_TEST(a_poll_blocks_again_after_an_assignment_that_ended_unseen)
+{
+    join_node();
+    double epoch = start_child("web");
+    uint64_t stop_index = index_of(expect(200, "POST", "/v1/children/web/stop", NULL));
+    report("web", epoch, "\"state\":\"stopped\",\"ended\":true");
+
+    const cJSON *empty = assignments((uint64_t)epoch)->json;
+    uint64_t index = (uint64_t)number_of(empty, "index");
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(empty, "assignments")), 0);
+    ck_assert_uint_ge(index, stop_index);
+
+    g_autofree char *poll =
+        g_strdup_printf("/v1/agents/n1/assignments?wait_ms=600000&index=%" G_GUINT64_FORMAT, index);
+    struct async_request *blocked = send_async("GET", poll, NULL);
+    wait_for_waiting(1);
+    expect(201, "PUT", "/v1/children/db", SPEC);
+    ck_assert_str_eq(text_of(async_wait(blocked)->json, "assignments/0/spec/name"), "db");
+}
+END_TEST
+
 START_TEST(an_agent_of_another_cluster_is_refused_on_every_route)
 {
     static const char *const requests[][3] = {
@@ -317,6 +340,7 @@ TCase *agents_tests(void)
     tcase_add_test(tests, a_wait_that_times_out_before_stability_names_stable_ms);
     tcase_add_test(tests, a_reading_wait_outlasts_a_backoff_but_not_a_completion);
     tcase_add_test(tests, a_mass_placement_holds_back_only_new_children);
+    tcase_add_test(tests, a_poll_blocks_again_after_an_assignment_that_ended_unseen);
     tcase_add_test(tests, an_agent_of_another_cluster_is_refused_on_every_route);
     tcase_add_test(tests, foreign_agents_are_reported_temporarily_and_by_authentication);
     tcase_add_test(tests, a_log_request_fails_without_the_child_or_its_agent);
