@@ -1,5 +1,7 @@
 /* files_rig.c — see the header. */
 #include "tests/integration/files_rig.h"
+#include "lib/base/clock.h"
+#include "tests/lib/timeout.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -126,7 +128,8 @@ bool files_turn_until(const bool *reached, unsigned limit_ms)
 
 void files_await_ready(const struct files_server *server)
 {
-    for (int i = 0; i < 10000 && !raft_guard_is_ready(server->guard); i++)
+    uint64_t end_ms = clock_boot_ms() + TEST_TIMEOUT_MS;
+    while (!raft_guard_is_ready(server->guard) && clock_boot_ms() < end_ms)
         uv_run(&files_loop, UV_RUN_ONCE);
     ck_assert(raft_guard_is_ready(server->guard));
 }

@@ -4,10 +4,12 @@
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "controlplane/consensus/raft_segment.h"
+#include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/files/folder.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/lib/ports.h"
+#include "tests/lib/timeout.h"
 
 #include <fcntl.h>
 #include <glib/gstdio.h>
@@ -118,7 +120,8 @@ static void write_log(void)
 {
     struct counts counts = {0};
     struct raft_node *node = open_and_write(&counts, 0, WRITES - LAST_WRITES);
-    for (int turns = 0; turns < 1000 && !is_settled(); turns++)
+    uint64_t end_ms = clock_boot_ms() + TEST_TIMEOUT_MS;
+    while (!is_settled() && clock_boot_ms() < end_ms)
         uv_run(&loop, UV_RUN_ONCE); /* the node's timers turn it */
     ck_assert(is_settled());
     close_node(node);
