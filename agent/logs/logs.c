@@ -18,7 +18,9 @@
 #include <unistd.h>
 
 #define READ_BYTES (64u * 1024) /* for one child in one turn of the loop */
-#define STREAMS_A_TURN 256
+/* A read of short lines costs a millisecond or more, and children that all write at once leave the
+ * agent only a small share of the processors. epoll hands out the ready pipes in rotation. */
+#define STREAMS_A_TURN 8
 #define READS_AT_END 16   /* to drain a pipe, which holds at most a mebibyte */
 #define COMPLAIN_MS 60000 /* between two warnings about lost output */
 #define RECHECK_MS 100    /* between two attempts to resume paused streams */

@@ -336,9 +336,20 @@ START_TEST(a_loss_that_is_reported_after_the_end_removes_no_output)
 }
 END_TEST
 
+/* Waits until the output of loud-0 and so on is written. logs_close would wait for only so long. */
+static void settle_loud(int children)
+{
+    logs_detach_all(logs);
+    for (int i = 0; i < children; i++) {
+        g_autofree char *name = g_strdup_printf("loud-%d", i);
+        while (!logs_settle(logs, name)) {}
+    }
+}
+
 START_TEST(short_lines_of_many_children_stay_within_the_limit_of_all)
 {
     enum { CHILDREN = 100, LINES = 65536, STORED_LINE_BYTES = 26 };
+    stepped_clock_begin(); /* output that has waited too long would be read and discarded */
     g_autofree char *lines = g_strnfill(LINES, '\n');
     g_autofree char *path = logs_child_directory(logs, "web"), *file = newest_file();
     ck_assert_int_eq(g_mkdir(path, 0700), 0);
@@ -353,7 +364,8 @@ START_TEST(short_lines_of_many_children_stay_within_the_limit_of_all)
         logs_attach(logs, name, 1, 1, (int[2]){pipes[i][0], -1},
                     &(Brood__ChildSpec){.logs = &limits});
     }
-    uv_run(&loop, UV_RUN_NOWAIT);
+    for (int turn = 0; turn < CHILDREN; turn++) /* each serves at least one pipe */
+        uv_run(&loop, UV_RUN_NOWAIT);
     ssize_t queued = 0;
     for (int i = 0; i < CHILDREN; i++) {
         close(pipes[i][1]);
@@ -364,11 +376,39 @@ START_TEST(short_lines_of_many_children_stay_within_the_limit_of_all)
     for (ssize_t left = LINES * STORED_LINE_BYTES; left > 0;)
         left -= read(disk, lines, LINES);
     close(disk);
-    logs_detach_all(logs);
-    for (int i = 0; i < CHILDREN; i++) { /* logs_close would wait for only so long */
+    stepped_clock_end();
+    settle_loud(CHILDREN);
+}
+END_TEST
+
+START_TEST(a_burst_of_output_is_read_over_many_turns_and_from_every_child)
+{
+    enum { CHILDREN = 64, BYTES = 65536, TURN_BYTES_MAX = 1024 * 1024 };
+    g_autofree char *text = g_strnfill(BYTES, 'x');
+    int pipes[CHILDREN][2];
+    bool was_read[CHILDREN] = {false};
+    for (int i = 0; i < CHILDREN; i++) {
         g_autofree char *name = g_strdup_printf("loud-%d", i);
-        while (!logs_settle(logs, name)) {}
+        ck_assert_int_eq(pipe2(pipes[i], O_CLOEXEC | O_NONBLOCK), 0);
+        ck_assert_int_eq(write(pipes[i][1], text, BYTES), BYTES);
+        logs_attach(logs, name, 1, 1, (int[2]){pipes[i][0], -1}, NULL);
     }
+    for (int turn = 0, unread = CHILDREN; unread > 0; turn++) {
+        ck_assert_msg(turn < CHILDREN, "%d children are never read", unread);
+        uv_run(&loop, UV_RUN_NOWAIT);
+        ssize_t turn_bytes = 0;
+        for (int i = 0; i < CHILDREN; i++) {
+            ssize_t refilled = write(pipes[i][1], text, BYTES);
+            if (refilled <= 0) continue;
+            turn_bytes += refilled;
+            if (!was_read[i]) unread -= 1;
+            was_read[i] = true;
+        }
+        ck_assert_int_le(turn_bytes, TURN_BYTES_MAX);
+    }
+    for (int i = 0; i < CHILDREN; i++)
+        close(pipes[i][1]);
+    settle_loud(CHILDREN);
 }
 END_TEST
 
@@ -628,6 +668,7 @@ Suite *suite_logs(void)
     tcase_add_test(files, a_stalled_disk_blocks_neither_the_child_nor_the_loop);
     tcase_add_test(files, a_loss_that_is_reported_after_the_end_removes_no_output);
     tcase_add_test(files, short_lines_of_many_children_stay_within_the_limit_of_all);
+    tcase_add_test(files, a_burst_of_output_is_read_over_many_turns_and_from_every_child);
     tcase_add_test(files, files_are_rotated_and_read_as_one);
     tcase_add_test(files, a_follower_reads_on_over_rotations);
     tcase_add_test(files, output_can_be_filtered_by_epoch);

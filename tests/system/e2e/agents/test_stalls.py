@@ -204,6 +204,18 @@ def has_sanitizer(pid):
     return b"__asan_init" in code or b"__tsan_init" in code
 
 
+def while_ready(cluster, condition):
+    """The condition for wait_until, which also fails the test whenever n1 is not ready."""
+
+    def check():
+        node = cluster.node("n1")
+        if node["state"] != "ready":
+            pytest.fail(f"the node is {node['state']}: {node['reason']}")
+        return condition()
+
+    return check
+
+
 @pytest.mark.extended
 @pytest.mark.alone
 @pytest.mark.timeout(240)
@@ -239,18 +251,18 @@ def test_output_to_a_frozen_disk_uses_bounded_memory_and_costs_no_lease(cluster)
             fcntl.flock(closed, fcntl.LOCK_UN)
             wait_until(
                 "an alarm names the disk",
-                lambda: "writing the output of" in cluster.problems().get("agent_waits", ""),
+                while_ready(
+                    cluster,
+                    lambda: "writing the output of" in cluster.problems().get("agent_waits", ""),
+                ),
                 every=0.2,
             )
             wait_until(
                 "all have written everything",
-                lambda: os.path.getsize(done) >= count,
+                while_ready(cluster, lambda: os.path.getsize(done) >= count),
                 90 * cluster.slow,
                 0.2,
             )
-            # The burst can keep the agent's loop busy for seconds, which is reported as a stall.
-            # A loop that waits for the disk would not recover while that is frozen.
-            wait_until("the agent has caught up", lambda: cluster.node("n1")["state"] == "ready")
             assert_stays(
                 "the node's state",
                 lambda: cluster.node("n1")["state"],
