@@ -8,7 +8,6 @@ import typing
 import uuid
 
 from tests.lib.harness import DEADLINE_S, ROOT, wait_until
-from tests.lib.programs import send_request
 from tests.system.product.fleet import is_accepted
 from tests.system.product.model import (
     COUNTER,
@@ -114,9 +113,7 @@ class Driver:
         seconds = PATIENCE_S * self.fleet.slow
 
         def attempt():
-            connection = self.admin.connect(seconds)
-            response = send_request(connection, method, f"/v1/{path}", body, headers)
-            connection.close()
+            response = self.admin.request(method, f"/v1/{path}", body, headers, seconds)
             assert response.status < 503 or "outcome" in response.json, response
             decoded = response.json if response.body else {}
             return Reply(response.status, decoded, response.text, is_http=True)

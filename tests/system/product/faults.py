@@ -6,7 +6,6 @@ import signal
 import socket
 
 from tests.lib.harness import assert_stays, call, process_alive, wait_until
-from tests.lib.programs import send_request
 from tests.system.product.driver import Driver
 from tests.system.product.fleet import Credentials
 from tests.system.product.model import COUNTER, WEB, instance_of
@@ -67,8 +66,7 @@ class FaultDriver(Driver):
         states = {name: node["state"] for name, node in self.items("nodes").items()}
         assert all(states.get(name) in ("ready", "cordoned") for name in self.model.nodes), states
         for server in self.machines(self.model.sound_servers):
-            with contextlib.closing(server.connect(HOPELESS_S)) as connection:
-                assert send_request(connection, "GET", "/v1/nodes").status == 200, server
+            assert server.request("GET", "/v1/nodes", seconds=HOPELESS_S).status == 200, server
         return True
 
     def await_machines(self):

@@ -11,6 +11,7 @@ import http.client
 import itertools
 import os
 import pathlib
+import select
 import shlex
 import shutil
 import signal
@@ -22,9 +23,11 @@ import uuid
 
 from tests.lib import harness
 from tests.lib.harness import call, wait_until
+from tests.lib.programs import send_request
 from tests.system.partitions import machines
 
 COMMAND_S = 240
+KEEP_ALIVE_S = 5  # far less than a server allows
 PROGRAMS = "brood", "brood-warden", "brood-runner", "brood-unpack"
 DISK_SIZE = "400M"
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, struct.pack("I", 2)
@@ -46,6 +49,12 @@ def why_not():
     if not os.path.exists("/dev/loop-control") or shutil.which("mkfs.ext4") is None:
         return "the machines' disks need loop devices and mkfs.ext4"
     return machines.why_not()
+
+
+def set_timeout(connection, seconds):
+    connection.timeout = seconds
+    if connection.sock is not None:
+        connection.sock.settimeout(seconds)
 
 
 class Disk:
@@ -89,6 +98,7 @@ class Machine:
         self.cgroup = os.path.join(fleet.cgroup, name)
         self.enabled = []  # the units that start at boot
         self.units = {}
+        self.idle_connections = []  # each with the time of its last use
         self.is_on = False
         self.address = fleet.new_address()
         fleet.wires.add(name, self.address)
@@ -145,13 +155,25 @@ class Machine:
         assert done.returncode == 0, f"{problem}: {done.stdout}{done.stderr}"
         return done.stdout
 
-    def connect(self, seconds=harness.DEADLINE_S):
-        """A connection to its server, for `send_request`, with the test's admin token."""
-        connection = http.client.HTTPSConnection(
-            self.address, machines.HTTP_PORT, context=UNVERIFIED, timeout=seconds
-        )
-        connection.usual_headers = {"Authorization": f"Bearer {self.fleet.token}"}
-        return connection
+    def take_connection(self):
+        """An unused connection to its server. Handshakes would cost more than all else."""
+        with contextlib.suppress(IndexError):
+            while True:
+                connection, used_at = self.idle_connections.pop()
+                is_fresh = connection.sock and time.monotonic() < used_at + KEEP_ALIVE_S
+                if is_fresh and not select.select([connection.sock], [], [], 0)[0]:
+                    return connection
+                connection.close()
+        return http.client.HTTPSConnection(self.address, machines.HTTP_PORT, context=UNVERIFIED)
+
+    def request(self, method, path, body=None, headers=None, seconds=harness.DEADLINE_S):
+        """Sends one request to its server, with the test's admin token."""
+        connection = self.take_connection()
+        set_timeout(connection, seconds)
+        headers = {"Authorization": f"Bearer {self.fleet.token}", **(headers or {})}
+        response = send_request(connection, method, path, body, headers)
+        self.idle_connections.append((connection, time.monotonic()))
+        return response
 
     def set_up(self, command, *flags, token=None):
         """Runs `init` or `join`, and starts the units as they do under systemd."""
@@ -246,6 +268,7 @@ class Machine:
         for unit in self.units.values():
             unit.wait()
         self.disk.lose_power()
+        self.idle_connections.clear()
 
     def write_clock(self, offset_s):
         (self.hardware / "clock.new").write_text(str(offset_s))

@@ -334,7 +334,7 @@ def a_request_reaches_only_its_key_and_at_most_once(seen):
         assert note not in users.written_on, f"{request} arrived twice"
         users.written_on[note] = node
     for request in users.requests:
-        if request.status == 200 and request.target != NAMES and request.target.service != COUNTER:
+        if request.status == 200 and request.is_page:
             name, key, _, *rest = request.text.split()
             assert request.target == (name.partition("-")[0], key), request
             if request.body:

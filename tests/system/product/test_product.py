@@ -27,9 +27,9 @@ class KnownFaultOccurs(Exception):
 
 def raise_priority():
     """The daemons have their default timeouts, which assume a machine that is not overloaded."""
-    os.nice(-10)
+    os.nice(-5)
     with contextlib.suppress(OSError):
-        pathlib.Path("/proc/self/autogroup").write_text("-10")
+        pathlib.Path("/proc/self/autogroup").write_text("-5")
 
 
 @contextlib.contextmanager

@@ -15,6 +15,7 @@ import time
 from tests.lib.counters import Operation, Record, linearizability_violation
 from tests.lib.harness import DEADLINE_S, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE, send_request
+from tests.system.product.fleet import set_timeout
 from tests.system.product.journal import NO_KEY, Log
 from tests.system.product.model import ANY, COUNTER, NOTES, TIMER, WEB, Target
 
@@ -34,6 +35,10 @@ class Request:
     status: int | str = None  # the name of an exception if there was no response
     text: str = ""
     json: object = None
+
+    @property
+    def is_page(self):
+        return self.target != NAMES and self.target.service != COUNTER
 
     @property
     def has_succeeded(self):
@@ -56,24 +61,23 @@ class Client:
         for connection in self.connections.values():
             connection.close()
 
-    def send(self, request, is_page, method, path, seconds, headers=None):
+    def send_to_proxy(self, machine, method, path, body, headers, seconds):
+        if machine.address not in self.connections:
+            connection = http.client.HTTPConnection(machine.address, PROXY_PORT)
+            self.connections[machine.address] = connection
+        set_timeout(self.connections[machine.address], seconds)
+        return send_request(self.connections[machine.address], method, path, body, headers)
+
+    def send(self, request, method, path, seconds, headers=None):
         machine = self.users.fleet[request.machine]
-        place = machine.address, is_page
-        if place not in self.connections:
-            self.connections[place] = (
-                http.client.HTTPConnection(machine.address, PROXY_PORT)
-                if is_page
-                else machine.connect()
-            )
-        connection = self.connections[place]
-        connection.timeout = seconds
-        if connection.sock is not None:
-            connection.sock.settimeout(seconds)
+        body = NAME_RECORD if request.target == NAMES else request.body
         try:
-            body = NAME_RECORD if request.target == NAMES else request.body
-            response = send_request(connection, method, path, body, headers)
+            if request.is_page:
+                response = self.send_to_proxy(machine, method, path, body, headers, seconds)
+            else:
+                response = machine.request(method, path, body, headers, seconds)
+                request.json = response.json
             request.status, request.text = response.status, response.text
-            request.json = None if is_page else response.json
         except UNREACHABLE as error:
             request.status, request.text = type(error).__name__, str(error)
         self.users.requests.append(request)
@@ -85,7 +89,7 @@ class Client:
         if note:
             self.users.notes[note] = request
         method = "POST" if note else "GET"
-        return self.send(request, True, method, path, seconds, host_header(target))
+        return self.send(request, method, path, seconds, host_header(target))
 
     def write_note(self, target, seconds, path="/"):
         request = self.page(target, seconds, path, self.users.new_id())
@@ -97,7 +101,7 @@ class Client:
         request = Request(target, random.choice(self.servers), body)
         path = f"/v1/services/{COUNTER}/workers/{target.key}/call?timeout_ms={seconds * 1000:.0f}"
         headers = {"Idempotency-Key": idempotency_key}
-        return self.send(request, False, "POST", path, seconds + 2, headers)
+        return self.send(request, "POST", path, seconds + 2, headers)
 
     def attempt(self, target, operation, seconds):
         """Sends an operation of a durable counter. An addition always has the same key."""
@@ -117,7 +121,7 @@ class Client:
         """Sends one request that is typical of the target."""
         if target == NAMES:
             request = Request(NAMES, random.choice(self.servers), f"write-{self.users.new_id()}")
-            if self.send(request, False, "PUT", f"/v1/names/{request.body}", seconds).has_succeeded:
+            if self.send(request, "PUT", f"/v1/names/{request.body}", seconds).has_succeeded:
                 self.users.acknowledged[NAMES].add(request.body)
             return request
         if target.service != COUNTER:
