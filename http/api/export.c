@@ -101,11 +101,15 @@ static int compare_entries(const void *a, const void *b, void *data)
 static void add_entry(const struct export *export, struct section *section,
                       const struct workload *workload, const struct spec *spec)
 {
+    /* Workers come and go without a request, and must not change the order of the entries. */
+    GPtrArray *children = workload->count == COUNT_ON_DEMAND
+                              ? g_ptr_array_new()
+                              : workload_children(export->state, workload->name);
     struct entry entry = {.spec = spec_ref(spec),
                           .count = workload->count,
                           .keep_count = workload->service != NULL && workload->service->keep_count,
                           .is_stopped_service = workload->service != NULL && workload->stopped,
-                          .children = workload_children(export->state, workload->name),
+                          .children = children,
                           .update = workload->update != NULL ? message_copy(&workload->update->base)
                                                              : NULL,
                           .start_first = workload->start_first};

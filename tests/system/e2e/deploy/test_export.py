@@ -151,3 +151,12 @@ def test_an_export_shows_what_was_written_with_variables_from_files(cluster):
     check(cluster, DONE, *apply, stdin=text)
     entry["command"][1] = "1.10 second option default"
     assert yaml.safe_load(check(cluster, DONE, "export", "a")) == {"children": [entry]}, "it"
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_an_export_does_not_depend_on_which_workers_are_awake(cluster):
+    spec = {"count": "on_demand", "command": ["/bin/sleep", "1000"]}
+    cluster.apply([spec | {"name": name} for name in ("first", "second")])
+    asleep = cluster.api("GET", "/v1/export")
+    cluster.api("PUT", "/v1/services/second/workers/alice", status=(200, 201))
+    assert cluster.api("GET", "/v1/export") == asleep
