@@ -278,6 +278,20 @@ class Driver:
         path = f"rollouts/{name}/{verb}" + "?wait" * (verb == "promote")
         return self.send(["rollout", verb, name] + ["--no-wait"] * (verb == "resume"), "POST", path)
 
+    def await_unchecked_starts(self):
+        """The shortest manifest of `db` has no readiness check, so brood cannot know that its
+        program is still starting."""
+
+        def has_started():
+            children = self.get("children?prefix=db")["items"]
+            self.journal.read()
+            ready = {process.pid for process in self.journal.ready}
+            return all(each["pid"] in ready for each in children if each["ready"])
+
+        if "db" in self.model.workloads and self.model.workloads["db"].max_parallel is None:
+            self.wait("db has started", has_started)
+        self.journal.read()
+
     def await_release(self, name):
         def has_worked():
             release = self.get(f"applications/{name}")["release"]

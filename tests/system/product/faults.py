@@ -8,7 +8,7 @@ import socket
 from tests.lib.harness import assert_stays, call, process_alive, wait_until
 from tests.system.product.driver import Driver
 from tests.system.product.fleet import Credentials
-from tests.system.product.model import COUNTER, WEB, instance_of
+from tests.system.product.model import COUNTER, NOTES, WEB, instance_of
 from tests.system.product.users import HOPELESS_S, PROXY_PORT, host_header
 
 LEASE_S = 15  # the default
@@ -35,6 +35,10 @@ class FaultDriver(Driver):
 
         self.wait("there is a leader", lambda: self.get("cluster")["leader"])
         return find()
+
+    def homes_of_sleepers(self):
+        keys = [key for key in self.model.keys if key.service == NOTES and "sleeper" in key.key]
+        return set(map(self.users.home, keys))
 
     def problems(self):
         """The errors and warnings."""

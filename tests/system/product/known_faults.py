@@ -57,7 +57,7 @@ def whereabouts(violation, seen):
 # ---------------------------------------------------------------- files
 
 
-@known_fault(LOSS, example="drain,drain,drain,drain")
+@known_fault(LOSS, example="drain_all_nodes_in_turn")
 def a_key_wakes_without_its_files(violation, seen):
     """Without `bind_to_data`, a key starts on another node with an empty directory."""
     if violation.target.service != DRAFTS:
@@ -66,7 +66,7 @@ def a_key_wakes_without_its_files(violation, seen):
     return bool(missing) and all(seen.users.written_on[note] != home for note in missing)
 
 
-@known_fault(STATUS, SUCCESS, example="at_night>drain")
+@known_fault(STATUS, SUCCESS, example="at_night>drain_all_nodes_in_turn")
 def a_drain_strands_sleeping_keys(violation, seen):
     """Neither the drain nor the status counts the keys that are asleep on an empty node."""
     return whereabouts(violation, seen) in ("drained", "shut down")

@@ -100,6 +100,8 @@ def has_outcome(reply, outcome):
     exit_code, statuses = RESPONSES[outcome]
     if not reply.is_http:
         return reply.code == exit_code
+    if outcome == "accepted":
+        return reply.code in statuses
     reported = outcome if outcome in OUTCOMES else None
     return reply.code in statuses and reply.body.get("outcome") == reported
 
@@ -293,7 +295,10 @@ def the_reported_commit_is_the_one_that_runs(seen):
 def a_refusal_stores_nothing(seen):
     stored = seen.driver.get("export"), seen.driver.get("rollouts?limit=1")["items"][0]["id"]
     if seen.step.outcome in REFUSALS:
-        assert stored == seen.memory["stored"], "the export and the newest rollout"
+        former = seen.memory["stored"]
+        assert (
+            stored == former
+        ), f"the export and the newest rollout were {former}, and are {stored}"
     seen.memory["stored"] = stored
 
 

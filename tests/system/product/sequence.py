@@ -15,7 +15,7 @@ from tests.system.product import known_faults, properties
 from tests.system.product.driver import PATIENCE_S, Reply, Style
 from tests.system.product.faults import FaultDriver
 from tests.system.product.journal import Journal
-from tests.system.product.model import ANY, Model
+from tests.system.product.model import ANY, Call, Model
 from tests.system.product.operations import keys, machines, workloads
 from tests.system.product.operations.dice import OPERATIONS, Dice, perform
 from tests.system.product.properties import Observation, violations
@@ -56,20 +56,20 @@ class Sequence:
         result = None
         with contextlib.suppress(StopIteration):
             while True:
-                result = self.take(steps.send(result))
+                step = steps.send(result)
+                result = step(self.driver) if isinstance(step, Call) else self.take(step)
 
     def take(self, step):
-        """Takes a step in a random style, and perhaps with a fault or twice. Returns its result."""
+        """Takes a step in a random style, and perhaps with a fault or twice."""
         dice, model = self.dice, self.model
         self.driver.style = Style(*(dice.randrange(2) == self.parity for _ in Style._fields))
         is_sound = len(model.sound_servers) == 3 and not model.faults and not model.vacant
         has_fault = dice.random() < FAULT_PROBABILITY and step.resumable and is_sound
-        result = self.observe(step, machines.harmless_fault(model, dice) if has_fault else None)
+        self.observe(step, machines.harmless_fault(model, dice) if has_fault else None)
         if self.driver.style.repeated and step.again:
             # Only a release that was rolled back is tried again.
             may_stop = step.may_stop if step.again == "rolled_back" else ()
             self.observe(dataclasses.replace(step, outcome=step.again, runs=(), may_stop=may_stop))
-        return result
 
     # ------------------------------------------------------------ one step
 
@@ -104,7 +104,6 @@ class Sequence:
         found += self.inspect(seen)
         self.require(found + violations(properties.INVARIANTS, seen), seen)
         self.last = seen
-        return result
 
     def choose_admin(self, *models):
         """The operator works at a server that is in order in all of these states, if there is one."""
@@ -164,7 +163,7 @@ class Sequence:
 
     def reach_goals(self, seen):
         if seen.step.waits:
-            self.journal.read()
+            self.driver.await_unchecked_starts()
             return violations(properties.GOALS, seen)
         found = self.eventually(properties.GOALS, seen)
         self.driver.wait("the proxies listen", self.driver.has_all_proxies)

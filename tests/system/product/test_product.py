@@ -62,7 +62,7 @@ def run_lane(options, directory, round, lane, is_long):
     random.Random(round // 2).shuffle(names)
     lanes = LONG_LANES if is_long else SHORT_LANES
     seed = 2 * (round // 2 * lanes + lane) + round % 2
-    print(f"# the seed is {seed}")
+    print(f"# the seed is {seed}; it follows from the test's name and --set round={round // 2}")
     with new_sequence(options, directory, seed, has_time=is_long) as sequence:
         for name in names[lane::lanes]:
             perform_at_random(sequence, name)

@@ -1,5 +1,5 @@
 """The users of the cluster, and their own record of what it has acknowledged. They send requests
-during each step, and visit every name and key after it. Nothing here reads brood's state."""
+during each step, and visit every name and key after it. No verdict relies on brood's state."""
 
 import collections
 import concurrent.futures
@@ -146,6 +146,11 @@ class Client:
                 if not (request := self.attempt(target, operation, seconds)).has_succeeded:
                     return request
         return self.count(target, "read", seconds)
+
+    def is_settled(self, target):
+        path = f"/v1/services/{target.service}/workers/{target.key}"
+        worker = self.users.fleet[random.choice(self.servers)].request("GET", path).json
+        return worker.get("state") not in ("pending", "starting", None)
 
     def leave(self, target, seconds, falls_asleep):
         """Leaves something behind that the next visit must find."""
@@ -310,6 +315,9 @@ class Users:
 
         def leave(client, target):
             falls_asleep = is_sleeper(model, target)
+            if falls_asleep:
+                # A process that exits before the servers have heard of it is started again.
+                wait_until(f"the start of {target} is reported", lambda: client.is_settled(target))
             process = self.process(target)
             request = client.leave(target, DEADLINE_S, falls_asleep)
             if falls_asleep and request.has_succeeded:

@@ -45,6 +45,14 @@ def some(dice, names, least=1):
     return dice.sample(names, dice.randint(least, len(names)))
 
 
+def machine_with_files(dice, names):
+    """Chooses one on which a sleeping key has its files, if there is one."""
+    fallback, homes = dice.choice(names), (yield call("homes_of_sleepers"))
+    return (
+        fallback if fallback in homes else next((each for each in names if each in homes), fallback)
+    )
+
+
 def a_while(dice):
     """Lets a fault last for a moment, or for longer than a lease."""
     return call("pause", dice.choice([0.2, 3, 20]))
@@ -142,13 +150,22 @@ def cordon(model, dice):
 
 @operation(Kind.DRAIN, "node drain")
 def drain(model, dice):
-    node = dice.choice(model.nodes)
+    yield from drain_for_a_while(model, dice, dice.choice(model.nodes), 0.7)
+
+
+@operation(Kind.DRAIN)
+def drain_all_nodes_in_turn(model, dice):
+    for node in dice.sample(model.nodes, len(model.nodes)):
+        yield from drain_for_a_while(model, dice, node, 0)
+
+
+def drain_for_a_while(model, dice, node, operations):
     model.vacant[node] = "drained"
     # A drain waits until the node is empty, but not until the children are ready elsewhere. It
     # ends as `unplaced` if it stops a key that is bound to the node.
     outcomes = "succeeded", "unplaced"
     yield repeatable(call("control_node", "drain", node), outcomes, waits=False)
-    yield from meanwhile(model, dice, WITH_TWO_MACHINES | Kind.OUTAGE, 0.7)
+    yield from meanwhile(model, dice, WITH_TWO_MACHINES | Kind.OUTAGE, operations)
     del model.vacant[node]
     yield repeatable(call("control_node", "uncordon", node), "accepted", waits=False)
 
@@ -217,7 +234,7 @@ def revoke_a_node(model, dice):
 
 
 def leader_or_follower(model, dice, is_leader):
-    leader = yield Step(call("leader"), None)
+    leader = yield call("leader")
     return leader if is_leader else dice.choice([name for name in model.servers if name != leader])
 
 
@@ -279,9 +296,8 @@ def read_only_disk(model, dice):
 
 @operation(Kind.FAULT)
 def blocked_ports_of_children(model, dice):
-    name = dice.choice(model.members)
+    name = yield from machine_with_files(dice, model.members)
     model.faults[name] = "blocked children"
-    # Connections that are open already must end, as they do when a firewall is switched on.
     yield fault(call("block", CHILD_PORTS, [name]), call("pause", 10), may_fail=["pages"])
     del model.faults[name]
     yield fault(call("mend"), may_fail=["pages"])
@@ -429,7 +445,8 @@ def retire(model, dice, name):
 
 @operation(Kind.MEMBERS, "machine rm", "leave", "join", "token join")
 def replace_a_server(model, dice):
-    yield from retire(model, dice, dice.choice(model.servers))
+    name = yield from machine_with_files(dice, model.servers)
+    yield from retire(model, dice, name)
     yield join(model, model.servers)
 
 
