@@ -20,7 +20,6 @@ pytest.register_assert_rewrite("tests.lib", "tests.system", "tests.vm")
 sys.dont_write_bytecode = False
 
 from tests.lib import harness, pool  # noqa: E402
-from tests.lib.closed import ClosedCluster  # noqa: E402
 from tests.lib.cluster import DevCluster  # noqa: E402
 
 TIMEOUT_S, BACKGROUND_TIMEOUT_S = 60, 3600  # of a test without the marker `timeout`
@@ -208,9 +207,8 @@ def cluster_settings(request):
 @pytest.fixture
 def cluster(options, directory, network, cluster_settings):
     """A running cluster. The marker `cluster` gives its class as `kind` (default: DevCluster), and
-    the arguments of that class. `closed=True` selects a cluster with TLS and tokens."""
-    default = ClosedCluster if cluster_settings.pop("closed", False) else DevCluster
-    kind = cluster_settings.pop("kind", default)
+    the arguments of that class. `kind=ManagedCluster` selects a cluster with TLS and tokens."""
+    kind = cluster_settings.pop("kind", DevCluster)
     cluster = kind(options, directory, harness.free_port(), **cluster_settings)
     with cluster.started_and_checked():
         yield cluster

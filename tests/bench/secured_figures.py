@@ -11,9 +11,9 @@ from tests.bench.bench import group, report
 from tests.bench.etcd_figures import grpc_rate
 from tests.bench.proxy_figures import running
 from tests.bench.servers import Etcd
-from tests.lib.closed import Authority, make_credentials
 from tests.lib.cluster import Cluster
 from tests.lib.harness import free_port, wait_until
+from tests.lib.own_pki import Authority, make_credentials
 from tests.lib.programs import CLOSED
 
 CONNECTIONS, WORKERS, KEYS = 64, 6, 1000

@@ -7,9 +7,9 @@ import subprocess
 import time
 
 from tests.bench.bench import HERE, apply_nowhere, cpu_ns, group, median, report
-from tests.lib.closed import ClosedCluster
 from tests.lib.fleet import Fleet
 from tests.lib.harness import free_port, wait_until
+from tests.lib.own_pki import OwnPkiCluster
 from tests.lib.programs import CLOSED
 
 NODES = int(os.environ.get("BROOD_NODES", 1000))
@@ -100,7 +100,7 @@ def agents_at_rest(kind, cluster):
 @group
 def tls_figures(bench):
     """Writes, look-ups, handshakes, and the servers' processor time for agents that poll."""
-    closed = ClosedCluster(bench.options, bench.directory(), free_port(), agents=0, lease_ms=10000)
+    closed = OwnPkiCluster(bench.options, bench.directory(), free_port(), agents=0, lease_ms=10000)
     clusters = {"plain": bench.cluster(agents=0, lease_ms=10000), "tls": closed}
     try:
         closed.start()

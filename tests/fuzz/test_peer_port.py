@@ -12,8 +12,8 @@ import time
 import pytest
 
 from tests.lib import harness
-from tests.lib.closed import ClosedCluster
 from tests.lib.cluster import Cluster
+from tests.lib.managed import ManagedCluster
 
 SERVERS = 3
 PROTOCOL_VERSION = 3
@@ -90,9 +90,9 @@ def cluster(request, options, directory, network):
     # The election timeout is long, so that a busy machine alone causes no election.
     flags = ["--election-ms", "3000", "--heartbeat-ms", "300"]
     port = harness.free_port()
-    kind = ClosedCluster if request.param == "tls" else Cluster
+    kind = ManagedCluster if request.param == "tls" else Cluster
     servers = kind(options, directory, port, servers=SERVERS, agents=0)
-    servers.server_flags, servers.tls = flags, kind is ClosedCluster
+    servers.server_flags, servers.tls = flags, kind is ManagedCluster
     with servers.started_and_checked():
         yield servers
 

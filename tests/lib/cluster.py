@@ -68,6 +68,14 @@ class Cluster:
                 os.chmod(path, 0o755)
         return copy
 
+    def public_directory(self):
+        """Returns a directory in which children of any user can write."""
+        path = pathlib.Path(self.directory, "writable")
+        if not path.exists():
+            path.mkdir()
+            path.chmod(0o777)
+        return path
+
     def install(self, build):
         """Runs copies of `build`'s programs from now on. Earlier copies are replaced by rename, as
         a package manager does."""
@@ -87,10 +95,11 @@ class Cluster:
         server.flags = list(self.server_flags)
         return server
 
+    def agent_directory(self, node):
+        return pathlib.Path(self.data, f"agent-{node}")
+
     def new_agent(self, node):
-        return Agent(
-            self, node, os.path.join(self.data, f"agent-{node}"), ",".join(self.addresses())
-        )
+        return Agent(self, node, str(self.agent_directory(node)), ",".join(self.addresses()))
 
     def new_programs(self):
         return [
@@ -448,6 +457,24 @@ class Cluster:
                     os.path.join(self.directory, name), encoding="utf-8", errors="replace"
                 ) as file:
                     raise AssertionError(f"the sanitizer reported:\n{file.read()[:6000]}")
+
+
+class SecuredCluster(Cluster):
+    """The base of the clusters with TLS and tokens. Requests and `run` send `token`, an admin
+    token; `headers={"Authorization": None}` omits it. `environment` holds the variables for other
+    commands. A program that exits is not restarted."""
+
+    def __init__(self, tools, directory, port, servers, agents, lease_ms):
+        super().__init__(tools, directory, port, servers, agents)
+        self.lease_ms = max(lease_ms, int(3000 * self.slow))
+        self.token = self.context = None
+
+    def use_token(self, token):
+        self.token = self.environment["BROOD_TOKEN"] = token
+        self._local.__dict__.clear()  # open connections use the previous one
+
+    def url(self, server=1):
+        return f"https://{self.address(server)}"
 
 
 class DevCluster(Cluster):

@@ -9,8 +9,6 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import itertools
-import os
-import pathlib
 import random
 import threading
 import time
@@ -78,11 +76,12 @@ class Counters:
         self._lock = threading.Lock()  # for these two
         self.calls = []  # those that have ended
         self._ids, self._records, self._offset = itertools.count(), [], 0
-        self._journal = pathlib.Path(cluster.directory, "counters.log")
+        self._journal = cluster.public_directory() / "counters.log"
         self._journal.touch()
+        self._journal.chmod(0o666)  # the workers may run as another user
 
     def spec(self, version):
-        program = os.path.join(self.cluster.build, "tests/system/e2e/counter")
+        program = self.cluster.public_copy(f"{self.cluster.build}/tests/system/e2e/counter")
         return {
             "name": SERVICE,
             "count": "on_demand",

@@ -7,20 +7,17 @@ import ssl
 import subprocess
 
 from tests.lib import programs
-from tests.lib.cluster import ELECTION_MS, LEASE_MS, Cluster
+from tests.lib.cluster import ELECTION_MS, LEASE_MS, SecuredCluster
 from tests.lib.harness import DEADLINE_S, wait_until
 
 
-class ManagedCluster(Cluster):
+class ManagedCluster(SecuredCluster):
     """Machine N has the node nN, and also server N if N <= `servers`. The agents of the first
-    `agents` machines run. As in ClosedCluster, requests and `run` send the admin token, and a
-    program that exits is not restarted. Clients trust `ca`, a file with the cluster's first CA."""
+    `agents` machines run. Clients trust `ca`, a file with the cluster's first CA."""
 
     def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=LEASE_MS):
-        super().__init__(tools, directory, port, servers, agents)
-        self.lease_ms = max(lease_ms, int(3000 * self.slow))
+        super().__init__(tools, directory, port, servers, agents, lease_ms)
         self.ca = os.path.join(directory, "ca.pem")
-        self.token = self.context = None
         self.first_token_file = os.path.join(directory, "first.token")
         # If the tests run as root, children run as an unprivileged user.
         os.chmod(directory, 0o755)
@@ -31,12 +28,24 @@ class ManagedCluster(Cluster):
         self.witness = self.public_copy(self.witness)
         return super().witness_spec(name, *options, **fields)
 
-    def url(self, server=1):
-        return f"https://{self.address(server)}"
-
     def home(self, number):
         """The --dir of a machine. Its data directories are `server` and `agent`."""
         return pathlib.Path(self.data, f"machine-{number}")
+
+    def agent_directory(self, node):
+        return self.home(node.removeprefix("n")) / "agent"
+
+    def certificate_files(self, number, role):
+        """The certificate and the key of a machine's "server" or "agent"."""
+        return [self.home(number) / role / "tls" / name for name in ("cert.pem", "key.pem")]
+
+    def client_context(self, *files):
+        """Trusts `ca`, and presents the certificate and the key in `files`, if any."""
+        context = ssl.create_default_context(cafile=self.ca)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        if files:
+            context.load_cert_chain(*files)
+        return context
 
     def on(self, number, *arguments, stdin=""):
         """Runs brood as the user of a machine, who has only that machine's contexts."""
@@ -76,16 +85,19 @@ class ManagedCluster(Cluster):
             self.on(1, "token", "generate", "-f", self.first_token_file).check_returncode()
         self.token = pathlib.Path(self.first_token_file).read_text().strip()
         pathlib.Path(self.ca).write_text((self.home(1) / "agent/tls/ca.pem").read_text())
-        self.context = ssl.create_default_context(cafile=self.ca)
-        self.context.verify_flags |= ssl.VERIFY_X509_STRICT
+        self.context = self.client_context()
         self.environment = {"BROOD_CACERT": self.ca, "BROOD_TOKEN": self.token}
 
     def join(self, number, *role):
         """`role` is "--server" or nothing. Starts no program."""
         return self.set_up(number, "join", *role, token=self.join_token(*role))
 
-    def launch_server(self, number):
-        """Starts the server of a machine that is set up, without waiting for it."""
+    def join_as(self, number, node):
+        """Joins a machine under another name than nN. Returns the node's certificate and key."""
+        self.set_up(number, "join", "--name", node, token=self.join_token())
+        return self.certificate_files(number, "agent")
+
+    def new_server(self, number):
         server = super().new_server(number)
         server.directory = str(self.home(number) / "server")
         server.arguments[2:] = [
@@ -97,6 +109,11 @@ class ManagedCluster(Cluster):
         if number == 1 and os.path.exists(self.first_token_file):
             server.arguments.append(f"--admin-token-file={self.first_token_file}")
         programs.CLOSED[server.http] = self
+        return server
+
+    def launch_server(self, number):
+        """Starts the server of a machine that is set up, without waiting for it."""
+        server = self.new_server(number)
         # Programs are stopped in reverse order, and the agents need the servers for that.
         self.programs.pop(server.name, None)
         self.programs = {server.name: server.start(), **self.programs}
@@ -118,14 +135,19 @@ class ManagedCluster(Cluster):
         """A subclass can give the agent of a machine further options."""
         return []
 
-    def start_agent(self, number):
-        agent = super().new_agent(f"n{number}")
-        agent.arguments[2:] = [
+    def new_agent(self, node):
+        number = int(node.removeprefix("n"))
+        options = [
             f"--config={self.home(number)}/agent.conf",
-            f"--agent-pid-file={self.data}/agent-n{number}.pid",
-            f"--warden-pid-file={self.data}/warden-n{number}.pid",
+            f"--agent-pid-file={self.data}/agent-{node}.pid",
+            f"--warden-pid-file={self.data}/warden-{node}.pid",
             *self.agent_flags(number),
         ]
+        return programs.Program(self, f"agent-{node}", [self.brood, "agent", *options])
+
+    def start_agent(self, number):
+        """Starts the agent of a machine that is set up, without waiting for it."""
+        agent = self.new_agent(f"n{number}")
         self.programs[agent.name] = agent.start()
         self.agent_count = max(self.agent_count, number)
 

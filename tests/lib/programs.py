@@ -15,7 +15,7 @@ from tests.lib.harness import DEADLINE_S
 
 UNREACHABLE = (OSError, http.client.HTTPException)
 NOWHERE = {"placement": {"require": ["planet == mars"]}}  # makes a spec that fits no node
-CLOSED = {}  # a server's address: its ClosedCluster
+CLOSED = {}  # a server's address: its cluster, which has `context` and `token`
 
 
 class Response:

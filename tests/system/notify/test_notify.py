@@ -5,6 +5,7 @@ import pytest
 
 from tests.lib import harness
 from tests.lib.harness import remark, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.cli.test_notify import Receiver, crash_loop, move, start_example
 
 NOTIFIER = "notify-chat"
@@ -33,7 +34,7 @@ def pause_a_rollout(cluster):
 
 @pytest.mark.manual
 @pytest.mark.timeout(300)
-@pytest.mark.cluster(closed=True, agents=4, lease_ms=3000)
+@pytest.mark.cluster(kind=ManagedCluster, agents=4, lease_ms=3000)
 def test_one_message_for_each_problem_and_one_for_its_end(cluster):
     receiver = Receiver(cluster)
     start_example(cluster, "chat", "--report-after 5s --resolve-after 5s", WEBHOOK_URL=receiver.url)

@@ -17,6 +17,7 @@ import yaml
 
 from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import call, remark
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.api.test_openapi_conformance import exercise_everything
 from tests.system.e2e.openapi import selector
 
@@ -77,7 +78,7 @@ def typescript_client(options):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=10000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=10000)
 @pytest.mark.extended
 def test_a_generated_typescript_client_deploys(typescript_client, cluster):
     with open(DESCRIPTION, encoding="utf-8") as file:
@@ -90,7 +91,7 @@ def test_a_generated_typescript_client_deploys(typescript_client, cluster):
         "node",
         "deploy.js",
         cluster.url(),
-        env=dict(os.environ, BROOD_TOKEN=token, NODE_EXTRA_CA_CERTS=cluster.authority.ca),
+        env=dict(os.environ, BROOD_TOKEN=token, NODE_EXTRA_CA_CERTS=cluster.ca),
         timeout=120 * cluster.slow,
     )
 

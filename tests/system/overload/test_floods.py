@@ -1,22 +1,17 @@
 """Floods every route that a client can use, at the leader and a follower of a large cluster."""
 
+import itertools
 import json
 import re
 import time
 
 import pytest
 
-from tests.lib.closed import ClosedCluster
 from tests.lib.fleet import Fleet
 from tests.lib.harness import remark, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_keys import SPEC as REPLIES
-from tests.system.e2e.security.test_authorization import (
-    SPEC,
-    example,
-    holder,
-    new_token,
-    node_context,
-)
+from tests.system.e2e.security.test_authorization import SPEC, example, holder, new_token
 from tests.system.overload.flood import Flood
 
 pytestmark = [pytest.mark.extended, pytest.mark.alone]
@@ -44,11 +39,9 @@ SUBJECTS = {
 }
 
 
-class LabelledCluster(ClosedCluster):
-    def new_agent(self, node):
-        agent = super().new_agent(node)
-        agent.arguments += ["--label", "kind=real"]
-        return agent
+class LabelledCluster(ManagedCluster):
+    def agent_flags(self, number):
+        return ["--label", "kind=real"]
 
 
 def populate(cluster, replicas):
@@ -127,7 +120,12 @@ def test_no_flood_harms_the_cluster_or_another_token(cluster, options):
         cluster.put(
             cluster.witness_spec(f"kept-{node}", placement={"require": [f"node == {node}"]})
         )
-    fleet = Fleet(cluster, SIMULATED_NODES, lambda name: node_context(cluster, name))
+    machines = itertools.count(cluster.agent_count + 1)
+    fleet = Fleet(
+        cluster,
+        SIMULATED_NODES,
+        lambda name: cluster.client_context(*cluster.join_as(next(machines), name)),
+    )
     fleet.wait_registered()
     names = populate(cluster, options.replicas)
     wait_until("all replicas run", lambda: fleet.reported >= options.replicas - 10, 120, 0.2)

@@ -11,7 +11,7 @@ import subprocess
 import time
 
 from tests.lib import harness, programs
-from tests.lib.closed import make_credentials
+from tests.lib.own_pki import make_credentials
 from tests.lib.cluster import SHORT_LEASE_MS, Cluster
 from tests.lib.harness import DEADLINE_S, call, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE
@@ -205,7 +205,7 @@ class Wires:
 class Machines(Cluster):
     """`offsets`: machine → seconds by which its clocks since boot differ. `preload`: machine →
     variables of its programs.
-    `closed`: TLS and tokens on every port, as in closed.py.
+    `closed`: TLS and tokens on every port, as in own_pki.py.
     `private_disks`: each machine has its data on a disk that no other sees, and does not see the
     folder `workspace`.
     `host_names`: the programs know each other by names, which `name_servers` resolve.

@@ -9,6 +9,7 @@ import pytest
 
 from tests.lib.cluster import Cluster
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.web.webdriver import Browser
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("chromedriver")]
@@ -127,10 +128,8 @@ def test_a_page_of_another_origin_cannot_use_the_api(cluster):
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
-    """`cluster` is closed."""
-
     def shows(selector, text):
         browser.wait(
             "return document.querySelector(arguments[0])?.textContent.includes(arguments[1]);",

@@ -1,10 +1,10 @@
 """In Chromium: the page of an application, with a token that may deploy only that application."""
 
-import pathlib
 
 import pytest
 
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.web.test_dashboard import View
 from tests.system.web.webdriver import Browser
 
@@ -36,18 +36,18 @@ def manifest(stage, commit, directory, canary=0):
 @pytest.mark.extended
 @pytest.mark.needs("chromedriver")
 @pytest.mark.timeout(600)
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_the_running_commit_is_found_and_the_application_is_rolled_back(cluster, screenshots):
     def wait_processes(stage, commit):
         names = ("web-0", "web-1", "worker")
-        files = [pathlib.Path(cluster.directory, f"{stage}-{name}.commit") for name in names]
+        files = [cluster.public_directory() / f"{stage}-{name}.commit" for name in names]
         wait_until(
             f"{stage} runs {commit}",
             lambda: all(file.exists() and file.read_text().strip() == commit for file in files),
         )
 
     for stage, commit in ("shop", FIRST), ("staging", SECOND), ("shop", SECOND):
-        cluster.api("POST", "/v1/apply?wait", manifest(stage, commit, cluster.directory))
+        cluster.api("POST", "/v1/apply?wait", manifest(stage, commit, cluster.public_directory()))
     wait_processes("shop", SECOND)
     rights = ("--read", "all", "--deploy", "supervisor:shop", "--user", "root")
     token = cluster.run("token", "create", "ann", *rights).stdout.strip()
@@ -87,7 +87,7 @@ def test_the_running_commit_is_found_and_the_application_is_rolled_back(cluster,
         page.shot("application-releases")
 
         # Removing one workload would abort the canary release, and the dialog says so first.
-        canary = manifest("shop", THIRD, cluster.directory, canary=1)
+        canary = manifest("shop", THIRD, cluster.public_directory(), canary=1)
         rollout = cluster.api("POST", "/v1/apply", canary)["rollout"]
         page.go("#/workload/shop-report")
         page.wait_text("#drawer .rollout", "awaits promotion")

@@ -5,6 +5,7 @@ import pathlib
 
 import pytest
 
+from tests.lib.managed import ManagedCluster
 from tests.system.openapi.test_openapi import install
 from tests.system.web.test_dashboard import View
 from tests.system.web.webdriver import Browser
@@ -71,7 +72,7 @@ class Page(View):
 
 @pytest.mark.extended
 @pytest.mark.timeout(600)
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_service_is_created_edited_promoted_and_rolled_back(axe, cluster, screenshots):
     def colours():
         return sorted(cluster.child(f"web-{i}")["spec"]["env"]["COLOUR"] for i in range(2))

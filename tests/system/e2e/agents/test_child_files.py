@@ -12,6 +12,7 @@ import pytest
 
 from tests.lib.cluster import Cluster
 from tests.lib.harness import assert_stays, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.lib.programs import fetch
 from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.security.test_authorization import holder
@@ -64,7 +65,7 @@ def test_a_sweep_removes_only_unused_empty_directories_and_unused_old_output(clu
         assert names == permitted, f"with a clock that is {days} days ahead"
 
 
-@pytest.mark.cluster(servers=1, agents=1, closed=True)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_what_a_removed_child_has_left_can_be_listed_read_and_deleted(cluster):
     epoch = run_job(cluster, "db", "mkdir a; touch a/rows; ln -s ../kept link", **BOUND)
     run_job(cluster, "kept", "touch rows", remove=False, **BOUND)
@@ -82,7 +83,7 @@ def test_what_a_removed_child_has_left_can_be_listed_read_and_deleted(cluster):
     assert "data/db" in listed(cluster), "a dry run deletes nothing"
     wait_until("the agent has let go of db", lambda: brood(cluster, "data", "rm", "n1", "db"))
     assert listed(cluster) == "data/kept logs/kept", "what is left"
-    assert os.path.exists(f"{cluster.data}/agent-n1/data/kept/rows"), "no link is followed"
+    assert (cluster.agent_directory("n1") / "data/kept/rows").exists(), "no link is followed"
     brood(cluster, "data", "rm", "n1", "db", exits=3)
     brood(cluster, "logs", "db", "--node=n1", exits=3)
     run_job(cluster, "db", "test ! -e a", **BOUND)  # it does not wait for the deleted data

@@ -10,6 +10,7 @@ import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS, Cluster
 from tests.lib.harness import skip_part, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.children.test_data import brood
 
 # Adds the message to a file in each of its directories, and replies with their contents. It delays
@@ -93,7 +94,7 @@ def slow_stop(cluster):
         hold.unlink()
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_new_key_starts_without_the_files_of_a_deleted_one(cluster):
     begin(cluster)
     name = cluster.api("PUT", KEY)["name"]

@@ -9,31 +9,23 @@ import subprocess
 
 import pytest
 
-from tests.lib.closed import Authority, ClosedCluster
+from tests.lib.managed import ManagedCluster
 from tests.lib.cluster import SHORT_LEASE_MS, Cluster
 from tests.lib.harness import call, isolate_mounts, process_alive, wait_until
+from tests.lib.own_pki import Authority, OwnPkiCluster
+from tests.system.e2e.security.test_tls import shifted
 
 
-class Installed(ClosedCluster):
-    """Runs copies of the programs, and its agent reads the time of day through `clock_step`."""
+class Installed(ManagedCluster):
+    """Runs copies of the programs."""
 
     def __init__(self, *arguments, **settings):
         super().__init__(*arguments, **settings)
         self.install(self.build)
-        self.clock_step = pathlib.Path(self.directory, "step")
-        self.clock_step.write_text("0")
-
-    def new_agent(self, node):
-        agent = super().new_agent(node)
-        agent.environment = {
-            "LD_PRELOAD": f"{self.build}/tests/system/partitions/clock.so",
-            "BROOD_CLOCK_STEP": str(self.clock_step),
-        }
-        return agent
 
 
 def reload(cluster, *options):
-    options = options or ("--data-dir", os.path.join(cluster.data, "agent-n1"))
+    options = options or ("--data-dir", cluster.agent_directory("n1"))
     command = [f"{cluster.build}/brood", "agent", "reload", *options]
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
@@ -59,14 +51,14 @@ def expect_success(cluster):
 @contextlib.contextmanager
 def replaced(path, text):
     """`text` None: the file is missing."""
-    os.rename(path, path + ".good")
+    os.rename(path, f"{path}.good")
     if text is not None:
         pathlib.Path(path).write_text(text, encoding="ascii")
         os.chmod(path, 0o700)
     try:
         yield
     finally:
-        os.rename(path + ".good", path)
+        os.rename(f"{path}.good", path)
 
 
 def passes_check_then(command, arguments=()):
@@ -91,14 +83,11 @@ def test_a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
         for text in (None, "#!/bin/sh\nexit 127\n"):
             with replaced(path, text):
                 expect_failure(cluster, f"cannot run the installed program {path}")
-    certificate, _ = cluster.authority.files("agent", "n1")
+    certificate, _ = cluster.certificate_files(1, "agent")
     with replaced(certificate, "nonsense"):
         expect_failure(cluster, "contains no usable certificate")
-    cluster.clock_step.write_text("-86400")
-    expect_failure(cluster, "cannot use certificate")
-    cluster.clock_step.write_text("0")
     settings = pathlib.Path(cluster.directory, "agent.conf")
-    settings.write_text(f"data-dir = {cluster.data}/agent-n1\nwieght = 2\n")
+    settings.write_text(f"data-dir = {cluster.agent_directory('n1')}\nwieght = 2\n")
     expect_failure(cluster, "wieght", "--config", str(settings))
     assert process_alive(agent), "a failed reload has ended the agent"
 
@@ -119,12 +108,25 @@ def test_a_reload_is_refused_if_the_servers_would_not_accept_the_new_agent(clust
     """The files fit each other, but are those of another authority."""
     agent = cluster.pid("agent-n1")
     other = Authority(cluster.brood, os.path.join(cluster.directory, "other"))
-    own = [cluster.authority.ca, *cluster.authority.files("agent", "n1")]
+    own = [cluster.agent_directory("n1") / "tls/ca.pem", *cluster.certificate_files(1, "agent")]
     with contextlib.ExitStack() as stack:
         for path, source in zip(own, [other.ca, *other.issue("agent", "n1")]):
             stack.enter_context(replaced(path, pathlib.Path(source).read_text(encoding="ascii")))
         expect_failure(cluster, "could not register")
     assert process_alive(agent), "a failed reload has ended the agent"
+
+
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=0, lease_ms=60000)
+def test_a_reload_is_refused_while_a_certificate_from_the_operator_is_not_yet_valid(cluster):
+    program = cluster.programs["agent-n1"] = cluster.new_agent("n1")
+    program.wrapper, cluster.agent_count = shifted(cluster, 0), 1
+    cluster.start()
+    agent = cluster.pid("agent-n1")
+    shifted(cluster, -86400)
+    expect_failure(cluster, "cannot use certificate")
+    shifted(cluster, 0)
+    assert process_alive(agent), "a failed reload has ended the agent"
+    expect_success(cluster)
 
 
 @pytest.mark.timeout(120)
@@ -141,7 +143,7 @@ def test_a_new_agent_that_hangs_is_replaced_by_the_previous_program(cluster):
 def test_a_reload_fails_if_only_witnesses_extend_the_lease_of_the_new_agent(cluster):
     cluster.put(cluster.witness_spec("web"))
     cluster.wait_settled()
-    status = [cluster.brood, "agent", "status", "--data-dir", f"{cluster.data}/agent-n1"]
+    status = [cluster.brood, "agent", "status", "--data-dir", cluster.agent_directory("n1")]
     server = cluster.kill("server-1", signal.SIGSTOP)
     try:
         wait_until("an outage", lambda: b"by witnesses" in subprocess.check_output(status))

@@ -5,8 +5,8 @@ import socket
 
 import pytest
 
-from tests.lib.closed import ClosedCluster
 from tests.lib.harness import DEADLINE_S, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_on_demand import call, deploy
 from tests.system.e2e.security.test_authorization import holder
 from tests.system.e2e.servers.test_overload import SmallCluster, begin
@@ -14,7 +14,7 @@ from tests.system.e2e.servers.test_overload import SmallCluster, begin
 TALKER = {"name": "web", "command": ["/bin/sh", "-c", "echo started; exec sleep 1000"]}
 
 
-class SmallAgentCluster(ClosedCluster):
+class SmallAgentCluster(ManagedCluster):
     def new_agent(self, node):
         agent = super().new_agent(node)
         agent.arguments[:0] = ["prlimit", "--nofile=256"]

@@ -14,14 +14,15 @@ import sys
 import pytest
 
 from tests.lib import known_load
-from tests.lib.closed import ClosedCluster
 from tests.lib.harness import skip_part, wait_until
+from tests.lib.managed import ManagedCluster
+from tests.lib.own_pki import OwnPkiCluster
 from tests.lib.programs import send_request
 
 HIDE_CGROUPS = ["unshare", "--mount", "sh", "-c", 'umount -R /sys/fs/cgroup && exec "$@"', "-"]
 
 
-class MixedCluster(ClosedCluster):
+class MixedCluster(ManagedCluster):
     """Node n2 has no cgroups, if this process may hide them."""
 
     def new_agent(self, node):
@@ -77,24 +78,30 @@ def check_scope(cluster):
         assert [child["name"] for child in report["children"]] == names, "a narrow token sees"
 
 
-def check_metrics(cluster):
-    def get(path, files):
-        context = cluster.authority.context(*files)
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        address = cluster.node("n1")["http"]
-        connection = http.client.HTTPSConnection(address, timeout=60, context=context)
-        return send_request(connection, "GET", path)
+def get_from_agent(cluster, path, files):
+    """`files`: the client's certificate and key, or nothing."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    if files:
+        context.load_cert_chain(*files)
+    address = cluster.node("n1")["http"]
+    connection = http.client.HTTPSConnection(address, timeout=60, context=context)
+    return send_request(connection, "GET", path)
 
-    scraper = cluster.authority.issue("client", "metrics")
+
+def check_metrics(cluster):
+    output_of(cluster, "cluster", "tls", "metrics", "--dir", cluster.directory)
+    scraper = [f"{cluster.directory}/client-metrics.{kind}" for kind in ("pem", "key")]
     for path, files, status in (
         ("/metrics", (), 401),
-        ("/metrics", cluster.authority.issue("client", "ann"), 403),
-        ("/metrics", cluster.authority.issue("agent", "metrics"), 403),
+        ("/metrics", cluster.join_as(3, "metrics"), 403),
         ("/v1/usage", scraper, 403),
         ("/v1/children/load-n1/logs", scraper, 403),
     ):
-        assert get(path, files).status == status, f"the status of {path} for {files}"
-    text = get("/metrics", scraper).text
+        assert (
+            get_from_agent(cluster, path, files).status == status
+        ), f"the status of {path} for {files}"
+    text = get_from_agent(cluster, "/metrics", scraper).text
     line = 'brood_child_processes{name="idle-0",service="idle",supervisor="quiet"} 1\n'
     assert line in text, f"the metrics: {text}"
     if shutil.which("promtool") is None:
@@ -147,3 +154,10 @@ def test_usage_is_measured_with_and_without_cgroups(cluster):
     check_scope(cluster)
     check_metrics(cluster)
     check_stalled_agent(cluster)
+
+
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=1)
+def test_only_the_client_certificate_named_metrics_reads_the_metrics_of_an_agent(cluster):
+    for name, status in (("metrics", 200), ("ann", 403)):
+        files = cluster.authority.issue("client", name)
+        assert get_from_agent(cluster, "/metrics", files).status == status, name

@@ -6,7 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import yaml
 
-pytestmark = pytest.mark.cluster(servers=1, agents=0, closed=True)
+from tests.lib.managed import ManagedCluster
+
+pytestmark = pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 
 MIB = 1024 * 1024
 SLEEP = {"command": ["sleep", "1000"]}

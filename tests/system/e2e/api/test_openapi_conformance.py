@@ -9,6 +9,7 @@ import pytest
 
 from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import ROOT, remark, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.lib.programs import send_request
 from tests.system.e2e import malformed
 from tests.system.e2e.agents.test_stalls import has_sanitizer
@@ -621,7 +622,7 @@ def exercise_everything(cluster):
     return api
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
     with Api(cluster, 1) as api:
         for number, operation in enumerate(api.operations.values(), 1):
@@ -630,7 +631,7 @@ def test_the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
                 "401" in operation.responses
             ), f"{operation.id}: `security` and `responses` disagree"
             status = 200 if operation.public else 401
-            status = {"bootstrapToken": 403, "getAuthority": 404}.get(operation.id, status)
+            status = 403 if operation.id == "bootstrapToken" else status
             api(operation.id, status, headers={"Authorization": None})
 
 

@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.lib.managed import ManagedCluster
+
 EMPTY = {"object": {}, "array": [], "string": "", "boolean": False, "integer": 0}
 # For each route: an object, and a patch that fills its fields.
 TARGETS = {
@@ -54,7 +56,7 @@ def patch_routes(document):
             yield route, {name: resolve(each)["type"] for name, each in body["properties"].items()}
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 def test_an_empty_value_in_any_patch_is_either_stored_or_refused(cluster):
     cluster.apply([{"name": "web", "count": 0, "command": ["/bin/true"]}])
     routes = dict(patch_routes(cluster.api("GET", "/openapi.json")))

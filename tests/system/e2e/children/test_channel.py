@@ -10,6 +10,7 @@ import sys
 import pytest
 
 from tests.lib.harness import ROOT, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.children.test_messages import call, call_group, speaker, wait_heard
 
 COUNTER = (ROOT / "examples/counter.py").read_text()
@@ -72,7 +73,7 @@ def test_the_socket_path_works_for_another_user_and_in_a_sandbox(cluster):
         assert call(cluster, name, 7) == 7, f"the reply of {name}"
 
 
-@pytest.mark.cluster(servers=1, agents=1, closed=True)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_child_calls_only_the_names_that_its_spec_lists(cluster):
     for supervisor in ("shop", "bank"):
         cluster.api("PUT", f"/v1/supervisors/{supervisor}", {}, (201,))

@@ -8,6 +8,7 @@ import pytest
 
 from tests.lib.counters import SERVICE, Counters
 from tests.lib.harness import DEADLINE_S, remark, wait_until
+from tests.lib.managed import ManagedCluster
 
 
 def run(cluster, *arguments):
@@ -44,7 +45,7 @@ def stop_in_every_planned_way(cluster, counters, version):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(closed=True, lease_ms=60_000)
+@pytest.mark.cluster(kind=ManagedCluster, lease_ms=60_000)
 @pytest.mark.parameters(counters=8, callers=6, pause_ms=20, idle_ms=1000, rounds=1)
 def test_planned_stops_lose_no_call_and_no_count(cluster, options):
     counters = Counters(cluster, options.counters, options.idle_ms)

@@ -17,6 +17,7 @@ import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import ROOT, process_alive, remark, skip_part, wait_until
+from tests.lib.managed import ManagedCluster
 
 SPEAKER = str(ROOT / "tests/system/e2e/speaker.py")
 EXAMPLES = ("hello-c", "hello-python", "hello-sh")
@@ -356,7 +357,7 @@ sys.exit(1)
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(agents=1, closed=True, lease_ms=60000)
+@pytest.mark.cluster(kind=ManagedCluster, agents=1, lease_ms=60000)
 def test_calls_outlast_an_agents_reload_a_servers_stop_and_the_quorum(cluster):
     cluster.put(speaker("web", user="root"))
     agent = cluster.pid("agent-n1")

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import pathlib
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +10,7 @@ import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import assert_stays, process_alive, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.security.test_authorization import holder
 
 # A counter that ignores begin_handoff. The body of a call says what else to do.
@@ -59,12 +59,12 @@ for line in map(json.loads, filter(str.strip, channel.makefile())):
 
 
 def spec(cluster, **fields):
-    command = ["/usr/bin/python3", "-Sc", PROGRAM, cluster.directory]
+    command = ["/usr/bin/python3", "-Sc", PROGRAM, str(cluster.public_directory())]
     return {"name": "counter", "command": command, "channel": True} | fields
 
 
 def flag(cluster, name):
-    return pathlib.Path(cluster.directory, name)
+    return cluster.public_directory() / name
 
 
 def call(cluster, key=None, status=200, to="names/counter", server=1, ms=30000, by=None, **body):
@@ -101,7 +101,7 @@ def without_quorum(cluster):
             os.kill(pid, signal.SIGCONT)
 
 
-@pytest.mark.cluster(closed=True, agents=2)
+@pytest.mark.cluster(kind=ManagedCluster, agents=2)
 @pytest.mark.timeout(120)
 def test_a_state_and_its_receipts_reach_every_new_process(cluster):
     cluster.put(spec(cluster, handoff_timeout_ms=100))

@@ -12,6 +12,7 @@ import subprocess
 import pytest
 
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 
 pytestmark = pytest.mark.timeout(180)
 
@@ -219,15 +220,15 @@ def deploy_token(cluster, *users):
     return {"Authorization": f"Bearer {secret}"}
 
 
-@pytest.mark.cluster(servers=1, agents=0, closed=True)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_token_without_root_uses_directories(cluster, start_node):
-    node = start_node("a")
+    node = start_node("n1")
     token = deploy_token(cluster, USER, OTHER_USER)
     spec = writer("app", "app")
     spec["directories"].append({"type": "runtime", "path": "app"})
     cluster.put(spec, headers=token)
     data = node.state / "brood-children/app"
-    wait_starts(data, "a")
+    wait_starts(data, "n1")
     assert owner_and_mode(data) == (USER.pw_uid, 0o700)
     assert (node.run / "brood-children/app").is_dir()
     assert not (node.state / "app").exists() and not (node.run / "app").exists()
@@ -237,25 +238,25 @@ def test_a_token_without_root_uses_directories(cluster, start_node):
     cluster.put(spec)
     assert cluster.child("app")["spec"] == stored
     cluster.put(writer("granted", "granted"))
-    wait_starts(node.state / "granted", "a")
+    wait_starts(node.state / "granted", "n1")
     cluster.put({**writer("granted", "granted"), "env": {"A": "b"}}, headers=token)
-    wait_starts(node.state / "granted", "a", "a")
+    wait_starts(node.state / "granted", "n1", "n1")
 
     cluster.put({**spec, "user": OTHER_USER.pw_name}, headers=token)
-    wait_starts(data, "a", "a")
+    wait_starts(data, "n1", "n1")
     brood(cluster, "stop", "app")
     assert not (node.run / "brood-children/app").exists()
     cluster.put(writer("backup", "app", OTHER_USER))
-    wait_starts(data, "a", "a", "a")
+    wait_starts(data, "n1", "n1", "n1")
 
     packaged = make_directory(node.state / "packaged", owner=USER)
     cluster.put(writer("db", "packaged/main"), headers=token)
-    wait_starts(packaged / "main", "a")
+    wait_starts(packaged / "main", "n1")
 
 
-@pytest.mark.cluster(servers=1, agents=0, closed=True)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_token_without_root_takes_no_directory_from_others(cluster, start_node):
-    node = start_node("a")
+    node = start_node("n1")
     victim = writer("victim", "victim", OTHER_USER)
     victim["directories"].append({"path": "victim", "preserve": True})
     cluster.put(victim, headers=deploy_token(cluster, OTHER_USER))
@@ -285,9 +286,9 @@ def test_a_token_without_root_takes_no_directory_from_others(cluster, start_node
         cluster.put(writer(name, "victim", confined=False), wait=None, headers=token, status=403)
 
 
-@pytest.mark.cluster(servers=1, agents=0, closed=True)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_token_without_root_plants_no_files_for_root(cluster, start_node):
-    node = start_node("a")
+    node = start_node("n1")
     token = deploy_token(cluster, USER)
     root = pwd.getpwnam("root")
     relocated = node.state / "brood-children"
@@ -298,14 +299,14 @@ def test_a_token_without_root_plants_no_files_for_root(cluster, start_node):
 
     # Before the root child exists.
     cluster.put(writer("early", "tool/plugins"), headers=token)
-    wait_starts(relocated / "tool/plugins", "a")
+    wait_starts(relocated / "tool/plugins", "n1")
     assert_refused(writer("tool", "tool", root))
     cluster.put(writer("backup", "tool", root, confined=True))
-    wait_starts(relocated / "tool", "a")
+    wait_starts(relocated / "tool", "n1")
 
     # Afterwards.
     cluster.put(writer("server", "server", root, confined=True, mode="0755"))
-    wait_starts(relocated / "server", "a")
+    wait_starts(relocated / "server", "n1")
     assert_refused(writer("late", "server/plugins"), headers=token)
     assert not (relocated / "server/plugins").exists()
 

@@ -15,6 +15,7 @@ import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import call, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.lib.programs import Program
 
 MANY = 30  # their SRV records do not fit 512 bytes
@@ -109,7 +110,7 @@ def check_transport(resolver):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, agents=1, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, agents=1, lease_ms=30000)
 def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(cluster):
     cluster.apply(
         [
@@ -203,7 +204,7 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 @pytest.mark.sanitized
 @pytest.mark.slow
 def test_the_dns_cache_expires_by_max_stale_and_survives_a_query_flood(cluster):
@@ -228,7 +229,7 @@ def test_the_dns_cache_expires_by_max_stale_and_survives_a_query_flood(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_dns_and_templates_keep_their_view_through_an_outage(cluster):
     cluster.apply([replicas("web", 2)])
     cluster.wait_all_running(2)
@@ -256,7 +257,7 @@ def test_dns_and_templates_keep_their_view_through_an_outage(cluster):
     wait_until("it follows again", lambda: file.read_text() == "web-0 ")
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 def test_dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start_first(cluster):
     def release(version):
         fields = {"env": {"V": version}, "ready": {"stable_ms": 300}, "start_first": True}
@@ -279,7 +280,7 @@ def test_dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 def test_a_child_has_its_name_without_being_ready_and_in_an_outage(cluster):
     cluster.put({"name": "db", "command": ["sleep", "600"], "placement": {"bind_to_data": True}})
     cluster.api("POST", "/v1/children/db/stop?wait")
@@ -313,7 +314,7 @@ for text in (b"READY=1", b"STOPPING=1"):
 """
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 def test_a_child_that_announces_its_stop_leaves_its_service_and_keeps_its_own_name(cluster):
     command = [sys.executable, "-c", ANNOUNCER]
     cluster.apply([replicas("web", 1, command=command, ready={"type": "notify"})])
@@ -341,7 +342,7 @@ backend web
 
 
 @pytest.mark.needs("/usr/sbin/haproxy")
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 def test_haproxy_uses_all_replicas_that_share_an_address(cluster):
     cluster.apply([replicas("web", 3)])
     cluster.wait_all_running(3)
@@ -373,7 +374,7 @@ nobody
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 def test_a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
     source, file, copy, pid, gate = (
         pathlib.Path(cluster.directory, name) for name in ("in", "out", "copy", "pid", "gate")
@@ -459,7 +460,7 @@ def test_a_template_is_rewritten_when_members_change_and_its_reader_is_told(clus
     assert writer.stop() == 0, "its exit code"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=30000)
 def test_a_template_is_checked_written_through_a_link_and_read_again_on_sighup(cluster):
     source, link, file, runs = (
         pathlib.Path(cluster.directory, name) for name in ("in", "link", "out", "runs")

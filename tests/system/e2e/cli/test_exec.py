@@ -21,9 +21,10 @@ import pytest
 import websocket
 
 from tests.lib.harness import DEADLINE_S, assert_stays, process_alive, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.security.test_authorization import USER, new_token
 
-pytestmark = [pytest.mark.cluster(closed=True, agents=1), pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.cluster(kind=ManagedCluster, agents=1), pytest.mark.timeout(120)]
 
 FAILED, USAGE, NOT_FOUND, NO_SERVER, DENIED = 1, 2, 3, 8, 9
 MIB = 1 << 20
@@ -72,7 +73,7 @@ class Console:
         return websocket.create_connection(
             f"wss://{self.cluster.address(self.server)}/v1/children/web/exec?{query}",
             header={"Authorization": f"Bearer {token or self.cluster.token}"},
-            sslopt={"ca_certs": self.cluster.authority.ca},
+            sslopt={"ca_certs": self.cluster.ca},
             timeout=self.timeout,
             http_no_proxy=["127.0.0.1"],
             suppress_origin="origin" not in options,
@@ -117,7 +118,7 @@ def test_exec_passes_on_arguments_streams_and_the_exit_code(cluster):
         assert client.wait(console.timeout) == 0
 
 
-@pytest.mark.cluster(closed=False, servers=1, agents=1)
+@pytest.mark.cluster(servers=1, agents=1)
 def test_run_does_not_silently_discard_its_input(cluster):
     cluster.put(WEB)
     reader, writer = os.pipe()

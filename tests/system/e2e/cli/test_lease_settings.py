@@ -12,6 +12,7 @@ import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import call, process_alive, wait_until
+from tests.lib.managed import ManagedCluster
 
 DONE, USAGE, TIMED_OUT = 0, 2, 7
 
@@ -27,7 +28,7 @@ def settings(cluster):
 
 
 def local_status(cluster, node):
-    directory = os.path.join(cluster.data, f"agent-{node}")
+    directory = cluster.agent_directory(node)
     return json.loads(run(cluster, "-o", "json", "agent", "status", "--data-dir", directory))
 
 
@@ -123,13 +124,14 @@ def test_the_death_of_the_only_witness_raises_an_alarm_until_it_is_confirmed(clu
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(closed=True, servers=1, agents=3, lease_ms=7500)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=3, lease_ms=7500)
 @pytest.mark.slow
 def test_a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
     """n4 joins after the copy, so the recovered state knows it only from n1's lease parameters."""
     server, copy = cluster.server(1), os.path.join(cluster.directory, "copy")
     shutil.copytree(server.directory, copy)
-    cluster.programs["agent-n4"] = cluster.new_agent("n4").start()
+    cluster.join(4)
+    cluster.start_agent(4)
     wait_until("n4 is a witness", lambda: "n4" in settings(cluster)["witnesses"])
     cluster.wait_settled()
     server.end()
@@ -157,7 +159,7 @@ def test_a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
     assert "confirm-list" not in cluster.run("status").stdout, "the confirmation ends the alarm"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_cluster_that_is_recovered_from_a_maintenance_window_says_why_it_waits(cluster):
     server = cluster.server(1)
     run(cluster, "maintenance", "on", "--for", "10m")
@@ -170,11 +172,11 @@ def test_a_cluster_that_is_recovered_from_a_maintenance_window_says_why_it_waits
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_a_node_shows_its_lease_and_children_without_a_server(cluster):
     child = cluster.put(cluster.witness_spec("web"))
     node = child["node"]
-    directory = os.path.join(cluster.data, f"agent-{node}")
+    directory = cluster.agent_directory(node)
     mode = stat.S_IMODE(os.stat(os.path.join(directory, "status.sock")).st_mode)
     assert mode == 0o600, "the socket's mode"
 

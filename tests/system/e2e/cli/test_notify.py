@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 from tests.lib.programs import Program
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[4] / "examples"
@@ -53,7 +54,9 @@ def example_manifest(cluster, kind, options, **secrets):
     """An example with this build's program, further options, and the values of its secrets."""
     spec = yaml.safe_load((EXAMPLES / f"notify-{kind}.yaml").read_text())
     del spec["user" if "user" in spec else "dynamic_user"]
-    path = f"{cluster.directory}:{os.path.dirname(os.path.abspath(cluster.brood))}:/usr/bin:/bin"
+    path = (
+        f"{cluster.directory}:{os.path.dirname(cluster.public_copy(cluster.brood))}:/usr/bin:/bin"
+    )
     spec.setdefault("env", {})["PATH"] = path
     spec["command"][3:3] = options.split()
     spec["secrets"] = {name: secrets[name] for name in spec.get("secrets", {})}
@@ -89,9 +92,9 @@ def move(cluster, name, node=None):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=30000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2, lease_ms=30000)
 def test_a_crash_loop_is_reported_once_although_the_notifier_moves(cluster):
-    mail = pathlib.Path(cluster.directory, "mail")
+    mail = cluster.public_directory() / "mail"
     sendmail = pathlib.Path(cluster.directory, "sendmail")
     sendmail.write_text(f"#!/bin/sh\ncat >>{mail}\n")
     sendmail.chmod(0o755)
@@ -124,11 +127,11 @@ def test_a_crash_loop_is_reported_once_although_the_notifier_moves(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_an_outage_is_reported_to_a_program_even_after_it_has_hung(cluster):
     for arguments, complaint in (
         (("--state", "s"), "specify either"),
-        (("--state", "s", "--webhook-file", cluster.token_file), "--webhook-file"),
+        (("--state", "s", "--webhook-file", cluster.first_token_file), "--webhook-file"),
         (("--state", "/", "--", "true"), "--state"),
         (("--", "true"), "--state-name is required"),
         (("--state", "s", "--", "/no/such"), "/no/such"),

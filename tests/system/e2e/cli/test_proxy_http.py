@@ -13,9 +13,10 @@ import sys
 import pytest
 
 from tests.lib.harness import DEADLINE_S, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.lib.programs import Program, fetch
 
-pytestmark = pytest.mark.cluster(servers=1, agents=1, closed=True)
+pytestmark = pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 
 PROXY, METRICS = ("127.0.0.1", 4780), "127.0.0.1:4781"
 CHUNKED = "Transfer-Encoding: chunked"
@@ -408,7 +409,7 @@ def test_a_proxy_child_holds_requests_and_is_not_ready_until_it_has_reached_the_
     deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
     servers = pathlib.Path(cluster.directory, "servers")
     servers.write_text("https://127.0.0.1:1\n")
-    command = ["/usr/bin/env", f"BROOD_ADDR_FILE={servers}", os.path.abspath(cluster.brood)]
+    command = ["/usr/bin/env", f"BROOD_ADDR_FILE={servers}", cluster.public_copy(cluster.brood)]
     command += ["proxy", "--metrics-listen", METRICS]
     spec = {"command": command, "api": {"call": "all"}, "ready": {"type": "notify"}}
     cluster.put({"name": "proxy", **spec}, wait=None)

@@ -6,6 +6,7 @@ import re
 import pytest
 import yaml
 
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.cli.test_commands import DONE, FAILED, NOT_FOUND, check
 from tests.system.e2e.deploy.test_pipeline import ROLLED_BACK, SLEEP
 from tests.system.e2e.security.test_authorization import SPEC, holder
@@ -77,7 +78,7 @@ def test_one_command_says_which_commit_runs_and_whether_the_migration_ran(cluste
     assert [(each["from"], each["to"]) for each in changes[-1]["diff"]] == [("bbb", "ddd")]
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_scoped_token_sees_only_its_part_of_an_application(cluster):
     def deploy(name, version, **fields):
         secrets = {name.upper(): "value"}

@@ -18,7 +18,8 @@ import zipfile
 import pytest
 
 from tests.lib.harness import wait_until
-from tests.lib.programs import Agent, connect
+from tests.lib.managed import ManagedCluster
+from tests.lib.programs import connect
 from tests.lib.writer import Load
 from tests.system.e2e.security.test_authorization import USER, as_node, holder
 
@@ -266,18 +267,10 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     ), "BROOD_ARTIFACTS without artifacts"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_artifacts_are_prefetched_cached_and_requested_without_credentials(cluster):
-    agent = cluster.programs["agent-n1"] = Agent(
-        cluster, "n1", f"{cluster.data}/agent-n1", cluster.url()
-    )
-    agent.flags = [
-        *cluster.authority.flags("agent", "n1"),
-        "--agent-pid-file",
-        f"{cluster.data}/agent-n1.pid",
-        "--artifact-cache-size",
-        "5500KiB",
-    ]
+    agent = cluster.programs["agent-n1"] = cluster.new_agent("n1")
+    agent.flags = ["--artifact-cache-size", "5500KiB"]
     cluster.agent_count = 1
     cluster.start()
     origin = Origin()
@@ -347,7 +340,7 @@ def test_artifacts_are_prefetched_cached_and_requested_without_credentials(clust
         "Accept",
     }, "the headers sent"
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    context.load_cert_chain(*cluster.authority.files("server", 1))
+    context.load_cert_chain(*cluster.certificate_files(1, "server"))
     child = cluster.put(spec_of(Origin(context).offer(program(9))), status=409)["child"]
     assert (
         "certificate" in child["reason"]
@@ -404,8 +397,8 @@ def wait_copy(cluster, number, content):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(closed=True, agents=1)
-def test_blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
+@pytest.mark.cluster(kind=ManagedCluster, agents=1)
+def test_blobs_reach_every_server_and_node_of_a_secured_cluster(cluster):
     leader = cluster.wait_leader()
     follower, third = 1 + leader % 3, 1 + (leader + 1) % 3
     one, two = program(1, 3 * MIB), program(2, MIB)
@@ -495,13 +488,14 @@ def test_blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
     cluster.server(third).end()
     push(cluster, two, "--majority", server=follower)
     cluster.start()
-    cluster.programs["server-4"] = cluster.new_server(4).start()
+    cluster.join(4, "--server")
+    cluster.launch_server(4)
     for number in (third, 4):
         wait_copy(cluster, number, two)
         wait_copy(cluster, number, one)  # its damaged file is found after the start
 
 
-@pytest.mark.cluster(closed=True, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, agents=0)
 def test_blobs_are_pushed_although_the_leader_is_killed_meanwhile(cluster):
     for through_leader in (False, True):
         leader, content = cluster.wait_leader(), program(1, MIB)
@@ -523,13 +517,14 @@ def test_blobs_are_pushed_although_the_leader_is_killed_meanwhile(cluster):
         cluster.api("GET", f"/v1/blobs/{sum_of(content)}")
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_blobs_outlive_the_replacement_of_their_server(cluster):
     kept, lost = program(1, MIB), program(2)
     push(cluster, kept)
     push(cluster, lost)
     blob_file(cluster, 1, sum_of(lost)).unlink()  # what nobody has must not hold the replacement up
-    new = cluster.programs["server-2"] = cluster.new_server(2).start()
+    cluster.join(2, "--server")
+    new = cluster.launch_server(2)
     assert (
         cluster.run("server", "add", "2", "--http", new.http, "--raft", new.raft).returncode == 0
     ), "brood server add"
@@ -541,7 +536,6 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
     blob_file(cluster, 2, sum_of(kept)).unlink()
     blob_file(cluster, 2).rename(f"{cluster.directory}/aside")
     blob_file(cluster, 2).touch()  # now it cannot copy
-    cluster.server_count = 2
     cluster.start()
     refusal = cluster.api("DELETE", "/v1/cluster/servers/1", status=409)
     assert (
@@ -562,7 +556,7 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
     ), "the exit code of the removed server"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(cluster):
     content, slow = program(1, MIB), holder(cluster, "slow", "deploy supervisor:shop")
     path, file = f"/v1/blobs/{sum_of(content)}", blob_file(cluster, 1, sum_of(content))
@@ -618,7 +612,7 @@ def test_blob_transfers_are_throttled_while_the_raft_log_is_busy(cluster):
     ), f"each way takes a second, or a quarter if the writers stall: {seconds}"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster):
     restart_with(cluster, ["server-1"], "--blob-store-size", "3500KiB")
     contents = [program(version, MIB) for version in range(4)]

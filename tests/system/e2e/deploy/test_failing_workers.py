@@ -6,15 +6,16 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_on_demand import COUNTER, call, deploy, path, wait_asleep
 
 pytestmark = pytest.mark.cluster(servers=1, agents=1)
 
 
-@pytest.mark.cluster(closed=True, agents=1)
-def test_a_failed_worker_sleeps_and_the_next_request_tries_again(cluster, tmp_path):
-    follower = cluster.wait_leader() % 3 + 1
-    deploy(cluster, cwd=f"{tmp_path}/${{BROOD_KEY}}", on_demand={"idle_ms": 200, "max_running": 1})
+@pytest.mark.cluster(kind=ManagedCluster, agents=1)
+def test_a_failed_worker_sleeps_and_the_next_request_tries_again(cluster):
+    follower, top = cluster.wait_leader() % 3 + 1, cluster.public_directory()
+    deploy(cluster, cwd=f"{top}/${{BROOD_KEY}}", on_demand={"idle_ms": 200, "max_running": 1})
     problem = call(cluster, "a", 503, server=follower)
     assert "working directory" in problem["detail"] and "brood restart" not in problem["detail"]
     assert cluster.api("PUT", path("b"), status=503)["outcome"] == "failed"
@@ -22,7 +23,7 @@ def test_a_failed_worker_sleeps_and_the_next_request_tries_again(cluster, tmp_pa
     assert "workers_down" in cluster.problems()
 
     call(cluster, "a", 503, server=follower)
-    (tmp_path / "a").mkdir()
+    (top / "a").mkdir()
     assert call(cluster, "a", server=follower) == ["a", "1", 1]
     assert "workers_down" not in cluster.problems()
 

@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_on_demand import call, path, wait_asleep
 from tests.system.e2e.security.test_authorization import holder
 
@@ -63,7 +64,7 @@ def test_a_pattern_restricts_new_keys_and_no_key_leaves_a_path(cluster):
     assert "must not contain '/'" in call(cluster, "../up", 400)["detail"]
 
 
-@pytest.mark.cluster(closed=True, servers=3, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_only_an_operator_sees_a_state_and_a_replacement_takes_effect_at_once(cluster):
     follower = cluster.wait_leader() % 3 + 1
     rules = ("operate prefix:room", "read all", "call all", "operate prefix:other")

@@ -5,6 +5,7 @@ from urllib.parse import quote
 import pytest
 
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.security.test_authorization import holder
 
 # Counts its calls. After the message "stay", it declines one hand-off.
@@ -52,7 +53,7 @@ def wait_asleep(cluster, count):
     )
 
 
-@pytest.mark.cluster(closed=True, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, agents=1)
 def test_a_worker_sleeps_and_wakes_with_its_state_in_the_current_release(cluster):
     key = "Zoë/ann@example.com?"
     caller = {

@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_keys import deploy, output
 from tests.system.e2e.deploy.test_on_demand import call, path, wait_asleep
 from tests.system.e2e.security.test_authorization import as_node, holder
@@ -44,7 +45,7 @@ def test_an_exposed_port_is_declared_and_is_the_default_of_the_readiness_check(c
         assert (ready["type"], ready["port"]) == wanted
 
 
-@pytest.mark.cluster(closed=True, servers=3, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
 def test_routes_show_what_a_token_may_call_and_block_until_they_change(cluster):
     follower = cluster.wait_leader() % 3 + 1
     caller = holder(cluster, "front", "call prefix:room")

@@ -5,11 +5,12 @@ import json
 import pytest
 
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.cli.test_commands import CONFLICT, DONE, USAGE, check
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1, closed=True)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_rollback_does_what_its_plan_says(cluster):
     def release(number):
         daemon = {

@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 import pytest
 
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_on_demand import path, wait_asleep
 
 # Echoes lines. It never finishes its response to a health check, so that connection stays open.
@@ -60,7 +61,7 @@ def session(worker):
         thread.join()
 
 
-@pytest.mark.cluster(closed=True, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, agents=1)
 def test_leases_and_data_keep_a_worker_awake_but_checks_and_unused_connections_do_not(cluster):
     follower = cluster.wait_leader() % 3 + 1
     deploy(cluster, health={"type": "http", "port": "tcp", "path": "/", "interval_ms": 200})

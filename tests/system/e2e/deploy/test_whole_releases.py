@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.cli.test_commands import CONFLICT, DONE, check
 from tests.system.e2e.deploy.test_pipeline import says
 from tests.system.e2e.deploy.test_services import AWAITS_PROMOTION, apply, web
@@ -15,7 +16,7 @@ def running(cluster):
     return {child["name"]: child["spec"]["env"]["V"] for child in cluster.children("state=running")}
 
 
-@pytest.mark.cluster(servers=1, agents=1, closed=True)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_one_rollback_restores_a_removed_application_with_its_states(cluster):
     room = web(1, "on_demand", name="room", channel=True)
     apply(cluster, DONE, *shop(1), room)

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.security.test_authorization import SPEC, holder
 from tests.system.e2e.security.test_secrets import stored_secrets, variables_of
 
@@ -92,7 +93,7 @@ def test_a_repeated_request_waits_for_the_process_that_tries_the_value(cluster):
     assert cluster.api("PATCH", SECRETS, change)["rollout"] == rollout
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_token_reaches_only_the_secrets_of_workloads_that_it_may_deploy(cluster):
     def put(who, name, secrets, status=(200, 201), **fields):
         spec = SPEC | {"name": name, "supervisor": "shop", "secrets": secrets} | fields

@@ -10,6 +10,8 @@ import re
 import pytest
 
 from tests.lib.harness import remark, table
+from tests.lib.managed import ManagedCluster
+from tests.lib.own_pki import OwnPkiCluster
 from tests.lib.programs import connect, send_request
 
 USER = "nobody" if os.geteuid() == 0 else pwd.getpwuid(os.geteuid()).pw_name
@@ -120,11 +122,15 @@ def holder(cluster, name, *rules, **options):
 
 
 def node_context(cluster, node):
-    return cluster.authority.context(*cluster.authority.issue("agent", node))
+    """Presents the certificate of the node nN. Its machine joins first, unless it has joined."""
+    number = int(node.removeprefix("n"))
+    if not cluster.home(number).exists():
+        cluster.join(number)
+    return cluster.client_context(*cluster.certificate_files(number, "agent"))
 
 
 def as_node(cluster, node):
-    """Returns a function like `cluster.api` that authenticates with a new certificate of `node`."""
+    """Returns a function like `cluster.api` that authenticates with the certificate of `node`."""
     context = node_context(cluster, node)
 
     def api(method, path, body=None, status=200):
@@ -161,7 +167,7 @@ def example(route, operation, names):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(closed=True, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, agents=0)
 @pytest.mark.sanitized
 @pytest.mark.slow
 def test_every_route_requires_its_documented_right(cluster):
@@ -321,7 +327,7 @@ def check_writes(cluster, shop):
         shop,
         "PUT",
         "/v1/children/web",
-        dict(own, user=None),
+        dict(own, user="root"),
         "as the user 'root'",
         "/user",
     )
@@ -603,12 +609,9 @@ def check_previews(cluster):
 
 
 def check_single_purposes(cluster):
-    """Runs after check_previews, which has stored a secret without a key."""
-    tokens = {}
     for right in ("metrics", "backup"):
-        tokens[right] = bearer(cluster.run("token", "create", right, f"--{right}").stdout.strip())
-        refused(cluster, tokens[right], "POST", "/v1/apply?dry_run", {"children": []}, "'read'")
-    refused(cluster, tokens["backup"], "GET", "/v1/cluster/snapshot?plain_secrets", words="'admin'")
+        token = bearer(cluster.run("token", "create", right, f"--{right}").stdout.strip())
+        refused(cluster, token, "POST", "/v1/apply?dry_run", {"children": []}, "'read'")
 
 
 def check_delegation(cluster):
@@ -638,7 +641,7 @@ def check_delegation(cluster):
     cluster.api("DELETE", f"/v1/tokens/{given['id']}", status=204, headers=lead)
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_scoped_token_cannot_read_or_write_outside_its_scope(cluster):
     shop = holder(cluster, "ci", "deploy supervisor:shop")
     cluster.api(
@@ -664,3 +667,10 @@ def test_a_scoped_token_cannot_read_or_write_outside_its_scope(cluster):
     check_previews(cluster)
     check_single_purposes(cluster)
     check_delegation(cluster)
+
+
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=0)
+def test_without_brood_init_only_a_token_for_root_may_omit_the_user(cluster):
+    """The agents of such a cluster may have no default user."""
+    token, spec = holder(cluster, "ci", "deploy all"), dict(SPEC, user=None)
+    refused(cluster, token, "PUT", "/v1/children/web", spec, "as the user 'root'", "/user")

@@ -8,6 +8,7 @@ import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.children.test_runner_features import node_in, require_wrapper
 from tests.system.e2e.children.test_storage import SQUASHED, Machine, make_directory
@@ -51,7 +52,7 @@ def var_lib(cluster):
     directory.mkdir()
     directory.chmod(0o755)
     agent = cluster.new_agent("n1")
-    agent.arguments[agent.arguments.index("--data-dir") + 1] = "/var/lib/agent"
+    agent.flags = ["--data-dir", "/var/lib/agent"]
     # The locks in /run go by path, so they would conflict with those of concurrent tests.
     script = 'mount --bind "$0" /var/lib && mount -n -t tmpfs -o mode=755 none /run && exec "$@"'
     agent.wrapper = ["unshare", "--mount", "sh", "-c", script, str(directory)]
@@ -84,7 +85,7 @@ def uid_of(cluster, who):
     return int(shell(cluster, who, "id -u"))
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_two_keys_cannot_reach_each_other(cluster, var_lib):
     deploy(
         cluster,
@@ -125,7 +126,7 @@ def test_two_keys_cannot_reach_each_other(cluster, var_lib):
         shell(cluster, APP, "echo | tee -a $BROOD_DATA_DIR/f $STATE_DIRECTORY/f")
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_exec_has_the_user_environment_and_sandbox_of_a_key(cluster, var_lib):
     deploy(
         cluster,
@@ -322,7 +323,7 @@ class Tenants:
 
 
 @pytest.mark.parameters(rounds=1)
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_users_and_files_last_through_a_random_sequence(cluster, options, var_lib):
     tenants = Tenants(cluster, var_lib)
     tenants.check()

@@ -13,9 +13,10 @@ import threading
 
 import pytest
 
-from tests.lib.closed import Authority
+from tests.lib.cluster import Cluster
 from tests.lib.harness import DEADLINE_S, wait_until
 from tests.lib.managed import ManagedCluster
+from tests.lib.own_pki import Authority
 from tests.system.e2e.security.test_authorization import SPEC, new_token
 
 
@@ -66,9 +67,9 @@ def stranger(files=None, status=404, body="", location=""):
         server.shutdown()
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_stored_token_goes_only_to_its_cluster(cluster):
-    user, ca = User(cluster), cluster.authority.ca
+    user, ca = User(cluster), cluster.ca
     login = ["login", cluster.address(), "--cacert", ca]
     wait_until("the cluster serves", lambda: cluster.get("/v1/nodes").status == 200)
     user(*login, text="0" * 64, code=9)
@@ -84,7 +85,7 @@ def test_a_stored_token_goes_only_to_its_cluster(cluster):
     assert cluster.token not in user("context", "show") + user("context", "ls", "-o", "json")
     assert user("context", "show", "--print", "token") == cluster.token + "\n"
 
-    sibling = cluster.authority.issue("server", 9)  # of another cluster with the same CA
+    sibling = cluster.certificate_files(1, "server")  # for another cluster with the same CA
     for files in (None, sibling):
         with stranger(files) as (url, seen):
             user("-s", url, "--cacert", ca, "ps", code=3)
@@ -99,7 +100,7 @@ def test_a_stored_token_goes_only_to_its_cluster(cluster):
     with stranger(status=401) as (plain, seen):
         assert "https" in user("login", plain, text=cluster.token, code=2)
         with stranger(sibling, 307, location=plain) as (url, _):
-            user("login", url, "--cacert", ca, "--token-file", cluster.token_file, code=8)
+            user("login", url, "--cacert", ca, "--token-file", cluster.first_token_file, code=8)
         assert seen == [None]
     with stranger(sibling, 200, '{"cluster_id": "other", "name": "prod"}') as (url, _):
         assert "another cluster" in user("login", url, "--cacert", ca, code=4)
@@ -153,20 +154,20 @@ def test_a_fingerprint_admits_only_its_cluster_even_after_a_rotation(cluster):
     assert has_dropped_the_first_ca()
 
 
-@pytest.mark.cluster(closed=True, servers=3, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_a_context_outlives_the_server_that_it_was_made_for(cluster):
     user, follower = User(cluster), cluster.wait_leader() % 3 + 1
     wait_until(
         "the follower knows the others",
         lambda: len(cluster.api("GET", "/v1/cluster?stale", server=follower)["servers"]) == 3,
     )
-    user("login", cluster.address(follower), "--cacert", cluster.authority.ca, text=cluster.token)
+    user("login", cluster.address(follower), "--cacert", cluster.ca, text=cluster.token)
     cluster.kill(f"server-{follower}")
     cluster.wait_leader(follower)
     user("ps")
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0)
 def test_the_server_option_names_a_cluster_but_does_not_rename_it(cluster):
     server = cluster.server(1)
     wait_until("the cluster serves", lambda: cluster.get("/v1/nodes").status == 200)

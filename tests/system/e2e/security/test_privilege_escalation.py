@@ -1,11 +1,12 @@
 """What an attacker can do with a node's credentials, a token for one user, or no token yet."""
 
 import os
-import pathlib
 
 import pytest
 
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
+from tests.lib.own_pki import OwnPkiCluster
 from tests.lib.programs import send_request
 from tests.system.e2e.security.test_authorization import SPEC, USER, as_node, bearer, holder
 from tests.system.e2e.security.test_secrets import all_answers
@@ -45,7 +46,7 @@ def check_claims(cluster, node, register):
         assert granted() == ({"zone": "edge"}, 2, True), f"{node} after {claims}"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0, lease_ms=60000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0, lease_ms=60000)
 def test_a_registration_updates_only_the_platform_labels(cluster):
     agent = as_node(cluster, "n1")
     agent("PUT", "/v1/agents/n1", dict(BARE, arch="arm", os="linux", labels={"zone": "a"}))
@@ -55,7 +56,7 @@ def test_a_registration_updates_only_the_platform_labels(cluster):
     assert (node["labels"], node["reason"]) == ({"arch": "arm64", "os": "linux"}, "")
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0, lease_ms=60000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0, lease_ms=60000)
 def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster):
     stolen = as_node(cluster, "n1")
     cluster.put(
@@ -104,13 +105,11 @@ def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster)
     ), "agents fill the journal"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 @pytest.mark.root
 def test_no_user_inherits_the_data_directory_of_another(cluster):
     shop = holder(cluster, "ci", "deploy supervisor:default")
-    agent = pathlib.Path(cluster.data, "agent-n1")
-    for folder in (cluster.directory, cluster.data):
-        os.chmod(folder, 0o711)
+    agent = cluster.agent_directory("n1")
 
     def job(name, user, script, wanted="completed"):
         spec = {
@@ -119,7 +118,7 @@ def test_no_user_inherits_the_data_directory_of_another(cluster):
             "command": ["/bin/sh", "-ec", f"cd $BROOD_DATA_DIR; {script}"],
             "restart": "temporary",
         }
-        caller = shop if user else None
+        caller = None if user == "root" else shop
         cluster.put(spec, wait=None, headers=caller)
         cluster.wait_state(name, "completed", "failed")
         child = cluster.child(name)
@@ -128,16 +127,16 @@ def test_no_user_inherits_the_data_directory_of_another(cluster):
         ), f"'{script}' as {user}: {child['state']}, {child['reason']}"
         cluster.api("DELETE", f"/v1/children/{name}?wait", status=200, headers=caller)
 
-    job("db", None, "echo confidential >rows")
+    job("db", "root", "echo confidential >rows")
     job("db", "nobody", "cat rows", "files of another user")
-    job("db", None, "chown daemon .")  # as a database does
-    job("db", None, "test -s rows")
-    job("next", None, "true")  # an empty one is anybody's
+    job("db", "root", "chown daemon .")  # as a database does
+    job("db", "root", "test -s rows")
+    job("next", "root", "true")  # an empty one is anybody's
     job("next", "nobody", "touch planted")
     job("next", "nobody", "test -e planted")
-    job("next", None, "cat planted", "files of another user")
+    job("next", "root", "cat planted", "files of another user")
     os.chown(agent / "data/next", 0, 0)
-    job("next", None, "cat planted")
+    job("next", "root", "cat planted")
     (agent / "data/link").symlink_to("nowhere")  # mkdir fails, and so would chown
     job("link", "nobody", "true", "cannot create the data directory")
     locks = list(agent.glob("*lock"))
@@ -146,7 +145,7 @@ def test_no_user_inherits_the_data_directory_of_another(cluster):
     }, f"who could hold {locks} against the next agent"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_token_for_one_supervisor_can_check_the_removal_of_its_child(cluster):
     """After the removal, the child's name no longer belongs to the supervisor."""
     token = holder(cluster, "ci", "deploy supervisor:default")["Authorization"].split()[1]
@@ -168,7 +167,7 @@ def check_leaderless_journal(cluster):
     ), "agents that try again fill the journal"
 
 
-@pytest.mark.cluster(closed=True, servers=0, agents=0)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=0, agents=0)
 def test_a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
     cluster.server_count = 3
     for number in (1, 2, 3):
@@ -216,7 +215,7 @@ def test_a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
         ), f"{path} by the certificate alone"
 
 
-@pytest.mark.cluster(closed=True, servers=0, agents=0)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=0, agents=0)
 def test_the_admin_token_file_takes_precedence_over_a_local_bootstrap(cluster):
     def bootstrap():
         status = cluster.request("POST", "/v1/tokens/bootstrap", headers=bearer(None)).status

@@ -7,9 +7,9 @@ import re
 
 import pytest
 
-from tests.lib.closed import ClosedCluster
 from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import call, wait_until
+from tests.lib.own_pki import OwnPkiCluster
 from tests.lib.programs import NOWHERE, Agent
 from tests.system.e2e.security.test_authorization import holder, refused
 from tests.system.e2e.security.test_secrets import holders, stored_secrets, variables_of
@@ -222,7 +222,7 @@ def test_a_sealed_backup_is_restored_and_needs_its_key(cluster):
         server.end()
 
 
-@pytest.mark.cluster(kind=ClosedCluster, servers=1, agents=0)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=0)
 def test_a_reseal_allows_backup_tokens_and_dry_runs_reveal_no_secret(cluster):
     backup, reader = holder(cluster, "nightly", "backup all"), holder(cluster, "review", "read all")
 
@@ -240,7 +240,8 @@ def test_a_reseal_allows_backup_tokens_and_dry_runs_reveal_no_secret(cluster):
     cluster.server(1).stop()
     cluster.server(1).flags = ["--secrets-key-file", key]
     cluster.start()
-    refused(cluster, backup, "GET", "/v1/cluster/snapshot", words="'admin'")
+    for query in ("", "?plain_secrets"):
+        refused(cluster, backup, "GET", "/v1/cluster/snapshot" + query, words="'admin'")
     for who in (backup, reader):
         refused(cluster, who, "POST", "/v1/secrets/reseal?dry_run", words="'admin'")
 
@@ -256,7 +257,7 @@ def test_a_reseal_allows_backup_tokens_and_dry_runs_reveal_no_secret(cluster):
     assert changed == [True, False], "whether an admin's plans change something"
 
 
-@pytest.mark.cluster(kind=ClosedCluster, servers=1, agents=0)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=0)
 def test_a_large_reseal_takes_several_requests(cluster):
     for number in range(12):
         values = {variable: f"{number:02}" * 15000 for variable in "AB"}

@@ -5,12 +5,13 @@ import http.client
 
 import pytest
 
+from tests.lib.managed import ManagedCluster
 from tests.system.e2e.security.test_authorization import bearer, new_token
 from tests.system.e2e.servers.test_clocks import restart_with_own_clock, set_clock
 from tests.system.e2e.servers.test_overload import begin
 
 
-@pytest.mark.cluster(closed=True, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, agents=0)
 def test_a_session_needs_both_halves_and_has_the_rights_of_its_token(cluster):
     leader = cluster.wait_leader()
     follower = min(set(cluster.numbers()) - {leader})
@@ -54,7 +55,7 @@ def test_a_session_needs_both_halves_and_has_the_rights_of_its_token(cluster):
     ask(other, 401)
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_session_and_its_streams_end_after_twelve_hours(cluster):
     restart_with_own_clock(cluster, "server-1")
     response = cluster.request("POST", "/v1/session")

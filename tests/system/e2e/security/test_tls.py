@@ -16,8 +16,8 @@ import time
 
 import pytest
 
-from tests.lib.closed import Authority
 from tests.lib.harness import call, free_port, isolate_mounts, remark, skip_part, wait_until
+from tests.lib.own_pki import Authority, OwnPkiCluster
 from tests.lib.programs import NOWHERE, Program, Server, connect, send_request
 
 YEAR_S = 366 * 86400
@@ -346,7 +346,7 @@ def begin_handshake(cluster, address):
     return stream
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=1)
 def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
     foreign = Authority(cluster.brood, os.path.join(cluster.directory, "foreign"))
     check_protocol(cluster)
@@ -410,7 +410,7 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
         assert program.stop() == 0, f"exit code of {program.name}, with a handshake under way"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=1)
 def test_an_agents_unusable_files_are_an_alarm_until_they_are_corrected(cluster):
     os.truncate(cluster.authority.files("agent", "n1")[0], 300)
     wait_until(
@@ -423,7 +423,7 @@ def test_an_agents_unusable_files_are_an_alarm_until_they_are_corrected(cluster)
     wait_until("the alarm ends", lambda: not cluster.problems("error"), every=0.1)
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=0)
 def test_a_certificate_expires_with_its_longest_path_to_a_trusted_authority(cluster):
     """Neither an older copy of the root nor a cross-certificate for it shortens that."""
     authority, server = cluster.authority, cluster.server(1)
@@ -478,7 +478,7 @@ def test_a_node_on_loopback_is_a_warning_only_if_the_servers_are_not(cluster):
     assert warnings(remote.http, "192.0.2.4") == [], "warnings once it has an address"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=0)
 def test_a_client_with_cacert_does_not_trust_the_system_cas(cluster):
     if not isolate_mounts():
         pytest.skip("replacing the system's CAs needs root")
@@ -695,7 +695,7 @@ def replace_all_certificates(cluster, new):
 @pytest.mark.slow
 @pytest.mark.alone
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, lease_ms=10000)
+@pytest.mark.cluster(kind=OwnPkiCluster, lease_ms=10000)
 def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):
     new = Authority(cluster.brood, os.path.join(cluster.directory, "new"))
     cluster.context.load_verify_locations(new.ca)
@@ -771,7 +771,7 @@ def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(clus
     wait_until("every server reports", lambda: "server_unreported" not in cluster.problems())
 
 
-@pytest.mark.cluster(closed=True, servers=0, agents=0)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=0, agents=0)
 def test_a_certificate_without_a_host_is_refused_even_on_loopback(cluster):
     authority = cluster.authority
     certificate, key = authority.files("server", 1)

@@ -8,6 +8,7 @@ import shutil
 import pytest
 
 from tests.lib.harness import ROOT, call, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.lib.programs import Program
 from tests.system.e2e.security.test_authorization import SPEC, USER, bearer, holder, new_token
 from tests.system.e2e.security.test_tls import shifted
@@ -47,7 +48,7 @@ def check_token_ends_during_a_rollout(cluster):
     output(cluster, "apply", "-f", str(manifest), "--wait", "--token-file", str(file), code=9)
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_running_commands_reload_their_token_file_and_report_revocation(cluster):
     source, result, speech, file = (
         pathlib.Path(cluster.directory, name) for name in ("in", "out", "speech", "lb.token")
@@ -95,7 +96,7 @@ def warning(cluster, code, headers=None):
     return cluster.problems(headers=headers).get(code, "")
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_tokens_that_a_restore_revives_or_that_expire_soon_raise_warnings(cluster):
     server, snapshot = cluster.server(1), os.path.join(cluster.directory, "snapshot")
     stolen = new_token(cluster, "stolen", "read all")["id"]
@@ -127,7 +128,7 @@ def test_tokens_that_a_restore_revives_or_that_expire_soon_raise_warnings(cluste
     assert warning(cluster, "tokens_expiring") == "", "with a successor"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_a_scoped_token_sees_only_its_problems_and_the_metrics_show_all(cluster):
     for name in ("mine", "other"):
         cluster.put({"name": name, "command": ["/bin/true"]}, wait=None)
@@ -140,7 +141,7 @@ def test_a_scoped_token_sees_only_its_problems_and_the_metrics_show_all(cluster)
     assert 'id="child/other"' in metrics and 'id="cluster/maintenance"' in metrics, metrics
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_commands_name_the_right_token_and_never_repeat_its_secret(cluster):
     first, second = (
         new_token(cluster, name, "deploy all")["secret"] for name in ("first", "second")

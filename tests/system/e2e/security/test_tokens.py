@@ -16,6 +16,8 @@ import pytest
 from tests.lib import programs
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import remark, wait_until
+from tests.lib.managed import ManagedCluster
+from tests.lib.own_pki import OwnPkiCluster
 from tests.lib.programs import CLOSED, Server, connect, send_request
 from tests.system.e2e.security.test_authorization import (
     SPEC,
@@ -25,7 +27,7 @@ from tests.system.e2e.security.test_authorization import (
     holder,
     new_token,
 )
-from tests.system.e2e.security.test_tls import shifted
+from tests.system.e2e.security.test_tls import https, shifted
 from tests.system.e2e.servers.test_disk_failures import lose_vote
 
 YEAR_S = 365 * 86400
@@ -231,7 +233,7 @@ def check_lost_leader(cluster, leader):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(closed=True, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, agents=0)
 def test_invalid_tokens_are_rejected_and_writes_are_audited(cluster):
     cluster.api("GET", "/v1/tokens/self")
     leader = cluster.wait_leader()
@@ -268,7 +270,7 @@ def test_invalid_tokens_are_rejected_and_writes_are_audited(cluster):
     # Although a server has read its file again.
     unauthorized(cluster.get("/v1/children", headers=bearer(first)), "unknown token")
     found = subprocess.run(
-        ["grep", "-rlF", "-f-", "--exclude-dir=tls", cluster.directory],
+        ["grep", "-rlF", "-f-", "--exclude=first.token", cluster.directory],
         input="\n".join((first, secret, cluster.token)),
         capture_output=True,
         text=True,
@@ -277,7 +279,7 @@ def test_invalid_tokens_are_rejected_and_writes_are_audited(cluster):
     assert found.stdout == "", "files with a token in them"
 
 
-@pytest.mark.cluster(closed=True, servers=0, agents=0)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=0, agents=0)
 def test_bootstrap_succeeds_once_and_a_wrong_clock_deletes_no_token(cluster):
     server = cluster.programs["server-1"] = Server(
         cluster, 1, cluster.address(1), [cluster.address(1)]
@@ -363,15 +365,14 @@ def check_stolen(cluster, stolen):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(closed=True, agents=1, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(kind=ManagedCluster, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_node_credentials_are_scoped_and_revocable(cluster):
     def wait_node(node, state):
         wait_until(f"{node} is {state}", lambda: cluster.node(node)["state"] == state)
 
     cluster.put(cluster.witness_spec("on-n1"))
-    cluster.programs["agent-n2"] = cluster.new_agent("n2")
-    cluster.agent_count = 2
-    cluster.start()
+    cluster.start_agent(2)
+    cluster.wait_ready()
     stolen = as_node(cluster, "n2")
     check_stolen(cluster, stolen)
     stolen("GET", "/v1/agents/n1/assignments", status=403)
@@ -389,8 +390,24 @@ def test_node_credentials_are_scoped_and_revocable(cluster):
     wait_node("n2", "lost")
 
 
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=0, lease_ms=SHORT_LEASE_MS)
+def test_a_revoked_node_cannot_return_with_a_new_certificate_from_the_operator(cluster):
+    def register():
+        context = cluster.authority.context(*cluster.authority.issue("agent", "n1"))
+        body = {"id": "x", "boot_id": "x"}
+        return send_request(https(cluster.address(), context), "PUT", "/v1/agents/n1", body)
+
+    assert register().status == 200
+    output(cluster, "node", "revoke", "n1")
+    unauthorized(register(), "was revoked")
+    wait_until("n1 is silent", lambda: cluster.node("n1")["state"] != "ready")
+    cluster.api("POST", "/v1/nodes/n1/confirm-dead")
+    cluster.api("DELETE", "/v1/nodes/n1")
+    unauthorized(register(), "was revoked")
+
+
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(closed=True, agents=0)
+@pytest.mark.cluster(kind=OwnPkiCluster, agents=0)
 def test_servers_join_return_and_leave_where_tokens_are_required(cluster):
     def wait_voters(*numbers):
         wait_until(

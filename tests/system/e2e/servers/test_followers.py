@@ -13,6 +13,7 @@ import pytest
 
 from tests.lib.cluster import Cluster
 from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
 from tests.lib.programs import NOWHERE, connect, send_request
 from tests.system.e2e.security.test_authorization import USER, bearer, new_token
 
@@ -25,7 +26,7 @@ def reads_served(cluster, server):
     return int(found[1]) if found else 0
 
 
-@pytest.mark.cluster(closed=True, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, agents=0)
 def test_a_follower_serves_consistent_reads_with_current_permissions(cluster):
     leader = cluster.wait_leader()
     follower, path = 1 + leader % 3, "/v1/children/web"
@@ -71,7 +72,7 @@ def test_waiting_reads_fail_at_a_follower_that_is_cut_off(cluster):
     assert cluster.get(query + "1&stale", server=follower).status == 200
 
 
-@pytest.mark.cluster(closed=True, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, agents=0)
 def test_concurrent_forwarded_writes_keep_their_callers_and_responses(cluster):
     follower = 1 + cluster.wait_leader() % 3
     tokens = {team: new_token(cluster, team, f"deploy prefix:{team}-")["secret"] for team in "ab"}
@@ -101,7 +102,7 @@ def test_concurrent_forwarded_writes_keep_their_callers_and_responses(cluster):
             wait_until("the write is audited", lambda: re.search(line, audit_log()))
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_each_write_of_a_batch_needs_its_own_rights(cluster):
     def item(method, path, token, is_forwarded=True):
         fields = [method, path, json.dumps({"command": ["/bin/true"], **NOWHERE})]
@@ -120,7 +121,7 @@ def test_each_write_of_a_batch_needs_its_own_rights(cluster):
         item("PUT", "/v1/absent/f", cluster.token): "404",
     }
     path, batch = "/v1/cluster/forwarded", "".join(expected)
-    context = cluster.authority.context(*cluster.authority.files("server", 1))
+    context = cluster.client_context(*cluster.certificate_files(1, "server"))
     as_server = http.client.HTTPSConnection(cluster.address(), timeout=50, context=context)
     assert cluster.request("POST", path, batch).status == 403
     assert send_request(as_server, "POST", path, batch[:-1]).status == 400

@@ -9,9 +9,9 @@ import signal
 import pytest
 
 from tests.lib import programs
-from tests.lib.closed import make_credentials
 from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import process_alive, wait_until
+from tests.lib.own_pki import make_credentials
 from tests.lib.programs import Server
 from tests.system.e2e.servers.test_membership import remove, wait_removed, wait_voters
 

@@ -6,15 +6,15 @@ import time
 
 import pytest
 
-from tests.lib.closed import ClosedCluster
 from tests.lib.harness import DEADLINE_S, wait_until
+from tests.lib.managed import ManagedCluster
 from tests.lib.programs import connect, send_request
 from tests.system.e2e.security.test_authorization import SPEC, holder
 
 CONNECTIONS = 128  # for 512 descriptors
 
 
-class SmallCluster(ClosedCluster):
+class SmallCluster(ManagedCluster):
     def new_server(self, number):
         server = super().new_server(number)
         server.arguments[:0] = ["prlimit", "--nofile=512"]
@@ -62,7 +62,7 @@ def test_leaked_streams_and_connections_lock_out_nobody(cluster):
         assert cluster.run("token", "rm", "leaky").returncode == 0
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=0)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_unfinished_bodies_are_bounded_for_each_token(cluster):
     slow = holder(cluster, "slow", "deploy all")
 
@@ -78,7 +78,7 @@ def test_unfinished_bodies_are_bounded_for_each_token(cluster):
     wait_until("the token is served again", lambda: write(slow) == 200)
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=15000)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=15000)
 def test_a_leader_whose_http_thread_is_stalled_does_not_blame_its_nodes(cluster):
     index = cluster.get("/v1/cluster").index
     with cluster.server(1).thread_halted("http"):

@@ -11,6 +11,8 @@ import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import assert_stays, call, process_alive, wait_until
+from tests.lib.managed import ManagedCluster
+from tests.lib.own_pki import OwnPkiCluster
 from tests.lib.programs import fetch
 from tests.system.e2e.security.test_tls import shifted
 
@@ -67,7 +69,7 @@ def wait_renewer(cluster, wanted, *nodes):
     )
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=3, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=3, lease_ms=SHORT_LEASE_MS)
 def test_children_are_kept_and_supervised_while_the_servers_are_down(cluster):
     """With three nodes every witness is needed, so neither of the restarts may cost its vote."""
     unhealthy = os.path.join(cluster.directory, "unhealthy-")  # followed by a fencing token
@@ -103,7 +105,7 @@ def test_children_are_kept_and_supervised_while_the_servers_are_down(cluster):
     wait_until("n3 has left", lambda: not process_alive(warden))
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=4, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=4, lease_ms=SHORT_LEASE_MS)
 def test_a_node_that_loses_power_in_an_outage_starts_nothing_until_it_has_a_leader(cluster):
     """The three other witnesses are enough for their own children."""
     pids, lost = {"stays": start_on(cluster, "n1", "stays")}, start_on(cluster, "n4", "waits")
@@ -119,7 +121,7 @@ def test_a_node_that_loses_power_in_an_outage_starts_nothing_until_it_has_a_lead
     expect_running(cluster, dict(pids, waits=wait_start(cluster, "waits", 2)))
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(kind=OwnPkiCluster, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_children_outlive_the_certificate_of_their_server(cluster):
     """The server leads all the time, and must not declare the nodes lost."""
     pids = {node: start_on(cluster, node, node) for node in ("n1", "n2")}
@@ -157,7 +159,7 @@ def test_children_outlive_the_certificate_of_their_server(cluster):
     assert lost == [], "nodes that were declared lost"
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 @pytest.mark.parametrize("how", ["drain", "shutdown"])
 def test_a_witness_hands_over_before_it_goes_down_with_the_only_server(cluster, how):
     pids = {"db": start_on(cluster, "n2", "db")}
@@ -172,7 +174,7 @@ def test_a_witness_hands_over_before_it_goes_down_with_the_only_server(cluster, 
     expect_alive(pids, lease_s(cluster))
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_the_only_node_vouches_for_itself_until_the_longest_outage_is_over(cluster):
     bound_s = 2 * lease_s(cluster)
     pid = start_on(cluster, "n1", "db", partition="fence")

@@ -1,12 +1,12 @@
-"""A secured cluster: TLS on every port, tokens, and agents that join with their certificates. A
-scenario gets such a cluster with `@pytest.mark.cluster(closed=True)`."""
+"""Certificates that an operator makes by hand, as in docs/guides/certificates.md. Only for tests of
+such clusters; all other tests that need TLS and tokens use managed.py."""
 
 import os
 import secrets
 import ssl
 
 from tests.lib import programs
-from tests.lib.cluster import ELECTION_MS, LEASE_MS, Cluster
+from tests.lib.cluster import ELECTION_MS, LEASE_MS, SecuredCluster
 from tests.lib.harness import call
 
 
@@ -52,13 +52,11 @@ def make_credentials(cluster):
     cluster.environment = {"BROOD_CACERT": cluster.authority.ca, "BROOD_TOKEN": cluster.token}
 
 
-class ClosedCluster(Cluster):
-    """Requests and `run` send `token`, an admin token; `headers={"Authorization": None}` omits it.
-    `environment` holds the variables for other commands. A program that exits is not restarted."""
+class OwnPkiCluster(SecuredCluster):
+    """`authority` issues the certificates. Unlike `brood init`, it provides no secrets key."""
 
     def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=LEASE_MS):
-        super().__init__(tools, directory, port, servers, agents)
-        self.lease_ms = max(lease_ms, int(3000 * self.slow))
+        super().__init__(tools, directory, port, servers, agents, lease_ms)
         make_credentials(self)
 
     def new_server(self, number):
@@ -87,10 +85,3 @@ class ClosedCluster(Cluster):
             f"{self.data}/warden-{node}.pid",
         ]
         return agent
-
-    def use_token(self, token):
-        self.token = self.environment["BROOD_TOKEN"] = token
-        self._local.__dict__.clear()  # open connections use the previous one
-
-    def url(self, server=1):
-        return f"https://{self.address(server)}"
