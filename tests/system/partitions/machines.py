@@ -1,7 +1,7 @@
 """A cluster on separate simulated machines. Each server and agent has a network
 namespace with an address, a cgroup, and a link ("wire") to one switch, which is a bridge in this
 process's namespace. Faults are injected into links, machines and processes. Nothing outside this
-process's namespaces is changed. Needs root."""
+process's namespaces is changed. Needs root. joined.py adds TLS and tokens."""
 
 import os
 import re
@@ -10,8 +10,7 @@ import signal
 import subprocess
 import time
 
-from tests.lib import harness, programs
-from tests.lib.own_pki import make_credentials
+from tests.lib import harness
 from tests.lib.cluster import SHORT_LEASE_MS, Cluster
 from tests.lib.harness import DEADLINE_S, call, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE
@@ -205,7 +204,6 @@ class Wires:
 class Machines(Cluster):
     """`offsets`: machine → seconds by which its clocks since boot differ. `preload`: machine →
     variables of its programs.
-    `closed`: TLS and tokens on every port, as in own_pki.py.
     `private_disks`: each machine has its data on a disk that no other sees, and does not see the
     folder `workspace`.
     `host_names`: the programs know each other by names, which `name_servers` resolve.
@@ -225,7 +223,6 @@ class Machines(Cluster):
         offsets=None,
         preload=None,
         small_disk=None,
-        closed=False,
         private_disks=False,
         server_flags=(),
         host_names=False,
@@ -238,9 +235,7 @@ class Machines(Cluster):
         self.offsets, self.preload, self.small_disk = offsets or {}, preload or {}, small_disk
         self.server_flags, self.expected_overlaps = server_flags, False
         self.private_disks, self.workspace = private_disks, os.path.join(directory, "workspace")
-        self.closed, self.balanced = closed, balanced
-        if closed:
-            make_credentials(self)
+        self.balanced = balanced
         self.front = 1  # the server that is asked when no other is named
         self.servers = [f"s{number}" for number in range(1, servers + 1)]
         self.agents = [f"n{number}" for number in range(1, agents + 1)]
@@ -274,12 +269,13 @@ class Machines(Cluster):
             self.name_servers = NameServers(self.directory, NAME_SERVERS, hosts)
         if self.balanced:
             balancer.start((BALANCER, HTTP_PORT), [(self.host(s), HTTP_PORT) for s in self.servers])
-            self.wires.separate(self.agents, self.servers)
         self.start_programs()
         self.lease_ms = self.lease_ms or self.api("GET", "/v1/cluster")["lease_ms"]
         self.census = Census(self.cgroup, self.agents, self.may_overlap, self.census_every)
 
     def start_programs(self):
+        if self.balanced:
+            self.wires.separate(self.agents, self.servers)
         super().start()
 
     def host(self, machine):
@@ -288,22 +284,15 @@ class Machines(Cluster):
     def address(self, server=1):
         return f"{self.host(f's{server}')}:{HTTP_PORT}"
 
-    def url(self, server=1):
-        return f"{'https' if self.closed else 'http'}://{self.address(server)}"
+    def server_directory(self, number):
+        return os.path.join(self.data, f"server-{number}")
 
     def new_server(self, number):
         server = super().new_server(number)
-        if self.closed:
-            programs.CLOSED[server.http] = self
-            hosts = ["--host", self.host(f"s{number}"), "--host", f"s{number}.brood.test"]
-            hosts += ["--host", BALANCER] if self.balanced else []
-            security = self.authority.flags("server", number, *hosts)
-            security += ["--admin-token-file", self.token_file]
-        else:
-            security = ["--insecure"]
+        server.directory = self.server_directory(number)
         server.wrapper = self._enter(f"s{number}")
         server.flags = [
-            *security,
+            "--insecure",
             *(["--lease-ms", str(self.lease_ms)] if self.lease_ms else []),
             "--pid-file",
             f"{self.data}/server-{number}.pid",
@@ -315,11 +304,9 @@ class Machines(Cluster):
 
     def new_agent(self, node):
         agent = super().new_agent(node)
-        if self.balanced:
-            agent.arguments[agent.arguments.index("--servers") + 1] = f"{BALANCER}:{HTTP_PORT}"
         agent.wrapper = self._enter(node)
         agent.flags = [
-            *(self.authority.flags("agent", node) if self.closed else ["--insecure"]),
+            "--insecure",
             "--http",
             f"{self.host(node)}:{HTTP_PORT}",
             "--agent-pid-file",
@@ -327,6 +314,8 @@ class Machines(Cluster):
             "--warden-pid-file",
             f"{self.data}/warden-{node}.pid",
         ]
+        if self.balanced:
+            agent.flags += ["--servers", f"{BALANCER}:{HTTP_PORT}"]
         return self._with_host_names(agent)
 
     def _with_host_names(self, program):

@@ -3,13 +3,10 @@
 import concurrent.futures
 import contextlib
 import os
-import pathlib
-import ssl
 import threading
 
-from tests.lib import harness, programs
-from tests.lib.harness import call, wait_until
-from tests.system.partitions import machines
+from tests.lib import harness
+from tests.system.partitions.joined import JoinedMachines
 
 RECIPES = harness.ROOT / "examples/recipes"
 BROOD = "/usr/local/bin/brood"  # on Nodes, where any user can run it
@@ -20,65 +17,6 @@ BOOT = """mkdir -p "$0/lib" && echo nameserver 127.0.0.1 >"$0/resolv.conf" &&
     mount --bind "$0/boot_id" /proc/sys/kernel/random/boot_id &&
     mount --bind "$0/../bin" /usr/local/bin && mount -t tmpfs none /run &&
     mount -t tmpfs none /dev/shm && exec "$@" """
-
-
-class JoinedMachines(machines.Machines):
-    """One server that `brood init` has set up, and nodes that `brood join` has added."""
-
-    def url(self, server=1):
-        return f"https://{self.address(server)}"
-
-    def home(self, machine):
-        return pathlib.Path(self.data, machine)
-
-    def run_on(self, machine, *arguments, **options):
-        """Runs brood with the machine's network and contexts, and returns its output."""
-        user = ["env", f"XDG_CONFIG_HOME={self.home(machine)}/user"]
-        enter = ["nsenter", f"--net=/run/netns/{machine}"]
-        return call(*user, *enter, self.brood, *arguments, **options)
-
-    def set_up(self, machine, command, **options):
-        where = ["--dir", str(self.home(machine)), "--address", self.host(machine)]
-        self.run_on(machine, command, "--name", machine, *where, **options)
-
-    def join(self, node):
-        self.set_up(node, "join", input=brood(self, "token", "join"))
-
-    def new_server(self, number):
-        server = super().new_server(number)
-        server.directory = str(self.home("s1") / "server")
-        server.arguments[2:] = [f"--config={server.directory}.conf"]
-        server.flags.remove("--insecure")
-        return server
-
-    def new_agent(self, node):
-        agent = super().new_agent(node)
-        agent.arguments[2:] = [f"--config={self.home(node)}/agent.conf"]
-        agent.flags = agent.flags[agent.flags.index("--agent-pid-file") :]
-        return agent
-
-    def start_programs(self):
-        assert self.servers == ["s1"]
-        os.chmod(self.directory, 0o755)
-        self.install(self.build)
-        self.set_up("s1", "init")
-        ca = pathlib.Path(self.directory, "ca.pem")
-        ca.write_text(self.run_on("s1", "context", "show", "--print", "ca"))
-        self.token = self.run_on("s1", "context", "show", "--print", "token").strip()
-        self.context = ssl.create_default_context(cafile=ca)
-        self.environment.update(BROOD_CACERT=str(ca), BROOD_TOKEN=self.token)
-        programs.CLOSED[self.address()] = self
-
-        self.programs = {program.name: program for program in self.new_programs()}
-        server = self.server(1).start()
-        wait_until(
-            "the server is ready",
-            lambda: server.get("/readyz").status == server.get("/v1/nodes").status == 200,
-        )
-        for node in self.agents:
-            self.join(node)
-        super().start_programs()
-        self.wait_settled()
 
 
 class Nodes(JoinedMachines):

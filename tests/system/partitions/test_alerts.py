@@ -4,7 +4,6 @@ name the same subjects, while the problem lasts and after it has ended. Only the
 rules are shortened."""
 
 import json
-import os
 import pathlib
 import re
 import shutil
@@ -18,6 +17,7 @@ import pytest
 
 from tests.lib import harness
 from tests.lib.harness import assert_stays, call, wait_until
+from tests.system.partitions.joined import JoinedMachines
 
 RULES = harness.ROOT / "packaging/prometheus/brood.rules.yml"
 PAGE = harness.ROOT / "docs/guides/monitoring.md"
@@ -47,9 +47,8 @@ def start_prometheus(cluster):
     home = pathlib.Path(cluster.directory, "prometheus")
     home.mkdir()
     brood(cluster, "token", "create", "prometheus", "--metrics", "-f", str(home / "metrics.token"))
-    shutil.copy(cluster.authority.ca, home)
-    for path in cluster.authority.issue("client", "metrics"):
-        shutil.copy(path, home)
+    shutil.copy(cluster.ca, home)
+    brood(cluster, "cluster", "tls", "metrics", "--dir", str(home))
     rules = re.sub(r"for: \dm\b", "for: 4s", RULES.read_text()).replace("[1m]", "[3s]")
     (home / "rules.yml").write_text(rules)
     config = "".join(
@@ -217,9 +216,8 @@ def cut_off_follower(cluster):
 @pytest.mark.needs("prometheus", "promtool")
 @pytest.mark.timeout(600)
 @pytest.mark.parameters(lease=5.0)
-@pytest.mark.cluster(closed=True)
+@pytest.mark.cluster(kind=JoinedMachines)
 def test_alerts_agree_with_brood_status(cluster):
-    os.chmod(cluster.directory, 0o755)
     prometheus = start_prometheus(cluster)
     try:
         for step in (

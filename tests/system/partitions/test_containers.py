@@ -13,7 +13,8 @@ from tests.lib import podman
 from tests.lib.harness import call, process_alive, wait_until
 from tests.lib.isolation import run_isolated
 from tests.system.partitions import machines
-from tests.system.partitions.recipes import RECIPES, JoinedMachines, apply, brood
+from tests.system.partitions.joined import JoinedMachines
+from tests.system.partitions.recipes import RECIPES, apply, brood
 
 pytestmark = [
     pytest.mark.extended,

@@ -9,6 +9,8 @@ import pytest
 from tests.lib.cluster import STEADY_LEADER
 from tests.lib.credentials import Credentials
 from tests.lib.harness import remark, wait_until
+from tests.lib.own_pki import make_credentials
+from tests.lib.programs import CLOSED
 from tests.system.e2e.security.test_tls import SteadyWriter
 from tests.system.partitions.connections import break_connection, connections
 from tests.system.partitions.machines import RAFT_PORT, Machines
@@ -20,7 +22,8 @@ class OwnAuthority(Machines):
     """Secured servers, each with its own copies of files that OpenSSL has made."""
 
     def __init__(self, tools, directory, **settings):
-        super().__init__(tools, directory, agents=0, closed=True, **settings)
+        super().__init__(tools, directory, agents=0, **settings)
+        make_credentials(self)  # for the admin token
         hosts = {server: self.host(server) for server in self.servers}
         self.credentials = Credentials(f"{directory}/credentials", hosts)
         self.trust_newest_authority()
@@ -28,9 +31,18 @@ class OwnAuthority(Machines):
     def trust_newest_authority(self):
         self.context.load_verify_locations(cadata=self.credentials.read("ca.pem"))
 
+    def url(self, server=1):
+        return f"https://{self.address(server)}"
+
     def new_server(self, number):
         server = super().new_server(number)
-        server.flags += self.credentials.flags(f"s{number}")  # override the earlier ones
+        server.flags.remove("--insecure")
+        server.flags += [
+            *self.credentials.flags(f"s{number}"),
+            "--admin-token-file",
+            self.token_file,
+        ]
+        CLOSED[server.http] = self
         return server
 
 

@@ -14,7 +14,7 @@ import pytest
 
 from tests.lib import harness
 from tests.lib.harness import assert_stays, call, wait_until
-from tests.system.partitions.recipes import JoinedMachines
+from tests.system.partitions.joined import JoinedMachines
 
 RECIPE = harness.ROOT / "examples/daemons/postgresql.yaml"
 PROGRAMS = pathlib.Path("/usr/lib/postgresql/15/bin")

@@ -16,7 +16,7 @@ import pytest
 
 from tests.lib.harness import ROOT, call, table, wait_until
 from tests.system.partitions import machines
-from tests.system.partitions.recipes import JoinedMachines
+from tests.system.partitions.joined import JoinedMachines
 
 NAME = "floating-ip"
 ADDRESS = f"{machines.NET}.50"

@@ -9,6 +9,7 @@ import pytest
 from tests.lib.cluster import LEASE_MS
 from tests.lib.counters import Counters
 from tests.lib.harness import assert_stays, process_alive, wait_until
+from tests.system.partitions.joined import JoinedMachines
 
 pytestmark = pytest.mark.timeout(120)
 
@@ -16,7 +17,7 @@ DEFAULT_LEASE = None
 
 
 def machines(lease_ms=LEASE_MS, **settings):
-    return pytest.mark.cluster(closed=True, lease_ms=lease_ms, census_every=0.5, **settings)
+    return pytest.mark.cluster(kind=JoinedMachines, lease_ms=lease_ms, census_every=0.5, **settings)
 
 
 def start_replicas(cluster, count=3, **fields):
@@ -51,7 +52,7 @@ def set_round_trip(cluster, milliseconds):
 @pytest.mark.timeout(300)
 @machines(DEFAULT_LEASE, servers=1, agents=1)
 def test_an_agent_behind_a_firewall_is_reported_until_its_port_is_open(cluster):
-    cluster.wires.block_ports("n1")
+    cluster.wires.block_ports("n1", cluster.node("n1")["http"].partition(":")[2])
     wait_until("the warning", lambda: "agent_unreachable" in cluster.problems(), 150, every=1)
     assert cluster.node("n1")["state"] == "ready", cluster.node("n1")
     cluster.wires.mend()

@@ -16,6 +16,7 @@ import pytest
 from tests.lib import harness
 from tests.lib.harness import assert_stays, call, remark, table, wait_until
 from tests.lib.programs import Program
+from tests.system.partitions.joined import JoinedMachines
 from tests.system.partitions.machines import NET
 
 pytestmark = pytest.mark.manual
@@ -91,7 +92,7 @@ def start_children(cluster, *options, **fields):
 
 @pytest.mark.timeout(720)
 @pytest.mark.parameters(seconds=600, lease=3.0)
-@pytest.mark.cluster(agents=NODES, closed=True)
+@pytest.mark.cluster(kind=JoinedMachines, agents=NODES)
 def test_children_ride_out_a_long_outage(cluster, options):
     seconds = options.seconds
     start_children(cluster, shutdown_ms=5000)
@@ -298,7 +299,7 @@ def spread(cluster):
 
 @pytest.mark.timeout(40 * len(FAULTS))
 @pytest.mark.parameters(lease=3.0)
-@pytest.mark.cluster(agents=NODES, closed=True)
+@pytest.mark.cluster(kind=JoinedMachines, agents=NODES)
 @pytest.mark.parametrize("number", range(10))
 def test_random_outages_cause_no_overlap(cluster, options, number):
     start_children(cluster, "stubborn")
