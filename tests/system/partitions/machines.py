@@ -144,7 +144,7 @@ class Wires:
         self._apply()
 
     def block_ports(self, machine, ports=HTTP_PORT):
-        """Drops what other machines send to a TCP port or to a range FIRST-LAST, like a firewall."""
+        """Drops what other machines send to a TCP port or a range FIRST-LAST, like a firewall."""
         self.rules.append((None, machine, 100, f"tcp dport {ports} "))
         self._apply()
 

@@ -238,7 +238,7 @@ class Step:
     may_stop: typing.Collection = ()  # their processes may be replaced, even repeatedly
     runs: typing.Collection = ()  # the (version, secret) of each job that must run once
     attempts: dict | None = None  # the workloads of a failing release, whose budgets also apply
-    may_fail: typing.Collection = ()  # requests to these, or through these machines, during the step
+    may_fail: typing.Collection = ()  # requests to these, or through these machines
     avoids: typing.Collection = ()  # these get no requests during the step
     discards: typing.Collection = ()  # likewise, and their data is deleted or may be lost
     reports: typing.Collection = ()  # codes of the problems that the step is meant to raise

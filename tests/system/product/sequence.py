@@ -106,7 +106,7 @@ class Sequence:
         self.last = seen
 
     def choose_admin(self, *models):
-        """The operator works at a server that is in order in all of these states, if there is one."""
+        """The operator prefers a server that is in order in all of these states."""
         sound = [model.sound_servers for model in models]
         names = [name for name in sound[-1] if name in sound[0]] or sound[0] or sound[-1]
         self.driver.admin = self.fleet[names[0]]
