@@ -277,6 +277,7 @@ Brood__RollbackTarget *rollback_add_target(struct rollback *rollback,
     target->from_git_sha = g_strdup(part->from->git_sha);
     if (part->to == NULL) return target;
     MESSAGE_SET(target, release, part->to->number);
+    if (part->to->partial) return target; /* its workloads come from two commits */
     target->git_sha = g_strdup(part->to->git_sha);
     target->message = g_strdup(part->to->message);
     return target;

@@ -190,8 +190,8 @@ static Brood__ReleaseRecord *release_new(const struct state *state, const struct
     if (keeps_commit && current != NULL) model.git_sha = current->git_sha;
     const Brood__ReleaseRecord *target = application_release(application, part->returns_to);
     if (target != NULL) {
-        model.git_sha = target->git_sha;
-        model.message = target->message;
+        model.git_sha = target->partial ? NULL : target->git_sha;
+        model.message = target->partial ? NULL : target->message;
         model.returns_to = target->number;
         model.origin = target->origin != 0 && !target->partial ? target->origin : target->number;
     }

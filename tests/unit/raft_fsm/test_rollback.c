@@ -72,6 +72,24 @@ START_TEST(a_partial_rollback_runs_two_commits_until_it_is_completed)
 }
 END_TEST
 
+START_TEST(a_return_to_a_partial_rollback_names_no_single_commit)
+{
+    deploy(only("web"));
+    deploy(shop(4, 4));
+    struct apply_result result;
+    message_autofree Brood__Command *request = rollback_request("shop", 0);
+    state_try(state, request, &result);
+    const Brood__RollbackTarget *target = result.targets->pdata[0];
+    ck_assert(target->release == 3 && target->git_sha == NULL);
+    apply_result_clear(&result);
+    deploy(rollback_request("shop", 0));
+    expect_children("web-0=1 worker=2");
+    ck_assert_ptr_null(newest()->git_sha);
+    ck_assert_str_eq(child_release_label(state, state_child(state, "web-0")).git_sha, "c1");
+    ck_assert_str_eq(child_release_label(state, state_child(state, "worker")).git_sha, "c2");
+}
+END_TEST
+
 START_TEST(a_rollback_is_refused_if_it_would_not_change_the_named_workload)
 {
     DO(shop(3, 2));
@@ -231,6 +249,7 @@ Suite *suite_rollback(void)
     tcase_add_checked_fixture(tests, set_up_two_releases, tear_down);
     tcase_add_test(tests, the_name_of_a_workload_rolls_back_its_whole_application);
     tcase_add_loop_test(tests, a_partial_rollback_runs_two_commits_until_it_is_completed, 0, 2);
+    tcase_add_test(tests, a_return_to_a_partial_rollback_names_no_single_commit);
     tcase_add_loop_test(tests, a_rollback_is_refused_if_it_would_not_change_the_named_workload, 0,
                         2);
     tcase_add_test(tests, after_an_automatic_rollback_only_a_named_target_goes_further_back);
