@@ -49,6 +49,7 @@ def try_commands(release, user, commands, directory):
 
 
 @pytest.mark.extended
+@pytest.mark.busy
 @pytest.mark.timeout(2400)
 def test_quickstart_and_the_unit_tests_work_on_debian_13(directory):
     try_commands("trixie", "ann", [f"{TEST} --quick", START], directory)

@@ -300,7 +300,7 @@ class Driver:
         self.wait(f"{name} is released", has_worked)
 
     def finish_rollouts(self):
-        """A rollout pauses on purpose if nodes go down while they run its release."""
+        """A rollout pauses on purpose if it loses two nodes, or all of its new replicas."""
 
         def have_ended():
             rollouts = self.get("rollouts?limit=20")["items"]

@@ -4,12 +4,13 @@ import contextlib
 import shutil
 import signal
 import socket
+import time
 
 from tests.lib.harness import assert_stays, call, process_alive, wait_until
 from tests.system.product.driver import Driver
 from tests.system.product.fleet import Credentials
 from tests.system.product.model import COUNTER, NOTES, WEB, instance_of
-from tests.system.product.users import HOPELESS_S, PROXY_PORT, host_header
+from tests.system.product.users import HOPELESS_S, NAMES, PAUSE_S, PROXY_PORT, host_header
 
 LEASE_S = 15  # the default
 EXIT_TIMED_OUT, EXIT_REMOVED = 7, 78
@@ -21,6 +22,7 @@ class FaultDriver(Driver):
         super().__init__(fleet, users, counted)
         self.suspended = []  # (machine, daemon, pid)
         self.stolen = {}  # the Credentials that each member had before a fault, by its name
+        self.mark = None  # what was acknowledged at some time: the names, and the counts
         self.revoked = []  # those of all machines that were ever removed
 
     def machines(self, names):
@@ -136,6 +138,12 @@ class FaultDriver(Driver):
 
     def reload_agent(self, name, *flags):
         self.fleet[name].reconfigure_agent(*flags)
+
+    def limit_ports(self, ports):
+        """On all machines, including future ones."""
+        self.fleet.agent_options = [f"--ports={ports}"]
+        for name in self.model.nodes:
+            self.reload_agent(name)
 
     def stop_all_servers(self):
         """Running processes must be served for longer than a lease."""
@@ -304,6 +312,21 @@ class FaultDriver(Driver):
         action(self)
         self.wait("it is done", lambda: not self.get("cluster")["key_rotation"]["rotating"])
         assert not self.first_secrets_keys() & former
+
+    def mark_acknowledged(self):
+        self.mark = set(self.users.acknowledged[NAMES]), dict(self.users.counts)
+
+    def return_to_mark(self):
+        """A recovery may lose the names and counts that were acknowledged after the mark."""
+        self.users.discard([COUNTER])
+        self.users.acknowledged[NAMES], self.users.least_counts = self.mark
+
+    def register_names(self):
+        """At the operator's server, which belongs to the newest era."""
+        with self.users.client([], [self.admin.name]) as client:
+            for _ in range(10):
+                client.use(NAMES, HOPELESS_S)
+                time.sleep(PAUSE_S)
 
     def recover(self, name):
         self.admin = self.fleet[name]

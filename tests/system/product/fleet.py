@@ -196,6 +196,7 @@ class Machine:
     def options_of(self, kind):
         pid_files = ["pid-file"] if kind == "server" else ["agent-pid-file", "warden-pid-file"]
         options = [f"--{option}={self.hardware}/{option}" for option in pid_files]
+        options += self.fleet.agent_options if kind == "agent" else []
         return [f"--config={self.home}/{kind}.conf", *options]
 
     def start_units(self):
@@ -339,6 +340,7 @@ class Fleet:
         self.wires = machines.Wires(None, None)
         self.addresses = itertools.cycle(f"{machines.NET}.{host}" for host in range(1, 250))
         self.machines = {}
+        self.agent_options = []  # that an operation has added to the defaults
         self.token = None  # an admin token
         self.date_s = 0  # how far the right time is ahead of the real one
         self.commands = []  # the arguments of every command of brood so far

@@ -6,7 +6,8 @@ whoever fixes a fault must delete its function."""
 
 import typing
 
-from tests.system.product.model import COUNTER, DRAFTS, NOTES, TIMER, Target
+from tests.system.product.model import BLOCKED, COUNTER, DRAFTS, NOTES, TIMER, WEB, Target
+from tests.system.product.users import is_sleeper
 
 KNOWN_FAULTS = {}  # by name
 
@@ -69,7 +70,12 @@ def a_key_wakes_without_its_files(violation, seen):
 @known_fault(STATUS, SUCCESS, example="at_night>drain_all_nodes_in_turn")
 def a_drain_strands_sleeping_keys(violation, seen):
     """Neither the drain nor the status counts the keys that are asleep on an empty node."""
-    return whereabouts(violation, seen) in ("drained", "shut down")
+    may_have_slept = (
+        is_sleeper(seen.before, violation.target) or seen.before.services[NOTES].idle_ms
+    )
+    # The status is also wrong about a key that the node's shutdown has put to sleep.
+    is_asleep = may_have_slept or violation.property == STATUS
+    return is_asleep and whereabouts(violation, seen) in ("drained", "shut down")
 
 
 @known_fault(STATUS, SUCCESS, example="at_night>replace_a_server")
@@ -81,7 +87,10 @@ def the_keys_of_a_removed_machine_are_all_well(violation, seen):
 @known_fault(LOSS, example="restore_a_backup")
 def a_restore_empties_a_new_key(violation, seen):
     """A key that was created after the backup starts without the files that its node still has."""
-    return is_in(seen, "restore_a_backup") and violation.target == seen.after.keys[-1]
+    is_restore = is_in(seen, "restore_a_backup") and len(seen.after.servers) < len(
+        seen.before.servers
+    )
+    return is_restore and violation.target == seen.after.keys[-1] and "missing" in violation.text
 
 
 # ---------------------------------------------------------------- machines
@@ -90,14 +99,15 @@ def a_restore_empties_a_new_key(violation, seen):
 @known_fault(VISITS, REQUESTS, example="low_disk_on_the_leader")
 def a_low_disk_on_the_leader_stops_all_workers(violation, seen):
     """The leader refuses all writes, but does not hand over to a server that would accept them."""
-    needs_write = violation.target.service == COUNTER or not seen.users.is_awake(violation.target)
+    target = violation.target
+    needs_write = target.service == COUNTER or (target != WEB and not seen.users.is_awake(target))
     return needs_write and seen.after.faults.get(seen.driver.leader()) == "low disk"
 
 
 @known_fault(STATUS, example="blocked_ports_of_children")
 def a_blocked_port_is_all_well(violation, seen):
     """No problem is reported when the proxies cannot connect to a node's children."""
-    return violation.target.service != COUNTER and "blocked children" in seen.after.faults.values()
+    return seen.users.excuse(seen.after, violation.target) == BLOCKED
 
 
 # ---------------------------------------------------------------- releases
@@ -109,9 +119,18 @@ def a_blocked_port_is_all_well(violation, seen):
 )
 def a_rollback_spreads_a_wrong_secret(violation, seen):
     """The rollback of a failed release restarts the healthy processes with its new secret."""
-    has_spread = any(each.secret.startswith("refused") for each in seen.journal.alive)
-    is_of_shop = violation.target in (None, Target("web"))
-    return has_spread and is_of_shop and seen.step.outcome == "rolled_back"
+    journal = seen.journal
+    replaced, replacements = (
+        journal.alive_before - journal.alive,
+        journal.alive - journal.alive_before,
+    )
+    return (
+        violation.target in (None, WEB)
+        and seen.step.outcome == "rolled_back"
+        and bool(replacements)
+        and all(each.secret.startswith("refused") for each in replacements)
+        and {each.name for each in replaced} == {each.name for each in replacements}
+    )
 
 
 @known_fault(PROCESSES, example="rejected_canary>scale_up_and_back")
@@ -119,7 +138,8 @@ def scaling_adds_nothing_beside_a_canary(violation, seen):
     """The new replicas wait for the canary's promotion."""
     counts = [len(model.instances("web")) for model in (seen.before, seen.after)]
     running = sum(each.workload == "web" for each in seen.journal.alive)
-    return "web" in seen.after.trials and running == counts[0] < counts[1]
+    is_unchanged = seen.journal.alive == seen.journal.alive_before
+    return "web" in seen.after.trials and is_unchanged and running == counts[0] < counts[1]
 
 
 @known_fault(LOSS, HAND_OFF, example="at_night>release_that_botches_the_states")
@@ -153,5 +173,5 @@ def an_alarm_that_is_set_to_the_same_time_is_lost(violation, seen):
 )
 def idle_workers_lock_out_other_keys(violation, seen):
     """At `max_running`, a new key gets 429 although no other worker is in use."""
-    is_refusal = ": 429 " in violation.text or "workers_refused" in violation.text
+    is_refusal = ": 429 " in violation.text or violation.text.startswith("workers_refused")
     return is_in(seen, "crowd_of_users") and is_refusal

@@ -11,6 +11,7 @@ OWNER = "git:shop"
 NO_SECRET = "-"
 MIGRATION = "migrate"  # the job that precedes each version of `web`
 ANY = "*"  # in a collection of names or labels
+BLOCKED = "a firewall blocks the ports of children"
 
 # The on-demand services. The first two keep notes in files; only the first is bound to them.
 NOTES, DRAFTS, COUNTER = SERVICES = "notes", "drafts", "counter"
@@ -90,6 +91,7 @@ class Model:
     # Unfinished releases, which have reached one instance: the version, by the workload's name.
     trials: dict = empty(dict)
     waiting: set = empty(set)  # workloads whose release cannot begin
+    idle_ms: int | None = None  # what releases of on-demand services usually set
     is_night: bool = False  # nobody uses a key, and all keys are asleep
 
     servers: list = empty(list)  # names of machines; each is a node too
@@ -176,8 +178,11 @@ class Model:
     def excuse(self, target, home):
         """Why a fault or the documentation allows a visit to fail, or None. `home` is the machine
         on which the key has last run."""
-        if target.service != COUNTER and "blocked children" in self.faults.values():
-            return "a firewall blocks the ports of children"
+        if "blocked children" in self.faults.values():
+            may_run_anywhere = target == WEB or target.service == DRAFTS
+            is_behind = target.service == NOTES and (not home or home in self.faults)
+            if may_run_anywhere or is_behind:
+                return BLOCKED
         if target.service == NOTES and home and home not in self.nodes:
             return f"its files are on {home}, which is {self.vacant.get(home, 'removed')}"
         if target.service in (NOTES, DRAFTS) and self.faults.get(home) == "broken disk":
@@ -227,9 +232,10 @@ class Step:
     `discards` contain labels of targets; the first may also name machines."""
 
     action: Call
-    # A key of properties.RESPONSES, or a tuple of those that are right. None for a fault.
+    # A key of properties.RESPONSES, or a tuple of those that are right. None if it is no request.
     outcome: str | tuple | None = "succeeded"
     again: str | None = None  # the outcome of a repetition; None if that would be a new operation
+    is_fault: bool = False  # calls and writes may fail during it, and visits soon after it
     waits: bool = True  # the effect is complete when the action returns
     budgeted: bool = True
     resumable: bool = False  # a client that loses its server can send it again for the same answer

@@ -219,11 +219,10 @@ def no_process_starts_with_an_older_secret(seen):
 
 
 def a_job_ends_before_its_dependents_change(seen):
-    started = set()
-    for event, process in seen.journal.events:
-        if process.workload == "web":
-            started.add(f"job{process.version}" if event == "start" else None)
-        assert process.version not in started, f"web changed before {process} had ended"
+    has_changed = False
+    for _, process in seen.journal.events:
+        has_changed |= process.workload == "web"
+        assert process.workload != MIGRATION or not has_changed, f"web changed before {process}"
 
 
 def an_unfinished_release_reaches_one_instance(seen):
@@ -325,8 +324,8 @@ def no_request_fails_needlessly(seen):
         labels = {ANY, "calls"} if target == NAMES else target.labels
         is_excused = seen.users.excuse(seen.after, target)
         if not (request.has_succeeded or is_excused or allowed & {*labels, request.machine}):
-            failed.setdefault(target, []).append(request)
-    for target, requests in failed.items():
+            failed.setdefault((target, request.status), []).append(request)
+    for (target, _), requests in failed.items():
         yield Violation(f"{len(requests)} requests failed, such as {requests[0]}", target)
 
 
@@ -357,8 +356,10 @@ def a_call_is_delivered_at_most_once_and_as_reported(seen):
             if request.has_succeeded:
                 record = users.deliveries[request.body]
                 assert (record.key, int(record.count)) == (request.target.key, request.json)
-            elif request.json and request.json.get("delivered") == "no":
-                users.undelivered.add(request.body)
+            elif request.json:
+                assert request.json.get("delivered") in ("no", "unknown"), request
+                if request.json["delivered"] == "no":
+                    users.undelivered.add(request.body)
     assert not users.undelivered & users.deliveries.keys(), "calls whose delivery was denied"
 
 
@@ -419,9 +420,7 @@ def nothing_acknowledged_is_lost(seen):
 def a_planned_stop_keeps_a_count_that_is_handed_off(seen):
     """The lazy counter may lose its latest calls if it is killed, or cannot reach a leader."""
     step, lazy = seen.step, Target(COUNTER, "lazy")
-    if lazy.labels & {*step.discards}:
-        seen.memory.pop(lazy, None)
-    may_lose = lazy.labels & {*step.may_fail} or (seen.has_fault and step.outcome)
+    may_lose = lazy.labels & {*step.may_fail}
     for record in seen.users.records:
         if record.event == "call":
             count = int(record.count)
@@ -451,13 +450,20 @@ def every_alarm_fires(seen):
 
 def an_ordinary_operation_raises_no_problem(seen):
     step, states = seen.step, (seen.before, seen.after)
-    is_ordinary = step.outcome in ("succeeded", "accepted", "awaits_promotion", "not_tried")
-    if not is_ordinary or seen.has_fault or step.may_fail:
+    outcomes = step.outcome if isinstance(step.outcome, tuple) else (step.outcome,)
+    if outcomes[0] not in ("succeeded", "accepted", "awaits_promotion", "not_tried"):
         return
-    if any(model.faults or model.vacant or model.trials for model in states):
+    reasons = {why for model in states for why in model.vacant.values()}
+    hangs = any("hang" in version for model in states for version in model.trials.values())
+    if seen.has_fault or step.may_fail or hangs or reasons - {"drained"}:
         return
-    harmless = {*OF_THE_HOST, *step.reports}
-    assert [each for each in seen.new_problems if each["code"] not in harmless] == []
+    for problem in seen.new_problems:
+        # Whatever is bound to a drained node is down.
+        is_expected = problem["code"] == "data_unavailable" and reasons
+        if not (
+            is_expected or seen.after.faults or problem["code"] in {*OF_THE_HOST, *step.reports}
+        ):
+            yield Violation(f"{problem['code']}: {problem['subject']}: {problem['detail']}")
 
 
 def no_daemon_has_crashed(seen):

@@ -25,6 +25,15 @@ FAULT_PROBABILITY = 0.06  # for each request
 STATUS_EVERY_S = 0.2
 
 
+def check_commands(operations, commands):
+    """The linter relies on the commands that the operations declare."""
+    issued = [" ".join(map(str, words)) + " " for words in commands]
+    for name in operations:
+        for command in OPERATIONS[name].commands:
+            is_issued = any(line.startswith(f"{command} ") for line in issued)
+            assert is_issued, f"{name} has not run 'brood {command}'"
+
+
 class Sequence:
     """The seeds 2n and 2n + 1 have the same operations and expect the same results, but make the
     opposite choice wherever two requests are equivalent. A seed determines the operations, but
@@ -39,17 +48,23 @@ class Sequence:
         self.memory = {}
         self.last = None  # the Observation of the previous step
         self.steps = 0
+        self.stray_elections = 0  # steps without a fault in which the leader has changed
         self.found = collections.Counter()  # the steps in which each known fault has occurred
 
-    def set_up(self):
-        for module in machines.first_machines, workloads.first_release, keys.first_release:
-            self.follow(module(self.model))
+    def set_up(self, is_restless):
+        for steps in machines.first_machines, workloads.first_release, keys.first_release:
+            self.follow(steps(self.model))
+        if is_restless:
+            self.follow(machines.make_restless(self.model))
 
     def perform(self, names, is_scripted=False):
         """Performs the first operation, and in it the second, and so on. Unless `is_scripted`,
         further operations are drawn within the last one."""
         self.dice.script, self.dice.is_scripted = names[1:], is_scripted
+        first_operation, first_command = len(self.dice.performed), len(self.fleet.commands)
         self.follow(perform(self.model, self.dice, names[0]))
+        assert not self.dice.script, f"{self.dice.script[0]} cannot be performed there"
+        check_commands(self.dice.performed[first_operation:], self.fleet.commands[first_command:])
         self.require(self.eventually(properties.AT_REST, self.last), self.last)
 
     def follow(self, steps):
@@ -99,8 +114,9 @@ class Sequence:
         self.users.discard(step.discards)
         # With the default timeouts, a stall of this machine can cause an election too.
         has_election = term != self.driver.get("cluster")["term"]
-        is_fault = step.outcome is None or ANY in step.may_fail
-        seen.has_fault = is_fault or fault is not None or has_election
+        is_fault = step.is_fault or ANY in step.may_fail or fault is not None
+        seen.has_fault = is_fault or has_election
+        self.stray_elections += has_election and not is_fault
         found += self.inspect(seen)
         self.require(found + violations(properties.INVARIANTS, seen), seen)
         self.last = seen
@@ -132,7 +148,9 @@ class Sequence:
             return
 
         def watch(earlier):
-            while not finished.wait(STATUS_EVERY_S):
+            is_last = False
+            while not is_last:
+                is_last = finished.wait(STATUS_EVERY_S)
                 for problem in self.driver.problems():
                     if (identity := (problem["code"], problem["subject"])) not in earlier:
                         earlier.add(identity)
@@ -204,11 +222,3 @@ class Sequence:
         if unexplained:
             status = self.driver.admin.inspect("status")
             pytest.fail("\n".join([*unexplained, "", status.stdout + status.stderr]), pytrace=False)
-
-    def check_commands(self):
-        """commands.py relies on the commands that the operations declare."""
-        issued = [" ".join(map(str, words)) + " " for words in self.fleet.commands]
-        for name in set(self.dice.performed):
-            for command in OPERATIONS[name].commands:
-                is_issued = any(line.startswith(f"{command} ") for line in issued)
-                assert is_issued, f"{name} has not run 'brood {command}'"

@@ -18,7 +18,7 @@ from tests.system.product.sequence import Sequence
 
 # In a round, the operations are dealt out to lanes, each of which has a cluster of its own.
 SHORT_LANES, LONG_LANES, MANUAL_LANES = 6, 8, 4
-NIGHT_PROBABILITY = 0.3  # that all keys are asleep during an operation
+NIGHT_PROBABILITY = 0.25
 
 
 class KnownFaultOccurs(Exception):
@@ -33,22 +33,23 @@ def raise_priority():
 
 
 @contextlib.contextmanager
-def new_sequence(options, directory, seed, has_time):
+def new_sequence(options, directory, seed, has_time, is_restless=False):
     if reason := fleet.why_not():
         pytest.skip(reason)
     raise_priority()
     with contextlib.closing(fleet.Fleet(options, directory)) as machines:
         sequence = Sequence(machines, seed, has_time)
-        sequence.set_up()
+        sequence.set_up(is_restless)
         yield sequence
-        sequence.check_commands()
     found = "".join(f"; {name}" for name in sorted(sequence.found))
     remark(f"{len(sequence.dice.performed)} operations, {sequence.steps} steps{found}")
+    # An election excuses failed calls, so many of them would hide faults.
+    assert sequence.stray_elections <= 2 + sequence.steps / 10, "elections without a fault"
 
 
-def perform_at_random(sequence, name):
-    is_night = sequence.dice.random() < NIGHT_PROBABILITY and name != "at_night"
-    sequence.perform(["at_night"] * is_night + [name])
+def at_night(name):
+    """All keys are asleep during the operation."""
+    return [name] if name == "at_night" else ["at_night", name]
 
 
 def perform_script(sequence, text):
@@ -57,15 +58,11 @@ def perform_script(sequence, text):
         sequence.perform(part.split(">"), is_scripted=True)
 
 
-def run_lane(options, directory, round, lane, is_long):
+def deal(round, lane, lanes, is_long):
+    """The names of a lane's operations."""
     names = sorted(name for name, each in OPERATIONS.items() if each.is_long == is_long)
-    random.Random(round // 2).shuffle(names)
-    lanes = LONG_LANES if is_long else SHORT_LANES
-    seed = 2 * (round // 2 * lanes + lane) + round % 2
-    print(f"# the seed is {seed}; it follows from the test's name and --set round={round // 2}")
-    with new_sequence(options, directory, seed, has_time=is_long) as sequence:
-        for name in names[lane::lanes]:
-            perform_at_random(sequence, name)
+    random.Random(round).shuffle(names)
+    return names[lane::lanes]
 
 
 @pytest.mark.timeout(900)
@@ -75,7 +72,13 @@ def run_lane(options, directory, round, lane, is_long):
     "style", [0, pytest.param(1, marks=pytest.mark.slow)], ids="style{}".format
 )
 def test_short_operations_keep_every_promise(options, directory, lane, style):
-    run_lane(options, directory, 2 * options.round + style, lane, is_long=False)
+    """The second style makes the opposite choices, and performs many operations at night."""
+    seed = 2 * (options.round * SHORT_LANES + lane) + style
+    print(f"# the seed is {seed}; to repeat it, run this test with --set round={options.round}")
+    nights, is_restless = random.Random(seed), (lane + style) % 2 == 1
+    with new_sequence(options, directory, seed, False, is_restless) as sequence:
+        for name in deal(options.round, lane, SHORT_LANES, is_long=False):
+            sequence.perform(at_night(name) if style and nights.random() < 0.5 else [name])
 
 
 @pytest.mark.extended
@@ -83,7 +86,15 @@ def test_short_operations_keep_every_promise(options, directory, lane, style):
 @pytest.mark.parameters(round=0)
 @pytest.mark.parametrize("lane", range(LONG_LANES), ids="lane{}".format)
 def test_long_operations_keep_every_promise(options, directory, lane):
-    run_lane(options, directory, 2 * options.round + lane % 2, lane, is_long=True)
+    """Each operation is performed by day, and some again at night."""
+    seed = options.round * LONG_LANES + lane
+    print(f"# the seed is {seed}; to repeat it, run this test with --set round={options.round}")
+    nights, is_restless = random.Random(seed), lane % 3 == 2
+    with new_sequence(options, directory, seed, True, is_restless) as sequence:
+        for name in deal(options.round, lane, LONG_LANES, is_long=True):
+            sequence.perform([name])
+            if nights.random() < NIGHT_PROBABILITY:
+                sequence.perform(at_night(name))
 
 
 @pytest.mark.extended
@@ -105,13 +116,12 @@ def test_random_operations_keep_every_promise(options, directory, lane):
     seed = options.seed + lane
     print(f"# to repeat this sequence: -m manual -k lane0 --seed={seed}")
     deadline = time.monotonic() + 60 * options.minutes
-    with new_sequence(options, directory, seed, has_time=True) as sequence:
+    dice, is_restless = random.Random(seed), seed % 3 == 2 and not options.only
+    with new_sequence(options, directory, seed, True, is_restless) as sequence:
         if options.only:
             return perform_script(sequence, options.only)
-        rounds = (
-            sequence.dice.sample(sorted(OPERATIONS), len(OPERATIONS)) for _ in itertools.count()
-        )
+        rounds = (dice.sample(sorted(OPERATIONS), len(OPERATIONS)) for _ in itertools.count())
         for name in itertools.chain.from_iterable(rounds):
-            perform_at_random(sequence, name)
+            sequence.perform(at_night(name) if dice.random() < NIGHT_PROBABILITY else [name])
             if time.monotonic() > deadline:
                 break

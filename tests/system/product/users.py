@@ -12,7 +12,7 @@ import re
 import threading
 import time
 
-from tests.lib.counters import Operation, Record, linearizability_violation
+from tests.lib.counters import MAX_OVERTAKING, Operation, Record, linearizability_violation
 from tests.lib.harness import DEADLINE_S, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE, send_request
 from tests.system.product.fleet import set_timeout
@@ -113,6 +113,9 @@ class Client:
 
     def count(self, target, kind, seconds):
         """Begins an "add" or a "read". An addition that fails is repeated by the next visit."""
+        additions = [each for each in self.users.histories[target] if each.kind == "add"]
+        if any(each.ended is None for each in additions[:-MAX_OVERTAKING]):
+            kind = "read"
         operation = Operation(kind, time.monotonic(), number=int(self.users.new_id()))
         self.users.histories[target].append(operation)
         return self.attempt(target, operation, seconds)
@@ -186,6 +189,7 @@ class Users:
         self.written_on = {}  # the machine on which each note has arrived
         # By Target: the count at the last visit, and the operations since then.
         self.counts, self.histories = collections.Counter(), collections.defaultdict(list)
+        self.least_counts = {}  # by Target, after a recovery
         self.counter_log = Log(f"{fleet.records}/counters.log")
         self.records = []  # what the counters have recorded in the current step
         self.counters = {}  # the latest start record of each Target
@@ -332,7 +336,10 @@ class Users:
         if is_durable(target):
             history = [each for each in self.histories.pop(target) if each.ended is not None]
             first, self.counts[target] = self.counts[target], visit.json
-            return first is not None and linearizability_violation(history, first), set()
+            if first is not None:
+                return linearizability_violation(history, first), set()
+            least = self.least_counts.pop(target, None) or 0
+            return visit.json < least and f"its count is {visit.json}, but was {least}", set()
         if target.service == COUNTER:
             return None, set()
         found = set(re.findall(r"<(\d+)>", visit.text))

@@ -54,7 +54,7 @@ class Dice(random.Random):
 
     def __init__(self, seed, has_time):
         super().__init__(seed)
-        self.has_time = has_time
+        self.first_seed, self.has_time = seed, has_time
         self.allowed = EVERYTHING  # in the current situation
         self.script = []  # names that `meanwhile` takes before it draws any
         self.is_scripted = False  # it draws none
@@ -62,7 +62,9 @@ class Dice(random.Random):
 
 
 def perform(model, dice, name):
+    """An operation's choices do not depend on those of the operations before it."""
     dice.performed.append(name)
+    dice.seed(f"{dice.first_seed} {name} {dice.performed.count(name)}")
     model.situations.append(name)
     yield from OPERATIONS[name].function(model, dice)
     model.situations.pop()
@@ -97,6 +99,10 @@ def resumable(action, outcome="succeeded", **expected):
     return Step(action, outcome, resumable=True, **expected)
 
 
-def fault(*actions, **expected):
+def work(*actions, **expected):
     """A step that is no request, and whose effect comes later."""
     return Step(call("in_turn", *actions), None, waits=False, **expected)
+
+
+def fault(*actions, **expected):
+    return work(*actions, is_fault=True, **expected)

@@ -57,7 +57,7 @@ def at_night(model, dice):
 def release_a_service(model, dice):
     name = dice.choice(SERVICES)
     earlier = model.services[name]
-    yield deploy_service(model, name, idle_ms=None, is_hurried=dice.random() < 0.7)
+    yield deploy_service(model, name, idle_ms=model.idle_ms, is_hurried=dice.random() < 0.7)
     yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.4)
     if dice.random() < 0.5:
         model.services[name] = earlier
@@ -72,7 +72,7 @@ def with_light_sleep(model, dice):
     yield Step(call("pause", 3), None)
     yield from meanwhile(model, dice, EVERYTHING, 2)
     for name in SERVICES:
-        yield deploy_service(model, name, idle_ms=None)
+        yield deploy_service(model, name, idle_ms=model.idle_ms)
 
 
 @operation(Kind.KEYS)
@@ -171,7 +171,7 @@ def send_a_message(model, dice):
 def crash_of_workers(model, dice):
     """Only the requests for these keys may fail."""
     targets = dice.sample([key for key in model.keys if key.key in ("busy", "lazy")], 2)
-    yield fault(call("kill_workers", targets), may_fail=list(map(str, targets)))
+    yield fault(call("pause", 1), call("kill_workers", targets), may_fail=list(map(str, targets)))
 
 
 @operation(Kind.ALONE, is_long=True)

@@ -6,6 +6,7 @@ from tests.lib.counters import BROKEN_VERSIONS
 from tests.system.product.model import (
     ANY,
     COUNTER,
+    DRAFTS,
     NOTES,
     SERVICES,
     Step,
@@ -23,6 +24,7 @@ from tests.system.product.operations.dice import (
     operation,
     perform,
     repeatable,
+    work,
 )
 from tests.system.product.operations.workloads import deploy, share_the_secret
 
@@ -39,6 +41,14 @@ AWAIT_MACHINES = call("await_machines")
 def first_machines(model):
     model.servers = [model.new_machine() for _ in range(3)]
     yield Step(call("create"), waits=False, may_fail=[ANY])
+
+
+def make_restless(model):
+    """From now on, workers fall asleep between requests, and soon pass their ports to others."""
+    model.idle_ms = keys.IDLE_MS
+    yield work(call("limit_ports", FEW_PORTS))
+    for name in SERVICES:
+        yield keys.deploy_service(model, name, idle_ms=model.idle_ms, is_hurried=True)
 
 
 def some(dice, names, least=1):
@@ -120,7 +130,7 @@ def stale_routes(model, dice):
     """While a proxy is suspended, the ports that it knows pass to other keys."""
     node = dice.choice(model.nodes)
     few_ports = (call("reload_agent", name, f"--ports={FEW_PORTS}") for name in model.nodes)
-    yield fault(*few_ports)
+    yield work(*few_ports)
     for name in SERVICES:
         yield keys.deploy_service(model, name, idle_ms=keys.IDLE_MS, is_hurried=True)
     guests = [Target(NOTES, model.unique("guest")) for _ in range(80)]
@@ -132,9 +142,9 @@ def stale_routes(model, dice):
         may_fail=[node],
         discards=list(map(str, guests)),
     )
-    yield fault(*(call("reload_agent", name) for name in model.nodes))
+    yield work(*(call("reload_agent", name) for name in model.nodes))
     for name in SERVICES:
-        yield keys.deploy_service(model, name, idle_ms=None)
+        yield keys.deploy_service(model, name, idle_ms=model.idle_ms)
 
 
 # ---------------------------------------------------------------- planned stops
@@ -174,10 +184,10 @@ def drain_for_a_while(model, dice, node, operations):
 def shut_down_a_node(model, dice):
     node = dice.choice(model.nodes)
     model.vacant[node] = "shut down"
-    yield fault(call("stop_unit", "agent", node), budgeted=False)
+    yield work(call("stop_unit", "agent", node), budgeted=False)
     yield from meanwhile(model, dice, WITH_TWO_MACHINES, 0.7)
     del model.vacant[node]
-    yield fault(call("start_units", node), AWAIT_MACHINES)
+    yield work(call("start_units", node), AWAIT_MACHINES)
 
 
 # ---------------------------------------------------------------- lost machines
@@ -298,9 +308,9 @@ def read_only_disk(model, dice):
 def blocked_ports_of_children(model, dice):
     name = yield from machine_with_files(dice, model.members)
     model.faults[name] = "blocked children"
-    yield fault(call("block", CHILD_PORTS, [name]), call("pause", 10), may_fail=["pages"])
+    yield fault(call("block", CHILD_PORTS, [name]), call("pause", 10), may_fail=["web", DRAFTS])
     del model.faults[name]
-    yield fault(call("mend"), may_fail=["pages"])
+    yield fault(call("mend"), may_fail=["web", DRAFTS])
 
 
 @operation(Kind.FAULT | Kind.OUTAGE)
@@ -394,7 +404,8 @@ def change_addresses(model, dice):
 
 @operation(Kind.MEMBERS, "cluster rotate-ca")
 def rotate_the_ca(model, dice):
-    absent = some(dice, model.plain_nodes, least=0)
+    """A machine that is only a node is off meanwhile."""
+    absent = list(model.plain_nodes)
     rotations = [brood("cluster rotate-ca")] * dice.randint(1, 2)
     yield from during_releases(model, dice, power_cycle(dice, absent, *rotations))
 
@@ -467,7 +478,8 @@ def replace_a_dead_server(model, dice):
 def with_a_fourth_machine(model, dice):
     yield join(model, model.plain_nodes)
     yield from meanwhile(model, dice, EVERYTHING)
-    yield from meanwhile(model, dice, Kind.MEMBERS)
+    yield from perform(model, dice, "rotate_the_ca")
+    yield from meanwhile(model, dice, Kind.MEMBERS, 0.5)
     yield from retire(model, dice, model.plain_nodes[0])
 
 
@@ -503,21 +515,25 @@ def confirm_the_new_era(model):
 @operation(Kind.MEMBERS | Kind.ALONE, "server recover", "node confirm-list", "token confirm")
 def recover_from_one_server(model, dice):
     """Two servers are lost. They are removed, or they boot together and have a majority."""
+    yield call("mark_acknowledged")
     yield from prepare_a_slow_release(model)
     survivor, *lost = dice.sample(model.servers, len(model.servers))
     actions = [begin_a_slow_release(model), call("power_off", lost), call("recover", survivor)]
-    actions.append(a_while(dice))
+    actions += [call("return_to_mark"), a_while(dice)]
     if dice.random() < 0.4:
         take_out(model, lost)
         actions.append(call("remove_machines", lost, "--dead"))
         actions += [join(model, model.servers).action for _ in lost]
     else:
-        actions += [call("boot", lost), *(call("await_exit", name) for name in lost)]
+        actions += [
+            call("boot", lost),
+            call("register_names"),
+            *(call("await_exit", name) for name in lost),
+        ]
         actions += [call("join", name, is_server=True) for name in lost]
     actions += [begin_a_slow_release(model), *confirm_the_new_era(model)]
     actions += [AWAIT_MACHINES, call("abandon_files", deletes=True), call("finish_rollouts")]
-    # Only what the survivor had stored belongs to the new era.
-    yield fault(*actions, discards=[COUNTER, "names"], avoids=[NOTES], **UPHEAVAL)
+    yield fault(*actions, avoids=[COUNTER, "names", NOTES], **UPHEAVAL)
 
 
 def restore(model, dice):
@@ -526,13 +542,14 @@ def restore(model, dice):
     model.servers, model.plain_nodes = [model.new_machine()], survivors
     return fault(
         call("restore", model.servers[0], survivors),
+        call("return_to_mark"),
         brood("node stop-process forgotten"),
         call("apply", model.workloads, wait=False),
         *confirm_the_new_era(model),
         call("finish_rollouts"),
         runs=model.migrate(model.workloads),
         may_fail=[ANY],
-        discards=[COUNTER, "names"],
+        avoids=[COUNTER, "names"],
     )
 
 
@@ -543,6 +560,7 @@ def restore_a_backup(model, dice):
     store = Workload(model.unique("v"), dice.choice((None, 3)), max_parallel=1, bound=True)
     yield deploy(model, model.workloads | {"store": store})
     yield share_the_secret(model)
+    yield call("mark_acknowledged")
     yield Step(call("back_up"))
     saved_migration, new_key = model.migration, Target(NOTES, model.unique("sleeper"))
     model.keys.append(new_key)

@@ -4,12 +4,12 @@ from tests.system.product.model import NO_SECRET, Step, Workload, brood, call, c
 from tests.system.product.operations.dice import (
     BYSTANDERS,
     Kind,
-    fault,
     meanwhile,
     operation,
     perform,
     repeatable,
     resumable,
+    work,
 )
 
 # The supervisor and the possible counts of each workload.
@@ -286,7 +286,7 @@ def scheduled_job(model, dice):
 def hung_job(model, dice):
     overlap = dice.choice(("skip", "queue", "replace"))
     start = brood("run backup --every=1s", f"--overlap={overlap}", "--", "/bin/sleep", 1000)
-    yield fault(start, call("await_report", "job_overdue", "backup"), brood("rm backup"))
+    yield work(start, call("await_report", "job_overdue", "backup"), brood("rm backup"))
 
 
 @operation(Kind.RELEASE, "run")
