@@ -4,7 +4,7 @@ Most tests spend most of their time waiting, so the pool has no fixed size: anot
 whenever the processors have time to spare. Markers describe the exceptions:
 
     background  runs at the lowest priority, and so uses only the time that other tests leave
-    busy        runs beside no other busy test
+    busy        runs beside no other busy test, or beside only a few others of its group
     alone       runs beside background tests only
     after       starts when another test has passed
 
@@ -26,7 +26,7 @@ MAX_LOAD = 0.85  # the fraction of processor time that is used at normal priorit
 MIN_TESTS = 2 * len(CPUS)  # these run at any load, which may come from other programs
 MAX_TESTS = 16 * len(CPUS)  # the default of --jobs
 MAX_BACKGROUND = 2  # most of them use all processors
-KINDS = "background", "alone", "busy", "ordinary"
+KINDS = "background", "alone", "ordinary"
 
 
 @dataclasses.dataclass(eq=False)
@@ -34,7 +34,9 @@ class Job:
     """The tests of one process."""
 
     kind: str  # one of KINDS
-    after: str | None = None  # the name of a test
+    after: str | None  # the name of a test
+    group: str | None  # if it is busy
+    group_limit: int  # how many of its group may run at a time
     items: list = dataclasses.field(default_factory=list)
 
 
@@ -45,10 +47,10 @@ def may_start(kind, running, load, max_tests):
     ...     running = collections.Counter(running)
     ...     return [kind for kind in KINDS if may_start(kind, running, load, max_tests)]
     >>> allowed(load=1, background=1)
-    ['background', 'alone', 'busy', 'ordinary']
+    ['background', 'alone', 'ordinary']
     >>> allowed(load=0, alone=1)
     ['background']
-    >>> allowed(load=0, busy=1, ordinary=50, background=MAX_BACKGROUND)
+    >>> allowed(load=0, ordinary=50, background=MAX_BACKGROUND)
     ['ordinary']
     >>> allowed(load=1, ordinary=MIN_TESTS)
     ['background']
@@ -61,8 +63,6 @@ def may_start(kind, running, load, max_tests):
         return running["background"] < MAX_BACKGROUND
     foreground = running.total() - running["background"]
     if running["alone"] or (kind == "alone" and foreground):
-        return False
-    if kind == "busy" and running["busy"]:
         return False
     return foreground < MIN_TESTS or load < MAX_LOAD
 
@@ -101,7 +101,9 @@ def jobs_of(items):
         kind = next((kind for kind in KINDS if kind in marks), "ordinary")
         after = marks["after"].args[0] if "after" in marks else None
         key = marks["shared_process"].args if "shared_process" in marks else item
-        jobs.setdefault(key, Job(kind, after if after in names else None)).items.append(item)
+        busy = {"group": "", "most": 1, **marks["busy"].kwargs} if "busy" in marks else {}
+        job = Job(kind, after if after in names else None, busy.get("group"), busy.get("most", 0))
+        jobs.setdefault(key, job).items.append(item)
     return list(jobs.values())
 
 
@@ -118,10 +120,13 @@ class Pool:
 
     def next_job(self):
         running = collections.Counter(job.kind for job in self.running)
+        groups = collections.Counter(job.group for job in self.running)
         load = self.meter.read()
         allowed = {kind for kind in KINDS if may_start(kind, running, load, self.max_tests)}
         for job in self.waiting if allowed else ():
             if job.after and not self.has_passed.get(job.after):
+                continue
+            if job.group is not None and groups[job.group] >= job.group_limit:
                 continue
             if job.kind in allowed:
                 return job

@@ -11,10 +11,14 @@ import time
 import pytest
 
 from tests.lib.harness import remark
+from tests.lib.pool import CPUS
 from tests.system.product import fleet
 from tests.system.product.known_faults import KNOWN_FAULTS
 from tests.system.product.operations.dice import OPERATIONS
 from tests.system.product.sequence import Sequence
+
+# A cluster needs up to a quarter of a processor, but too little at first for the pool to notice.
+pytestmark = pytest.mark.busy(group="product", most=3 * len(CPUS))
 
 # In a round, the operations are dealt out to lanes, each of which has a cluster of its own.
 SHORT_LANES, LONG_LANES, MANUAL_LANES = 6, 8, 4
