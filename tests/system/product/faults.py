@@ -31,12 +31,9 @@ class FaultDriver(Driver):
     # ------------------------------------------------------------ observations
 
     def leader(self):
-        def find():
-            host = self.get("cluster")["leader"]["http"].split(":")[0]
-            return next(name for name in self.model.servers if self.fleet[name].address == host)
-
-        self.wait("there is a leader", lambda: self.get("cluster")["leader"])
-        return find()
+        leader = self.wait("there is a leader", lambda: self.get("cluster")["leader"])
+        names = {machine.address: name for name, machine in self.fleet.machines.items()}
+        return names[leader["http"].split(":")[0]]
 
     def homes_of_sleepers(self):
         keys = [key for key in self.model.keys if key.service == NOTES and "sleeper" in key.key]

@@ -69,10 +69,12 @@ class Sequence:
 
     def follow(self, steps):
         result = None
-        with contextlib.suppress(StopIteration):
-            while True:
+        while True:
+            try:
                 step = steps.send(result)
-                result = step(self.driver) if isinstance(step, Call) else self.take(step)
+            except StopIteration:
+                return
+            result = step(self.driver) if isinstance(step, Call) else self.take(step)
 
     def take(self, step):
         """Takes a step in a random style, and perhaps with a fault or twice."""
