@@ -37,14 +37,19 @@ for line in filter(str.strip, open(3)):
         os.write(3, json.dumps(reply).encode() + b"\\n")
 """
 KEY = "/v1/services/room/workers/ann"
-TOP = f"brood-test-{uuid.uuid4().hex}"
+RUN = uuid.uuid4().hex
+
+
+def top():
+    """The parent of this test's directories in /var/lib, /var/cache and /var/log."""
+    return f"brood-test-{RUN}-{os.getpid()}"
 
 
 @pytest.fixture(autouse=True)
 def remove_directories():
     yield
     for base in ("/var/lib", "/var/cache", "/var/log"):
-        shutil.rmtree(f"{base}/{TOP}", ignore_errors=True)
+        shutil.rmtree(f"{base}/{top()}", ignore_errors=True)
 
 
 def deploy(cluster, service="room", own="${BROOD_NAME}", **on_demand):
@@ -57,9 +62,9 @@ def deploy(cluster, service="room", own="${BROOD_NAME}", **on_demand):
         "env": {"HOLD": f"{cluster.directory}/hold"},
         "on_demand": on_demand,
         "directories": [
-            {"type": "state", "path": f"{TOP}/{own}"},
-            {"type": "cache", "path": TOP + "/of-${BROOD_REPLICA}/pages"},
-            {"type": "logs", "path": TOP},
+            {"type": "state", "path": f"{top()}/{own}"},
+            {"type": "cache", "path": top() + "/of-${BROOD_REPLICA}/pages"},
+            {"type": "logs", "path": top()},
         ],
     }
     cluster.api("PUT", f"/v1/services/{service}?wait", entry, (200, 201))
@@ -125,7 +130,7 @@ def test_a_new_key_starts_without_the_files_of_a_deleted_one(cluster):
         cluster.wait_state(name, "stopping")
     assert append(cluster, "e") == "e"
     if os.geteuid() == 0:  # otherwise, this directory is not shared
-        assert pathlib.Path("/var/log", TOP, "notes").read_text() == "abcde"
+        assert pathlib.Path("/var/log", top(), "notes").read_text() == "abcde"
     else:
         skip_part("a shared log directory needs root")
 
