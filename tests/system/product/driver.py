@@ -439,7 +439,8 @@ class Driver:
 
     def push(self, text):
         self.fleet.write("artifact", text)
-        return self.cli(["artifact", "push", "artifact"])
+        has_all = self.model.sound_servers == self.model.servers
+        return self.cli(["artifact", "push", "artifact"] + ["--majority"] * (not has_all))
 
     def try_token(self, name):
         """Creates a token and revokes it. Every server must learn of both changes."""

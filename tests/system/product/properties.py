@@ -17,6 +17,7 @@ from tests.system.product.model import (
     COUNTER,
     MIGRATION,
     NO_SECRET,
+    NOTES,
     SERVICES,
     TIMER,
     WEB,
@@ -459,7 +460,9 @@ def an_ordinary_operation_raises_no_problem(seen):
         return
     for problem in seen.new_problems:
         # Whatever is bound to a drained node is down.
-        is_expected = problem["code"] == "data_unavailable" and reasons
+        is_expected = reasons and (
+            problem["code"] == "data_unavailable" or problem["subject"] == NOTES
+        )
         if not (
             is_expected or seen.after.faults or problem["code"] in {*OF_THE_HOST, *step.reports}
         ):
