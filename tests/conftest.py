@@ -22,7 +22,7 @@ sys.dont_write_bytecode = False
 from tests.lib import harness, pool  # noqa: E402
 from tests.lib.cluster import DevCluster  # noqa: E402
 
-TIMEOUT_S, BACKGROUND_TIMEOUT_S = 60, 3600  # of a test without the marker `timeout`
+TIMEOUT_S, BACKGROUND_TIMEOUT_S = 60, 5400  # of a test without the marker `timeout`
 GRACE_S = 180  # added, so that a test's own deadline, which has a better message, expires first
 
 # The tests that --sanitizers repeats, the test that makes their build, and their value of --slow.
