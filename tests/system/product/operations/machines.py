@@ -117,7 +117,8 @@ def crash_of_all_agents_without_a_quorum(model, dice):
     """Calls still reach the workers, but their states exist only in the agents' memory."""
     block = call("block", RAFT_PORT, list(model.servers))
     kill = call("kill_daemons", "agent", model.nodes)
-    yield fault(block, call("pause", 1.5), kill, call("mend"), AWAIT_MACHINES, may_fail=["calls"])
+    wake, wait = call("pause", 1), call("pause", 2)
+    yield fault(wake, block, wait, kill, call("mend"), AWAIT_MACHINES, may_fail=["calls"])
 
 
 @operation(Kind.ALONE, is_long=True)
