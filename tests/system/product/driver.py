@@ -65,7 +65,7 @@ class Driver:
         self.admin = None  # the Machine at which the operator works
         self.rollouts = {}  # ids, by the label that was passed to `apply`
         self.commits = {}  # the workloads, by each commit that was applied
-        self.applies = 0
+        self.applies, self.has_applied_export = 0, False
         self.recorder = fleet.install("tests/system/product/recorder")
         self.counter = fleet.install("tests/system/e2e/counter")
 
@@ -237,6 +237,7 @@ class Driver:
         return self.cli(["apply", "-f", recipe, *(f"--var={value}" for value in values)])
 
     def apply_export(self):
+        self.has_applied_export = True
         export = self.send(["export"], "GET", "export").text
         return self.send(["apply", "-f", "-"], "POST", "apply?wait", export, stdin=export)
 

@@ -277,6 +277,9 @@ def version_in(seen, release, name):
 
 def the_reported_commit_is_the_one_that_runs(seen):
     children = seen.driver.items("children")
+    commits = [children[process.name]["release"]["git_sha"] for process in seen.journal.alive]
+    if None in commits and seen.driver.has_applied_export:
+        return  # an export has no commit, and makes a release if it adopts a one-off job
     running = {}
     for process in seen.journal.alive:
         release = children[process.name]["release"]
