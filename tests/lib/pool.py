@@ -22,7 +22,8 @@ from tests.lib.forked import TestProcess
 CPUS = os.sched_getaffinity(0)
 TICK_S = 0.05  # at most one test starts in this time, so that its load is seen before the next
 WINDOW_TICKS = 4  # over which the load is measured
-MAX_LOAD = 0.85  # the fraction of processor time that is used at normal priority
+# The fraction of processor time for tests of normal priority, with and without background tests.
+MAX_LOAD, MAX_LOAD_WITHOUT_BACKGROUND = 0.85, 0.95
 MIN_TESTS = 2 * len(CPUS)  # these run at any load, which may come from other programs
 MAX_TESTS = 16 * len(CPUS)  # the default of --jobs
 MAX_BACKGROUND = 2  # most of them use all processors
@@ -64,7 +65,8 @@ def may_start(kind, running, load, max_tests):
     foreground = running.total() - running["background"]
     if running["alone"] or (kind == "alone" and foreground):
         return False
-    return foreground < MIN_TESTS or load < MAX_LOAD
+    max_load = MAX_LOAD if running["background"] else MAX_LOAD_WITHOUT_BACKGROUND
+    return foreground < MIN_TESTS or load < max_load
 
 
 class LoadMeter:

@@ -524,7 +524,8 @@ def recover_from_one_server(model, dice):
     if dice.random() < 0.4:
         take_out(model, lost)
         actions.append(call("remove_machines", lost, "--dead"))
-        actions += [join(model, model.servers).action for _ in lost]
+        model.servers += [model.new_machine() for _ in lost]
+        actions += [call("join", name, is_server=True) for name in model.servers[1:]]
     else:
         actions += [
             call("boot", lost),
