@@ -87,9 +87,8 @@ def the_keys_of_a_removed_machine_are_all_well(violation, seen):
 @known_fault(LOSS, example="restore_a_backup")
 def a_restore_empties_a_new_key(violation, seen):
     """A key that was created after the backup starts without the files that its node still has."""
-    is_restore = is_in(seen, "restore_a_backup") and len(seen.after.servers) < len(
-        seen.before.servers
-    )
+    has_fewer_servers = len(seen.after.servers) < len(seen.before.servers)
+    is_restore = is_in(seen, "restore_a_backup") and has_fewer_servers
     return is_restore and violation.target == seen.after.keys[-1] and "missing" in violation.text
 
 

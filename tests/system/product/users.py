@@ -340,6 +340,10 @@ class Users:
                 return linearizability_violation(history, first), set()
             least = self.least_counts.pop(target, None) or 0
             return visit.json < least and f"its count is {visit.json}, but was {least}", set()
+        if target == TIMER:
+            former, self.counts[target] = self.counts[target], visit.json
+            is_wrong = visit.json < 0 and visit.json != former
+            return is_wrong and f"it has {visit.json} reminders", set()
         if target.service == COUNTER:
             return None, set()
         found = set(re.findall(r"<(\d+)>", visit.text))
