@@ -424,7 +424,7 @@ def nothing_acknowledged_is_lost(seen):
 def a_planned_stop_keeps_a_count_that_is_handed_off(seen):
     """The lazy counter may lose its latest calls if it is killed, or cannot reach a leader."""
     step, lazy = seen.step, Target(COUNTER, "lazy")
-    may_lose = lazy.labels & {*step.may_fail}
+    may_lose = ANY in step.may_fail or (step.is_fault and lazy.labels & {*step.may_fail})
     for record in seen.users.records:
         if record.event == "call":
             count = int(record.count)
