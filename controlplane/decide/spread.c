@@ -1,5 +1,5 @@
 #include "controlplane/decide/spread.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/availability.h"
 
 const char *node_zone(const struct node_record *node)
 {
@@ -9,15 +9,18 @@ const char *node_zone(const struct node_record *node)
     return "";
 }
 
+/* NULL if the node does not exist, or if its replicas are leaving it. */
+static const struct node_record *find_staying(const struct state *state, const char *name)
+{
+    const struct node_record *node = state_node(state, name);
+    return node != NULL && !node->draining ? node : NULL;
+}
+
 const struct node_record *spread_node_of(const struct state *state,
                                          const struct child_record *replica)
 {
-    if (replica->rare->surge || replica->node == NULL ||
-        replica->desired != BROOD__DESIRED__DESIRED_RUNNING)
-        return NULL;
-    const char *target = replica->rare->move_to;
-    const struct node_record *node = state_node(state, target != NULL ? target : replica->node);
-    return node != NULL && !node->draining ? node : NULL;
+    const char *name = replica_counted_node(replica);
+    return name != NULL ? find_staying(state, name) : NULL;
 }
 
 static size_t count_of(GHashTable *counts, const void *key)
@@ -57,11 +60,13 @@ struct spread *spreads_get(GHashTable *spreads, const struct state *state, const
     spread = g_new(struct spread, 1);
     spread->by_node = g_hash_table_new(NULL, NULL);
     spread->by_zone = g_hash_table_new(g_str_hash, g_str_equal);
-    EACH_CHILD (replica, walk_replicas(state, service, NULL)) {
-        const struct node_record *node = spread_node_of(state, replica);
-        if (node != NULL) spread_add(spread, node, 1);
-    }
     g_hash_table_insert(spreads, g_strdup(service), spread);
+    GHashTable *counts = state_replicas_by_node(state, service);
+    if (counts == NULL) return spread;
+    EACH_HASH_KEY (const char, name, counts) {
+        const struct node_record *node = find_staying(state, name);
+        if (node != NULL) spread_add(spread, node, (int)count_of(counts, name));
+    }
     return spread;
 }
 

@@ -14,15 +14,14 @@ struct spread {
     GHashTable *by_zone; /* the zone's name */
 };
 
-/* The node on which a replica counts: the target of its move, or else its own. NULL for a surge
- * replica, one that has no node or is leaving a draining one, and one that is to stay stopped. */
+/* The node of replica_counted_node. NULL also if that is draining. */
 const struct node_record *spread_node_of(const struct state *state,
                                          const struct child_record *replica);
 
 /* Service name → struct spread, for one round of decisions. The state must not change until the
  * caller has unreferenced the table. */
 GHashTable *spreads_new(void);
-/* Borrowed from the table. The first call for a service costs O(its replicas). */
+/* Borrowed from the table. The first call for a service costs O(nodes that have its replicas). */
 struct spread *spreads_get(GHashTable *spreads, const struct state *state, const char *service);
 /* Counts one replica more (1) or fewer (-1) on the node. */
 void spread_add(struct spread *spread, const struct node_record *node, int step);
