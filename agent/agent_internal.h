@@ -51,6 +51,8 @@ struct agent {
     struct cleanups *cleanups;
     struct job_pool *accounts, *owner_changes;
     bool in_burst; /* more than a batch of assignments or starts is being handled */
+    uint64_t
+        exposed_report_ms; /* when an exposed worker was last reported as running, or will be */
     struct child_checks *checks;
     struct exec_sessions *execs;
     struct artifact_refs *artifacts;

@@ -2,6 +2,7 @@
  * knows, and queues it for the servers. */
 #include "agent/agent_internal.h"
 #include "agent/decide/user_report.h"
+#include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/log/trace.h"
 #include "lib/model/json/json.h"
@@ -9,6 +10,8 @@
 
 #define STARTING_REPORT_MS 20
 #define BURST_REPORT_MS 50
+#define WAKING_REPORT_MS 250
+#define EXPOSED_REPORT_GAP_MS 25
 
 /* Report the end of an epoch only after it is on disk. The leader may place the child elsewhere
  * immediately, and with the old record the next agent would start it here too. */
@@ -55,14 +58,28 @@ static void put_recorded_report(struct agent *agent, const Brood__ChildStatus *s
     put_report(agent, &reported);
 }
 
+/* Visitors learn of a worker from its offer, so a series of wake-ups can share reports. Their
+ * commits would otherwise delay those of the next wake-ups. */
+static uint64_t pace_exposed_report(struct agent *agent)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (agent->exposed_report_ms <= now_ms)
+        agent->exposed_report_ms = MAX(now_ms, agent->exposed_report_ms + EXPOSED_REPORT_GAP_MS);
+    return agent->exposed_report_ms - now_ms;
+}
+
 /* Each report causes a write on every server. A report therefore waits briefly for the result of
  * this start, or for the other starts of a burst. The last starts of a burst see no backlog and do
- * not wait. */
-static uint64_t report_wait_ms(const struct agent *agent, const Brood__ChildStatus *status)
+ * not wait. A worker that is soon ready is reported only then. */
+static uint64_t choose_report_wait_ms(struct agent *agent, const Brood__ChildStatus *status)
 {
     bool starting = status->state == BROOD__CHILD_STATE__STARTING;
     if (!starting && status->state != BROOD__CHILD_STATE__RUNNING) return 0;
+    const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
+    bool wakes = assignment != NULL && assignment->key != NULL && status->incarnation == 1;
+    if (wakes && starting) return WAKING_REPORT_MS;
     if (starts_have_backlog(agent->starts)) return BURST_REPORT_MS;
+    if (wakes && assignment->spec->expose != NULL) return pace_exposed_report(agent);
     return starting && !status->has_pid ? STARTING_REPORT_MS : 0;
 }
 
@@ -84,7 +101,7 @@ void agent_report(struct agent *agent, const char *name)
               status->epoch, state, status->incarnation, reports_shown_pid(status),
               status->reason != NULL ? status->reason : "");
     put_recorded_report(agent, status);
-    session_report(agent->session, report_wait_ms(agent, status));
+    session_report(agent->session, choose_report_wait_ms(agent, status));
 }
 
 void agent_report_idle(struct agent *agent, const Brood__ChildStatus *status)

@@ -97,8 +97,10 @@ static void carry_out_save(struct agent *agent, const char *name, enum manager_e
     if (assignment != NULL) logs_set_limits(agent->logs, name, assignment->spec->logs);
     artifact_refs_update(agent->artifacts, name);
     /* The warden would tell the next agent about the exec, so this save can wait for the next
-     * batch. */
-    if (cause == EVENT_STARTED && starts_have_batch(agent->starts)) agent_save_later(agent, name);
+     * batch, or until a worker is ready. */
+    bool is_worker = assignment != NULL && assignment->key != NULL;
+    bool may_wait = is_worker || starts_have_batch(agent->starts);
+    if (cause == EVENT_STARTED && may_wait) agent_save_later(agent, name);
     else agent_save_or_retry(agent, name);
 }
 

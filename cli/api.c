@@ -497,6 +497,8 @@ static bool should_retry(const struct api_request *request, const struct attempt
     const char *code = call_problem_read(response->json).code;
     if (request->once) return code != NULL && strcmp(code, "no_leader") == 0;
     if (is_unknown(attempt, response)) return is_repeatable(request);
+    if (call_problem_read(response->json).outcome != NULL)
+        return false; /* not the server's fault */
     return response->status >= 500 && problem_is_of_server(code, response->status);
 }
 

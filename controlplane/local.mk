@@ -55,6 +55,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/rollout_timers.c controlplane/decide/rollout_timers.h \
 	controlplane/decide/rotation.c controlplane/decide/rotation.h \
 	controlplane/decide/scheduler.c controlplane/decide/scheduler.h \
+	controlplane/decide/wake_placement.c controlplane/decide/wake_placement.h \
 	controlplane/decide/spread.c controlplane/decide/spread.h \
 	controlplane/decide/lease_planner.c controlplane/decide/lease_planner.h \
 	controlplane/decide/token_review.c controlplane/decide/token_review.h \

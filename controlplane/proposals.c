@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 
 #include "controlplane/decide/command_weight.h"
+#include "controlplane/decide/wake_placement.h"
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
 #include "lib/base/clock.h"
@@ -303,25 +304,48 @@ static void flush_prechecks(struct proposals *proposals)
     }
 }
 
+/* The command of a write, allocated in `arena`. NULL if it is invalid, and so has no effect. */
+static Brood__Command *unpack_command(const struct operation *operation, struct arena *arena)
+{
+    struct entry_header header;
+    entry_read_header(operation->entry, operation->entry_size, &header);
+    Brood__Command *command = brood__command__unpack(&arena->allocator, (size_t)header.size,
+                                                     operation->entry + ENTRY_HEADER_SIZE);
+    struct fault fault;
+    return command != NULL && message_check(&command->base, &fault) ? command : NULL;
+}
+
 /* Some weights depend on the state, which the submitting thread could not read. */
 static size_t weigh(const struct proposals *proposals, const struct operation *operation)
 {
     if (operation->weight > 0) return operation->weight;
     if (operation->entry_size > BATCH_BYTES_MAX) return BATCH_MAX; /* it is alone in any case */
-    struct entry_header header;
-    entry_read_header(operation->entry, operation->entry_size, &header);
     ARENA_SCOPE(arena);
-    const Brood__Command *command = brood__command__unpack(&arena.allocator, (size_t)header.size,
-                                                           operation->entry + ENTRY_HEADER_SIZE);
-    struct fault fault;
-    /* An invalid command has no effect. */
-    if (command == NULL) return 1;
-    if (!message_check(&command->base, &fault)) return 1;
-    return command_weight(raft_node_state(proposals->node), command);
+    const Brood__Command *command = unpack_command(operation, &arena);
+    return command != NULL ? command_weight(raft_node_state(proposals->node), command) : 1;
+}
+
+/* Adds a node to a wake-up. Only here is every earlier choice either applied or part of the same
+ * batch: the submitting threads would all choose the node that is emptiest at present. */
+static void place_worker(struct wake_placement *placement, struct operation *operation)
+{
+    if (operation->command_kind != BROOD__COMMAND__KIND_WORKER_REQUEST) return;
+    ARENA_SCOPE(arena);
+    Brood__Command *command = unpack_command(operation, &arena);
+    if (command == NULL) return;
+    const struct node_record *node = wake_placement_choose(placement, command->worker_request);
+    if (node == NULL) return;
+    command->worker_request->node = (char *)node->name;
+    MESSAGE_SET(command->worker_request, session, node->session);
+    raft_node_entry_free(operation->entry);
+    operation->entry_size = entry_size(command);
+    operation->entry = raft_node_entry_new(operation->entry_size);
+    entry_pack(command, 0, 0, operation->entry);
 }
 
 static void propose_batch(struct proposals *proposals)
 {
+    struct wake_placement placement = {.state = raft_node_state(proposals->node)};
     uint8_t *entries[BATCH_MAX];
     size_t sizes[BATCH_MAX], count = 0, weight = 0, bytes = 0;
     proposals->batch_first = proposals->next_sequence;
@@ -340,12 +364,14 @@ static void propose_batch(struct proposals *proposals)
             finish(operation);
             continue;
         }
+        place_worker(&placement, operation);
         entry_set_proposer(operation->entry, proposals->proposer, proposals->next_sequence++);
         entries[count] = g_steal_pointer(&operation->entry);
         sizes[count] = operation->entry_size;
         proposals->batch[count++] = operation;
         if (alone) break;
     }
+    wake_placement_clear(&placement);
     proposals->batch_count = count;
     if (count == 0) return;
     if (!raft_node_propose(proposals->node, entries, sizes, count))

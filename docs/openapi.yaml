@@ -1959,12 +1959,13 @@ paths:
       operationId: wakeWorker
       tags: ["services"]
       summary: "Create or wake a worker, and return its address"
-      description: "For a service with `count: on_demand`. Waits until the worker is ready, and its agent has agreed to keep it awake for `on_demand.idle_ms`. 503 if it fails; the next request tries again. 429 if a limit of `on_demand` is reached."
+      description: "For a service with `count: on_demand`. Waits until the worker is ready, and its agent has agreed to keep it awake for `on_demand.idle_ms`. 503 if it cannot start; the next request tries again. 429 if a limit of `on_demand` is reached."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
         - {"name": "async", "in": "query", "description": "Respond with 202 instead of waiting", "schema": {"type": "boolean"}}
         - {"name": "visitor", "in": "query", "description": "Set by the proxy. An unknown key gets 404 if `on_demand.auto_create` is false or a parameter is required", "schema": {"type": "boolean"}}
+        - {"name": "since", "in": "query", "description": "For a repeated request: the `X-Brood-Index` of the first response. 503 if the worker has failed since then, or fits on no node", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
         - {"name": "undelivered", "in": "query", "description": "Set by a server whose message has woken the worker several times without being read. Raises the warning `child_incident`", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/dry_run"}

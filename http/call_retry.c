@@ -118,10 +118,3 @@ bool wake_retry_record_response(struct wake_retry *retry, unsigned status, uint6
     retry->next_ms = now_ms + retry_after_ms;
     return true;
 }
-
-enum fault_code wake_retry_failure(const struct child_record *worker, uint64_t first_index)
-{
-    if (worker->state != BROOD__CHILD_STATE__FAILED) return FAULT_NONE;
-    if (worker->rare->stopped_by_supervisor) return FAULT_CONFLICT;
-    return worker->modify_index != first_index ? FAULT_UNAVAILABLE : FAULT_NONE;
-}

@@ -80,8 +80,5 @@ void wake_retry_record_sent(struct wake_retry *retry, bool is_asleep, uint64_t n
  * refused and must not be repeated. */
 bool wake_retry_record_response(struct wake_retry *retry, unsigned status, uint64_t retry_after_ms,
                                 uint64_t now_ms);
-/* Returns the error that ends a call because its worker has failed, or FAULT_NONE. A call waits for
- * one new start: `first_index` is the worker's modify index when the call arrived, or 0. */
-enum fault_code wake_retry_failure(const struct child_record *worker, uint64_t first_index);
 
 #endif

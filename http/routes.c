@@ -135,7 +135,7 @@ const struct route routes[] = {
           .parameters = {PAGES}),
     ROUTE(GET, WORKER, READ, CHILD, keys_get, .interest = service_interest),
     ROUTE(PUT, WORKER, CALL, CHILD, workers_put, .servers_too = true, .goal = GOAL_READY,
-          .parameters = {"timeout_ms", "async", "undelivered", "visitor"}),
+          .parameters = {"timeout_ms", "async", "since", "undelivered", "visitor"}),
     ROUTE(DELETE, WORKER, OPERATE, CHILD, workers_delete, WAITS(REMOVED)),
     ROUTE(GET, WORKER "/state", OPERATE, CHILD, states_get, .parameters = {MIN_INDEX}),
     ROUTE(PUT, WORKER "/state", OPERATE, CHILD, states_put, .parameters = {"timeout_ms"}),

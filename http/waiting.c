@@ -164,7 +164,8 @@ static enum fault_code fault_code_of(const struct request *request, Brood__Verdi
 {
     enum goal goal = request->route->goal;
     if (outcome == OUTCOME(NOT_FOUND)) return FAULT_NOT_FOUND;
-    if (outcome == OUTCOME(FAILED) && request->route->handle == workers_put)
+    bool cannot_start = outcome == OUTCOME(FAILED) || outcome == OUTCOME(UNPLACED);
+    if (cannot_start && request->route->handle == workers_put)
         return FAULT_UNAVAILABLE; /* the next request tries again */
     bool may_repeat = !goal_is_of_rollout(goal) && goal != GOAL_COMPLETED;
     return outcome == OUTCOME(TIMED_OUT) && may_repeat ? FAULT_TIMEOUT : FAULT_CONFLICT;
@@ -174,6 +175,15 @@ static char *outcome_json(Brood__Verdict__Outcome outcome)
 {
     return g_strdup_printf("\"%s\"",
                            json_enum_name(&brood__verdict__outcome__descriptor, (int)outcome));
+}
+
+void wait_respond_failure(struct request *request, Brood__Verdict__Outcome outcome,
+                          const struct fault *fault)
+{
+    Brood__Problem problem = problem_from_fault(fault);
+    g_autofree char *name = outcome_json(outcome);
+    problem.outcome = JSON_VALUE(name, strlen(name));
+    response_problem_document(request, problem);
 }
 
 static void respond_failure(struct request *request, const Brood__Verdict *verdict,

@@ -4,6 +4,7 @@
 #define BROOD_HTTP_WAITING_H
 
 #include "http/request.h"
+#include "lib/model/outcome.h"
 
 /* Validates the parameters; request_write does so before it writes. Returns false after responding
  * with a problem. */
@@ -21,6 +22,10 @@ void wait_for_removal(struct request *request, struct apply_result *result);
 
 /* For a look-up with ?wait: responds with the Name once the child runs, or with a problem. */
 void wait_for_name(struct request *request);
+
+/* For a request that has waited by other means: responds with a problem that has this outcome. */
+void wait_respond_failure(struct request *request, Brood__Verdict__Outcome outcome,
+                          const struct fault *fault);
 
 /* How a wait keeps its worker awake. */
 struct wait_renewal {

@@ -386,6 +386,7 @@ static void begin_probe(struct subject *subject)
         .address = checks->address,
         .port = port,
         .scope = scope_of(&watched, port),
+        .skips_diagnosis = check_is_early(&subject->policy, clock_boot_ms()),
         .path = subject->policy.means == CHECK_HTTP ? path : NULL,
         .headers = readiness ? ready->headers : health->headers,
         .header_count = readiness ? ready->n_headers : health->n_headers,

@@ -338,6 +338,7 @@ static void choose_hosts(struct probe *probe, const struct probe_options *option
     if (options->scope != PROBE_LOCAL) probe->address = resolve(options->address);
     probe->is_published = options->scope == PROBE_PUBLISHED && probe->address != NULL;
     if (probe->is_published) add_host(probe, probe->address);
+    if (probe->is_published && options->skips_diagnosis) return;
     add_host(probe, "127.0.0.1");
     add_host(probe, "::1");
     if (probe->address != NULL) add_host(probe, probe->address);

@@ -22,6 +22,7 @@ struct probe_options {
     const char *address;
     uint32_t port;
     enum probe_scope scope;
+    bool skips_diagnosis;               /* of a published port, which would try loopback too */
     const char *path;                   /* GET it; NULL: a connection is enough */
     Brood__StringEntry *const *headers; /* validated by spec_check */
     size_t header_count;

@@ -8,10 +8,14 @@
 #define FIRST_WAIT_MS 20 /* between readiness probes; grows with each probe */
 #define LAST_WAIT_MS 1000
 /* A request may be waiting, and a refused connection costs little. So the pause between TCP probes
- * is a small part of the time that the start has taken so far. */
-#define TCP_FIRST_WAIT_MS 8
+ * is a part of the time that the start has taken so far: a quarter until that is TCP_SHORT_WAIT_MS,
+ * and a smaller part later. */
+#define TCP_SHORT_WAIT_MS 8
+#define TCP_SHORT_WAIT_DIVISOR 4
 #define TCP_WAIT_DIVISOR 32
-#define EXPLAIN_MS 3000 /* a normal start is done by then and needs no extra report */
+#define HTTP_FIRST_WAIT_MS 2 /* instead of FIRST_WAIT_MS, which suits a command */
+#define EXPLAIN_MS 3000      /* a normal start is done by then and needs no extra report */
+#define EARLY_MS 100
 #define READINESS_PROBE_MS 2000
 #define READINESS_COMMAND_MS 10000 /* Java and Erlang tools take seconds to start */
 /* A timer this late means that the agent or the machine was paused. That is not the child's
@@ -107,7 +111,7 @@ static void begin_readiness(struct check *check, uint64_t started_ms, uint64_t n
             is_probed(check) ? check->probe_limit_ms + LATE_MS : check->timeout_ms;
         check->limit_ms = MAX(check->limit_ms, now_ms + attempt_ms);
     }
-    check->wait_ms = FIRST_WAIT_MS;
+    check->wait_ms = check->means == CHECK_HTTP ? HTTP_FIRST_WAIT_MS : FIRST_WAIT_MS;
     check->since_ms = now_ms;
     check->explain_ms = now_ms + EXPLAIN_MS;
     if (is_probed(check)) check->next_ms = now_ms;
@@ -306,6 +310,18 @@ static struct check_decision explain(struct check *check, uint64_t now_ms)
     return decision;
 }
 
+bool check_is_early(const struct check *check, uint64_t now_ms)
+{
+    return check->phase == CHECK_READINESS && now_ms < check->since_ms + EARLY_MS &&
+           now_ms < check->explain_ms && now_ms + EARLY_MS < check->limit_ms;
+}
+
+static uint64_t tcp_wait_ms(uint64_t taken_ms)
+{
+    uint64_t short_ms = CLAMP(taken_ms / TCP_SHORT_WAIT_DIVISOR, 1, TCP_SHORT_WAIT_MS);
+    return CLAMP(taken_ms / TCP_WAIT_DIVISOR, short_ms, LAST_WAIT_MS);
+}
+
 struct check_decision check_probe_done(struct check *check, bool good, const char *why,
                                        uint64_t now_ms)
 {
@@ -314,9 +330,7 @@ struct check_decision check_probe_done(struct check *check, bool good, const cha
     check->failed = good ? 0 : check->failed + 1;
     g_strlcpy(check->last, good ? "" : why, sizeof check->last);
     if (check->phase == CHECK_READINESS) {
-        if (check->means == CHECK_TCP)
-            check->wait_ms = CLAMP((now_ms - check->since_ms) / TCP_WAIT_DIVISOR, TCP_FIRST_WAIT_MS,
-                                   LAST_WAIT_MS);
+        if (check->means == CHECK_TCP) check->wait_ms = tcp_wait_ms(now_ms - check->since_ms);
         check->next_ms = now_ms + check->wait_ms;
         check->wait_ms = MIN(check->wait_ms + check->wait_ms / 2, (uint64_t)LAST_WAIT_MS);
         return explain(check, now_ms);

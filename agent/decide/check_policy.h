@@ -89,6 +89,9 @@ struct check_decision check_probe_done(struct check *check, bool good, const cha
                                        uint64_t now_ms);
 struct check_decision check_notified(struct check *check, const struct notify_message *message,
                                      uint64_t now_ms);
+/* Whether a readiness probe that begins now is one of the frequent first ones, whose reason for
+ * failing is never shown. */
+bool check_is_early(const struct check *check, uint64_t now_ms);
 /* When to call check_due again; UINT64_MAX: not before something happens. */
 uint64_t check_deadline_ms(const struct check *check);
 

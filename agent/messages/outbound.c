@@ -79,8 +79,10 @@ static void on_response(struct call_response *response, void *data)
     const char *code = response->problem.code;
     if (code == NULL)
         code = fault_code_name(undelivered ? FAULT_UNAVAILABLE : FAULT_UNKNOWN_OUTCOME);
-    bool try_another = undelivered && (response->status == 0 || response->status == 503 ||
-                                       response->retry_after_ms > 0);
+    /* An outcome is about the callee, and every server would return the same. */
+    bool is_of_server = response->status == 0 || response->retry_after_ms > 0 ||
+                        (response->status == 503 && response->problem.outcome == NULL);
+    bool try_another = undelivered && is_of_server;
     uint64_t retry_ms = clock_boot_ms() + MAX(response->retry_after_ms, RETRY_MS);
     if (response->error == NULL) finish(relay, "body", response->body);
     else if (try_another && retry_ms < relay->end_ms) deadline_set(&relay->retry, retry_ms);

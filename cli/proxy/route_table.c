@@ -6,22 +6,25 @@
 #include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/model/json/json.h"
+#include "lib/model/json/json_text.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/manifest/replica.h"
 #include <inttypes.h>
 #include <string.h>
 
-#define WAIT_MS 4000 /* of a blocking query, and of a wake-up */
+#define WAIT_MS 4000 /* of a blocking query */
 #define RESPONSE_TIMEOUT_MS 3000
 #define QUERY_PAUSE_MS 10
 #define LOG_INTERVAL_MS 10000
 /* Between two attempts for a destination without a usable route. */
 #define RETRY_MIN_MS 10u
 #define RETRY_MAX_MS 250u
-/* Wake-ups in progress, each of which has a connection to a server. Further ones wait. */
+/* Requests for workers that a server has not answered yet. Each takes one commit at most. */
 #define WAKES_MAX 64
-/* A service whose workers do not become ready must leave some for the other services. */
-#define WORKLOAD_WAKES_MAX 48
+#define WAKE_TIMEOUT_MS 7000
+/* Between two requests for a worker that has not been offered. Most need no second one. */
+#define REPEAT_AFTER_WAKE_MS 250u
+#define REPEAT_MAX_MS 1000u
 
 struct routes {
     struct routes_options options;
@@ -29,7 +32,9 @@ struct routes {
     Brood__Routes *listed;    /* the last response; NULL: none yet */
     GHashTable *nodes;        /* name, borrowed from `listed` → struct node_link */
     GHashTable *destinations; /* name → struct destination */
-    GPtrArray *waking;        /* struct destination, with a wake-up in progress */
+    GQueue first_wakes;       /* struct destination, in order of arrival */
+    GQueue repeated_wakes;    /* the same, sent only if `first_wakes` is empty */
+    unsigned wakes;           /* in progress */
     GQueue awaiting_list;     /* struct route_wait, while `listed` is NULL */
     GQueue finished;          /* struct route_wait, to be called back by `idle` */
     uv_idle_t idle;
@@ -42,6 +47,17 @@ struct routes {
     uint64_t next_wake_ms; /* an overloaded server has asked for no requests before then */
 };
 
+/* The requests for a worker while visitors wait for it. The first one wakes it. The others keep it
+ * wanted, and learn if it cannot start. */
+struct wake {
+    GQueue *queue; /* of `routes`, while a request waits to be sent; else NULL */
+    GList link;
+    struct client_call *call; /* NULL: no request is in progress */
+    bool is_outdated;         /* `call` was sent for earlier visitors */
+    uint64_t since;           /* the index of the first success; 0: there was none yet */
+    uint64_t began_ms, next_ms;
+};
+
 /* A worker, or the replicas of a workload. It exists while it has routes or is waited for. */
 struct destination {
     struct routes *routes;
@@ -50,7 +66,7 @@ struct destination {
     GPtrArray *offered; /* struct route */
     unsigned turn;
     GQueue waits;
-    struct client_call *wake;
+    struct wake wake;
     struct deadline retry;
     uint64_t pause_ms;
 };
@@ -130,61 +146,137 @@ static void retry_later(struct destination *destination)
     deadline_set(&destination->retry, clock_boot_ms() + destination->pause_ms);
 }
 
+static void send_wakes(struct routes *routes);
+
+static void dequeue_wake(struct wake *wake)
+{
+    if (wake->queue != NULL) g_queue_unlink(wake->queue, &wake->link);
+    wake->queue = NULL;
+}
+
+/* For the first of the visitors that wait together. What earlier ones have seen does not count. */
+static void begin_wake(struct wake *wake)
+{
+    dequeue_wake(wake);
+    wake->is_outdated = wake->call != NULL;
+    wake->since = 0;
+    wake->began_ms = wake->next_ms = clock_boot_ms();
+}
+
+/* A worker that is offered is awake, even if its route is not usable now. */
+static bool needs_wake(const struct destination *destination)
+{
+    return destination->key != NULL && destination->waits.length > 0 &&
+           destination->offered->len == 0;
+}
+
 static enum route_outcome outcome_of_wake(const struct call_response *response)
 {
     if (response->problem.code == NULL || response->retry_after_ms > 0) return ROUTE_TRY_AGAIN;
+    if (g_strcmp0(response->problem.outcome, "failed") == 0) return ROUTE_FAILED;
+    if (g_strcmp0(response->problem.outcome, "unplaced") == 0) return ROUTE_UNPLACED;
     if (response->status == 400 || response->status == 404) return ROUTE_NOT_FOUND;
-    if (response->status == 429) return ROUTE_THROTTLED;
-    if (response->status == 401 || response->status == 403) return ROUTE_UNAVAILABLE;
-    bool has_failed = g_strcmp0(response->problem.outcome, "failed") == 0;
-    return has_failed ? ROUTE_UNAVAILABLE : ROUTE_TRY_AGAIN;
+    if (response->status == 429 || call_failed_with(response, FAULT_LIMIT)) return ROUTE_THROTTLED;
+    if (response->status == 401 || response->status == 403) return ROUTE_DENIED;
+    return ROUTE_TRY_AGAIN;
 }
 
-/* A success needs no action, because the route comes from the agent. */
+static bool has_changed_nothing(const struct call_response *response)
+{
+    struct json_text action;
+    return json_text_member((struct json_text){response->body, response->size}, "action",
+                            &action) &&
+           g_str_has_prefix(action.text, "\"none\"");
+}
+
+/* The pause grows with the time that the visitors have waited. It is short at first if the servers
+ * took the worker for awake, because the report of its exit may be on its way. */
+static uint64_t repeat_pause_ms(const struct wake *wake, const struct call_response *response)
+{
+    uint64_t waited_ms = clock_boot_ms() - wake->began_ms;
+    if (response->error != NULL) return CLAMP(waited_ms, RETRY_MIN_MS, RETRY_MAX_MS);
+    uint64_t min_ms = has_changed_nothing(response) ? RETRY_MIN_MS : REPEAT_AFTER_WAKE_MS;
+    return CLAMP(waited_ms, min_ms, REPEAT_MAX_MS);
+}
+
+/* A success ends no wait, because the route comes from the agent. */
+static void take_wake_response(struct destination *destination,
+                               const struct call_response *response)
+{
+    struct wake *wake = &destination->wake;
+    enum route_outcome outcome = outcome_of_wake(response);
+    if (outcome == ROUTE_FAILED || outcome == ROUTE_UNPLACED)
+        g_warning("cannot wake a worker name=%s: %s", destination->name, response->error);
+    else if (response->error != NULL && outcome != ROUTE_NOT_FOUND)
+        log_error(destination->routes, "wake a worker", response);
+    if (outcome != ROUTE_TRY_AGAIN) finish_waits(destination, outcome);
+    if (response->error == NULL && wake->since == 0) wake->since = response->index;
+    wake->next_ms = clock_boot_ms() + repeat_pause_ms(wake, response);
+}
+
+static void advance(void *data);
+
 static void on_woken(struct call_response *response, void *data)
 {
     struct destination *destination = data;
     struct routes *routes = destination->routes;
-    destination->wake = NULL;
-    g_ptr_array_remove_fast(routes->waking, destination);
+    destination->wake.call = NULL;
+    routes->wakes -= 1;
     if (response->outcome == CLIENT_CANCELLED) return;
     if (response->status == 0 || call_failed_with(response, FAULT_NO_LEADER))
         fail_over(routes, response);
     if (response->retry_after_ms > 0)
         routes->next_wake_ms = clock_boot_ms() + response->retry_after_ms;
-    enum route_outcome outcome = outcome_of_wake(response);
-    if (response->error != NULL && outcome != ROUTE_NOT_FOUND)
-        log_error(routes, "wake a worker", response);
-    if (outcome != ROUTE_TRY_AGAIN) finish_waits(destination, outcome);
-    retry_later(destination);
-}
-
-static bool may_wake(const struct destination *destination)
-{
-    const GPtrArray *waking = destination->routes->waking;
-    if (destination->wake != NULL || waking->len >= WAKES_MAX) return false;
-    if (clock_boot_ms() < destination->routes->next_wake_ms) return false;
-    unsigned of_workload = 0;
-    EACH_POINTER (const struct destination, other, waking)
-        if (strcmp(other->workload, destination->workload) == 0) of_workload += 1;
-    return of_workload < WORKLOAD_WAKES_MAX;
+    if (!destination->wake.is_outdated) take_wake_response(destination, response);
+    advance(destination);
+    send_wakes(routes);
 }
 
 static void send_wake(struct destination *destination)
 {
     struct routes *routes = destination->routes;
-    if (!may_wake(destination)) return;
+    struct wake *wake = &destination->wake;
     g_autofree char *key = g_uri_escape_string(destination->key, NULL, FALSE);
-    g_autofree char *path = g_strdup_printf("/v1/services/%s/workers/%s?visitor&timeout_ms=%d",
-                                            destination->workload, key, WAIT_MS);
+    g_autoptr(GString) path = g_string_new(NULL);
+    g_string_printf(path, "/v1/services/%s/workers/%s?async&visitor", destination->workload, key);
+    if (wake->since != 0) g_string_append_printf(path, "&since=%" PRIu64, wake->since);
     struct call_request request = {.method = "PUT",
                                    .server = endpoints_current(routes->options.endpoints),
-                                   .path = path,
-                                   .timeout_ms = WAIT_MS + RESPONSE_TIMEOUT_MS,
+                                   .path = path->str,
+                                   .timeout_ms = WAKE_TIMEOUT_MS,
                                    .data = destination,
                                    .done = on_woken};
-    g_ptr_array_add(routes->waking, destination);
-    destination->wake = call_send(routes->options.client, &request);
+    routes->wakes += 1;
+    wake->is_outdated = false;
+    wake->call = call_send(routes->options.client, &request);
+}
+
+static void send_wakes(struct routes *routes)
+{
+    while (routes->wakes < WAKES_MAX && clock_boot_ms() >= routes->next_wake_ms) {
+        struct destination *destination = g_queue_peek_head(&routes->first_wakes);
+        if (destination == NULL) destination = g_queue_peek_head(&routes->repeated_wakes);
+        if (destination == NULL) return;
+        dequeue_wake(&destination->wake);
+        if (needs_wake(destination)) send_wake(destination);
+        else retry_later(destination);
+    }
+}
+
+/* Queues the next request for the worker when it is due. */
+static void continue_wake(struct destination *destination)
+{
+    struct routes *routes = destination->routes;
+    struct wake *wake = &destination->wake;
+    if (wake->call == NULL && wake->queue == NULL && clock_boot_ms() >= wake->next_ms) {
+        wake->queue = wake->since == 0 ? &routes->first_wakes : &routes->repeated_wakes;
+        g_queue_push_tail_link(wake->queue, &wake->link);
+        send_wakes(routes);
+    }
+    /* Meanwhile the visitors may leave, or the service may be stopped. */
+    uint64_t review_ms = clock_boot_ms() + RETRY_MAX_MS;
+    bool pauses = wake->call == NULL && wake->queue == NULL;
+    deadline_set(&destination->retry, pauses ? MIN(wake->next_ms, review_ms) : review_ms);
 }
 
 /* Serves the waits, or asks for what they need. Frees a destination that is no longer needed. */
@@ -196,21 +288,19 @@ static void advance(void *data)
         g_hash_table_lookup(routes->links.workloads, destination->workload);
     if (workload == NULL) finish_waits(destination, ROUTE_NOT_FOUND);
     else if (choose_route(destination) != NULL) finish_waits(destination, ROUTE_TRY_AGAIN);
-    else if (workload->stopped) finish_waits(destination, ROUTE_UNAVAILABLE);
+    else if (workload->stopped) finish_waits(destination, ROUTE_STOPPED);
 
-    if (destination->waits.length > 0) {
-        /* A worker that is offered is awake, even if its route is not usable now. */
-        if (destination->key != NULL && destination->offered->len == 0) send_wake(destination);
-        retry_later(destination);
-    } else if (destination->offered->len == 0 && destination->wake == NULL) {
+    if (needs_wake(destination)) continue_wake(destination);
+    else if (destination->waits.length > 0) retry_later(destination);
+    else if (destination->offered->len == 0 && destination->wake.call == NULL)
         g_hash_table_remove(routes->destinations, destination->name);
-    }
 }
 
 static void destination_free(void *data)
 {
     struct destination *destination = data;
-    if (destination->wake != NULL) client_cancel(destination->wake);
+    if (destination->wake.call != NULL) client_cancel(destination->wake.call);
+    dequeue_wake(&destination->wake);
     g_ptr_array_unref(destination->offered);
     g_free(destination->workload);
     g_free(destination->name);
@@ -227,6 +317,7 @@ static struct destination *find_or_add(struct routes *routes, const char *name)
                                         .name = g_strdup(name),
                                         .workload = g_strndup(name, workload_size),
                                         .offered = g_ptr_array_new()};
+    destination->wake.link.data = destination;
     if (name[workload_size] == '/') destination->key = destination->name + workload_size + 1;
     deadline_open(&destination->retry, routes->options.loop, advance, destination);
     g_hash_table_insert(routes->destinations, destination->name, destination);
@@ -283,7 +374,9 @@ void routes_await(struct routes *routes, const char *workload, const char *key,
     g_autofree char *name = g_strjoin("/", workload, key, NULL);
     struct destination *destination = find_or_add(routes, name);
     route_wait_enqueue(wait, &destination->waits);
-    if (destination->waits.length == 1) advance(destination);
+    if (destination->waits.length > 1) return;
+    begin_wake(&destination->wake);
+    advance(destination);
 }
 
 /* ------------------------------------------------------------------ workloads and nodes */
@@ -367,9 +460,10 @@ static void send_query(void *data)
 
 static void on_tick(uv_timer_t *timer)
 {
-    const struct routes *routes = timer->data;
+    struct routes *routes = timer->data;
     EACH_HASH_VALUE (struct node_link, link, routes->nodes)
         node_link_tick(link);
+    send_wakes(routes); /* after a pause that a server has asked for */
 }
 
 struct routes *routes_open(const struct routes_options *options)
@@ -386,7 +480,6 @@ struct routes *routes_open(const struct routes_options *options)
         g_error("cannot set up TLS: out of memory");
     routes->nodes = nodes_new();
     routes->destinations = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, destination_free);
-    routes->waking = g_ptr_array_new();
     client_keep_connections(options->client, WAKES_MAX + 1);
     uv_idle_init(options->loop, &routes->idle);
     routes->idle.data = routes;
@@ -403,7 +496,6 @@ void routes_close(struct routes *routes)
     if (routes->query != NULL) client_cancel(routes->query);
     g_hash_table_unref(routes->nodes);
     g_hash_table_unref(routes->destinations);
-    g_ptr_array_unref(routes->waking);
     g_hash_table_unref(routes->links.workloads);
     gnutls_certificate_free_credentials(routes->links.credentials);
     message_free(routes->listed);

@@ -57,10 +57,13 @@ void route_record_failure(struct route *route);
 enum route_outcome {
     ROUTE_MAY_CONNECT,
     ROUTE_CONFIRMED,
-    ROUTE_TRY_AGAIN,   /* with routes_acquire */
-    ROUTE_NOT_FOUND,   /* the key is invalid or may not be created, or the workload is gone */
-    ROUTE_THROTTLED,   /* a limit of the service or the proxy is reached */
-    ROUTE_UNAVAILABLE, /* the workload is stopped, or the worker has failed to start */
+    ROUTE_TRY_AGAIN, /* with routes_acquire */
+    ROUTE_NOT_FOUND, /* the key is invalid or may not be created, or the workload is gone */
+    ROUTE_THROTTLED, /* a limit of the service or the proxy is reached */
+    ROUTE_STOPPED,   /* the workload is stopped */
+    ROUTE_FAILED,    /* the worker has failed to start */
+    ROUTE_UNPLACED,  /* no node can run the worker */
+    ROUTE_DENIED,    /* the proxy's token may not wake the worker */
 };
 
 /* The owner sets the first two fields, zeroes the others, and has its own timeout. */

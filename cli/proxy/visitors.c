@@ -349,6 +349,13 @@ static void step_connecting(struct visitor *visitor)
     }
 }
 
+/* Visitors are anonymous, so the details, which may quote the program's output, are only logged. */
+static void refuse(struct visitor *visitor, const char *cause)
+{
+    g_autofree char *text = g_strdup_printf("503 Service Unavailable\n%s\n", cause);
+    send_page(visitor, HTTP_STATUS_SERVICE_UNAVAILABLE, text);
+}
+
 static void on_route_outcome(enum route_outcome outcome, void *data)
 {
     struct visitor *visitor = data;
@@ -358,7 +365,10 @@ static void on_route_outcome(enum route_outcome outcome, void *data)
     case ROUTE_TRY_AGAIN: enter(visitor, PHASE_ROUTING); break;
     case ROUTE_NOT_FOUND: fail(visitor, HTTP_STATUS_NOT_FOUND); break;
     case ROUTE_THROTTLED: fail(visitor, HTTP_STATUS_TOO_MANY_REQUESTS); break;
-    case ROUTE_UNAVAILABLE: fail(visitor, HTTP_STATUS_SERVICE_UNAVAILABLE); break;
+    case ROUTE_STOPPED: refuse(visitor, "The service is stopped."); break;
+    case ROUTE_FAILED: refuse(visitor, "The program has failed to start."); break;
+    case ROUTE_UNPLACED: refuse(visitor, "No node can run the program at present."); break;
+    case ROUTE_DENIED: refuse(visitor, "The proxy is not allowed to start the program."); break;
     }
     advance(visitor);
 }

@@ -245,14 +245,15 @@ static void respond_assignments(struct request *request, enum wake_reason reason
 }
 
 /* Whether the response has assignments, and each is the first of a new child. Nothing else may be
- * held back: a move, a restart or a stop is somebody's downtime. */
+ * held back: a move, a restart or a stop is somebody's downtime, and a request waits for a worker.
+ */
 static bool has_only_new_children(struct request *request)
 {
     bool only_new = false;
     const struct state *state = request_read_lock(request);
     EACH_CHILD (child, walk_assigned(state, request->arguments[0], request->read.index)) {
         only_new = child->generation == 1 && child->previous_node == NULL &&
-                   child->wanted_index == child->epoch;
+                   child->wanted_index == child->epoch && !child->is_worker;
         if (!only_new) break;
     }
     request_read_unlock(request);

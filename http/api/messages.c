@@ -14,10 +14,12 @@
 #include "http/request_wait.h"
 #include "http/request_write.h"
 #include "http/response.h"
+#include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/worker_health.h"
 
 #include <string.h>
 
@@ -44,7 +46,8 @@ struct delivery {
     bool maybe_behind; /* it has tried in vain */
     unsigned *backlog; /* in thread->backlogs; NULL: not admitted */
     struct call_retry retry;
-    struct json_text body; /* owned; one line */
+    Brood__Verdict__Outcome start; /* of a worker, at the last attempt; otherwise PENDING */
+    struct json_text body;         /* owned; one line */
     struct recipient *recipients;
     size_t count, unfinished, reply_bytes;
 };
@@ -63,8 +66,10 @@ static void respond_for_one(struct delivery *delivery)
     struct request *request = delivery->request;
     struct recipient *recipient = delivery->recipients;
     if (recipient->code != FAULT_NONE) {
-        response_problem(request, recipient->code, "", "'%s': %s", delivery->target.name,
-                         recipient->text);
+        struct fault fault;
+        fault_set(&fault, recipient->code, "", "'%s': %s", delivery->target.name, recipient->text);
+        if (delivery->start == OUTCOME(PENDING)) response_fault(request, &fault);
+        else wait_respond_failure(request, delivery->start, &fault);
     } else if (delivery->call) {
         response_json(request, MHD_HTTP_OK, g_steal_pointer(&recipient->text));
     } else {
@@ -337,6 +342,23 @@ static bool send_to_child(struct recipient *recipient, const struct state *state
     return true;
 }
 
+/* Records the result if the recipient is a worker that cannot start. `child` may be NULL. With the
+ * read lock held. */
+static void evaluate_start(struct recipient *recipient, const struct state *state,
+                           const struct child_record *child)
+{
+    struct delivery *delivery = recipient->delivery;
+    delivery->start = OUTCOME(PENDING);
+    if (delivery->target.wake == NULL || child == NULL) return;
+    /* Without a leader the record may be outdated, and only the agent knows. */
+    if (http_thread_status(delivery->request->thread)->leader_id == 0) return;
+    struct fault fault;
+    uint64_t now_ms = shared_state_steady_ms(delivery->request->thread->plane->state);
+    delivery->start = worker_start_outcome(state, child, delivery->target.since, now_ms, &fault);
+    if (delivery->start != OUTCOME(PENDING))
+        set_result(recipient, "error", fault.code, g_strdup(fault.detail));
+}
+
 /* Returns false if the recipient's result is final, as far as this server's state shows. */
 static bool try_recipient(struct recipient *recipient)
 {
@@ -348,11 +370,13 @@ static bool try_recipient(struct recipient *recipient)
     const struct child_record *child = state_child(state, name);
     const struct fault *denial = request->caller.denial;
     bool continues = false;
+    evaluate_start(recipient, state, denial == NULL ? child : NULL);
+    bool may_start = delivery->start == OUTCOME(PENDING);
     if (denial != NULL) set_result(recipient, "error", denial->code, g_strdup(denial->detail));
     else if (child == NULL) set_absent(recipient, state, name);
-    else continues = send_to_child(recipient, state, child);
+    else if (may_start) continues = send_to_child(recipient, state, child);
     bool is_sent = recipient->message.link != NULL;
-    bool wakes = target->wake != NULL && recipient->code == FAULT_UNAVAILABLE;
+    bool wakes = target->wake != NULL && may_start && recipient->code == FAULT_UNAVAILABLE;
     struct child_record *sleeper = NULL;
     if (wakes && child != NULL) sleeper = child_ref(child);
     request_read_unlock(request);
@@ -520,8 +544,11 @@ static void begin(struct request *request, bool call, bool to_group,
                   const struct message_target *target)
 {
     struct delivery *delivery = g_new(struct delivery, 1);
-    *delivery = (struct delivery){
-        .request = request, .target = *target, .call = call, .to_group = to_group};
+    *delivery = (struct delivery){.request = request,
+                                  .target = *target,
+                                  .call = call,
+                                  .to_group = to_group,
+                                  .start = OUTCOME(PENDING)};
     request_set_data(request, delivery, free_delivery);
     uint64_t timeout_ms = LIMIT_CALL_DEFAULT_MS;
     struct fault fault;

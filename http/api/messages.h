@@ -11,6 +11,8 @@ struct message_target {
      * If `wake` is NULL, a message to an absent or stopped child fails. */
     bool (*wake)(struct request *request, const struct child_record *child, void *data,
                  struct fault *fault);
+    uint64_t
+        since; /* with `wake`: the index at which the request arrived; see worker_start_outcome */
     void *data;
     void (*free_data)(void *data); /* may be NULL */
 };

@@ -26,7 +26,6 @@ struct waking {
     char *name, *path;
     struct client_call *call; /* the PUT in progress, or NULL */
     struct fault refusal;     /* by the leader */
-    uint64_t first_index;     /* of the worker's record when the call arrived; 0: it had none */
     struct wake_retry retry;
 };
 
@@ -239,10 +238,32 @@ static void submit(struct request *request, bool removes, write_done done)
     apply_result_clear(&tried);
 }
 
+/* A client that waits by repeating its request names the index of the first response in ?since.
+ * Returns false after responding with the reason to stop waiting. */
+static bool check_start(struct request *request)
+{
+    uint64_t since = 0;
+    if (request_parameter(request, "since") == NULL) return true;
+    if (!request_number(request, "since", 0, UINT64_MAX, &since)) return false;
+    g_autofree char *name = worker_name(request->arguments[0], request->arguments[1]);
+    uint64_t now_ms = shared_state_steady_ms(request->thread->plane->state);
+    struct fault fault;
+    Brood__Verdict__Outcome outcome = OUTCOME(PENDING);
+    const struct state *state = request_read_lock(request);
+    const struct child_record *worker = state_child(state, name);
+    if (worker != NULL && worker->is_worker)
+        outcome = worker_start_outcome(state, worker, since, now_ms, &fault);
+    request_read_unlock(request);
+    if (outcome == OUTCOME(PENDING)) return true;
+    wait_respond_failure(request, outcome, &fault);
+    return false;
+}
+
 void workers_put(struct request *request)
 {
     bool is_async = false;
     if (!request_flag(request, "async", &is_async)) return;
+    if (!check_start(request)) return;
     if (is_async || request->dry_run) submit(request, false, async_put_done);
     else submit(request, false, put_done);
 }
@@ -258,12 +279,7 @@ static bool wake(struct request *request, const struct child_record *child, void
                  struct fault *fault)
 {
     struct waking *waking = data;
-    if (child != NULL) {
-        enum fault_code failure = wake_retry_failure(child, waking->first_index);
-        if (failure != FAULT_NONE)
-            return fault_set(fault, failure, "", "the worker has failed: %s", child->reason);
-        if (!needs_renewal(request, child)) return true;
-    }
+    if (child != NULL && !needs_renewal(request, child)) return true;
     if (waking->refusal.code != FAULT_NONE) {
         *fault = waking->refusal;
         return false;
@@ -288,8 +304,7 @@ void workers_deliver(struct request *request, bool call, const char *service, co
     struct fault fault;
     g_autofree char *name = worker_name(service, key);
     const struct state *state = request_read_lock(request);
-    const struct child_record *worker = state_child(state, name);
-    uint64_t first_index = worker != NULL ? worker->modify_index : 0;
+    uint64_t since = state_index(state);
     bool is_valid = check_callee(state, service, key, name, &fault);
     request_read_unlock(request);
     if (!is_valid) {
@@ -297,11 +312,12 @@ void workers_deliver(struct request *request, bool call, const char *service, co
         return;
     }
     struct waking *waking = waking_new(request, service, key);
-    waking->first_index = first_index;
-    messages_deliver(
-        request, call,
-        &(struct message_target){
-            .name = waking->name, .wake = wake, .data = waking, .free_data = waking_free});
+    messages_deliver(request, call,
+                     &(struct message_target){.name = waking->name,
+                                              .wake = wake,
+                                              .since = since,
+                                              .data = waking,
+                                              .free_data = waking_free});
 }
 
 void workers_call(struct request *request)

@@ -3,6 +3,7 @@
 #include "lib/model/outcome.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/daemon_client.h"
+#include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/overlap.h"
@@ -16,6 +17,8 @@
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
@@ -511,4 +514,31 @@ void child_begin_assignment(struct state *state, struct child_record *next, cons
     child_transition(next, ON_PLACED);
     child_settle(state, next);
     data_follow_assignment(state, next);
+}
+
+bool child_awaits_assignment(const struct child_record *child)
+{
+    return child->node == NULL && !child->removing && !child->rare->suspended &&
+           child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->rare->ended_at_ms == 0 &&
+           child->rare->turn != TURN(WAITS);
+}
+
+static bool may_assign(const struct state *state, const struct child_record *child,
+                       const char *name, uint64_t session)
+{
+    const struct node_record *node = state_node(state, name);
+    if (node == NULL || node->session != session) return false;
+    g_auto(fit_scope) fit = fit_open(state, child, child);
+    return fit_allows(&fit, node) && state_may_place(state, child, NULL, 0);
+}
+
+bool child_try_assign(struct state *state, const struct child_record *child, const char *node,
+                      uint64_t session)
+{
+    if (!may_assign(state, child, node, session)) return false;
+    struct child_record *next = child_copy(child);
+    adoption_end(state, next);
+    child_begin_assignment(state, next, node, state->index);
+    child_store(state, next, "assigned");
+    return true;
 }

@@ -7,6 +7,12 @@
 /* Assigns `next`, a record that is being edited and waits for a node, to `node` in that epoch. */
 void child_begin_assignment(struct state *state, struct child_record *next, const char *node,
                             uint64_t epoch);
+/* Whether the child is meant to run, has no node, and waits for no other child. */
+bool child_awaits_assignment(const struct child_record *child);
+/* Assigns such a stored child to the node that the leader has chosen in that session of the node,
+ * and invalidates `child`. Returns false, without a change, if the choice is no longer valid. */
+bool child_try_assign(struct state *state, const struct child_record *child, const char *node,
+                      uint64_t session);
 /* Applies what the agent of `node` reports about one child. Returns false if the status is outdated
  * or contains nothing new. */
 bool child_apply_status(struct state *state, const char *node, const Brood__ChildStatus *status);

@@ -22,6 +22,8 @@
 /* Well below WORKER_SETTLE_MS, so that a program near either limit does not seem to have changed.
  */
 #define AT_ONCE_MS 1000
+/* After this many crashes in a row, requests stop waiting for the next start. */
+#define START_ATTEMPTS 3
 /* A worker may exit just as its alarm becomes due. */
 #define ALARM_OVERDUE_MS 5000
 /* Workers that do not count for max_running may exceed it by its own value, or by this many. */
@@ -91,16 +93,6 @@ void worker_record_request(struct state *state, struct child_record *next)
 
 /* ------------------------------------------------------------------- health */
 
-/* What is wrong with a worker that does not work. Borrowed. */
-static const char *failure_text(const struct child_record *worker)
-{
-    if (child_serves(worker)) return "it keeps crashing";
-    if (worker->state != CHILD(STARTING) && worker->reason[0] != '\0') return worker->reason;
-    if (worker->assigned->last_failure != NULL) return worker->assigned->last_failure;
-    if (worker->rare->worker_failure != NULL) return worker->rare->worker_failure;
-    return "it did not become ready while it was requested";
-}
-
 static void record_success(const struct child_record *old, struct child_record *next)
 {
     next->rare->worked_revision = (uint32_t)child_assigned_revision(old);
@@ -144,6 +136,19 @@ static bool is_rescued(const struct state *state, const struct child_record *wor
            worker->rare->worker_failure == NULL && worked != 0 && worked != child_revision(worker);
 }
 
+/* Whether this change shows that waiting for the worker is futile. A crash or two may be bad luck,
+ * but a readiness timeout has already taken as long as the spec allows. */
+static bool fails_to_start(const struct child_record *old, const struct child_record *next,
+                           uint64_t now_ms)
+{
+    if (next->state == CHILD(FAILED)) return old->state != CHILD(FAILED);
+    if (next->failure == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT &&
+        old->failure != next->failure)
+        return true;
+    return child_new_failures(old, next) > 0 && next->rare->streak >= START_ATTEMPTS &&
+           !worker_has_served_for(old, AT_ONCE_MS, now_ms);
+}
+
 void worker_track(const struct state *state, const struct child_record *old,
                   struct child_record *next)
 {
@@ -152,11 +157,13 @@ void worker_track(const struct state *state, const struct child_record *old,
         next->rare->exits_at_once &=
             !worker_has_served_for(old, WORKER_SETTLE_MS, state->steady_ms);
     }
+    if (old != NULL && fails_to_start(old, next, state->steady_ms))
+        next->rare->start_failed_index = state->index;
     /* A new spec clears the failures of a child, but the key is not known to work until it serves.
      */
     if (old != NULL && !old->removing && old->generation != next->generation &&
         worker_is_failing(old, state->steady_ms) && !is_rescued(state, old))
-        string_set(&next->rare->worker_failure, failure_text(old));
+        string_set(&next->rare->worker_failure, worker_failure_text(old));
     if (child_is_asleep(next)) {
         next->rare->wanted_until_ms = 0;
         next->rare->woken_for_trial = false;
@@ -252,7 +259,7 @@ bool worker_is_kept_by_rollout(const struct state *state, const struct child_rec
 void worker_retire(struct state *state, const struct child_record *worker)
 {
     bool works = child_serves(worker) && !worker_is_failing(worker, state->steady_ms);
-    g_autofree char *failure = works ? NULL : g_strdup(failure_text(worker));
+    g_autofree char *failure = works ? NULL : g_strdup(worker_failure_text(worker));
     if (worker->node == NULL) {
         worker_put_to_sleep(state, worker, failure);
         return;

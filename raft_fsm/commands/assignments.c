@@ -2,7 +2,6 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/data_marks.h"
-#include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/overlap.h"
@@ -119,15 +118,6 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
     }
 }
 
-static bool may_assign(const struct state *state, const struct child_record *child,
-                       const Brood__Assign__Item *item)
-{
-    const struct node_record *node = state_node(state, item->node);
-    if (node == NULL || node->session != item->session) return false;
-    g_auto(fit_scope) fit = fit_open(state, child, child);
-    return fit_allows(&fit, node);
-}
-
 /* Otherwise two children whose placements have been swapped would each wait for the other.
  * A bound child has no other node to wait for. */
 static void drop_forbidden_memory(const struct state *state, struct child_record *next)
@@ -146,22 +136,14 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
 {
     EACH_REPEATED (const Brood__Assign__Item, item, command, items) {
         const struct child_record *child = state_child(state, item->name);
-        if (child == NULL || child->node != NULL || child->removing || child->rare->suspended ||
-            child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
-            child->generation != item->generation || child->modify_index != item->decided_at ||
-            child->rare->ended_at_ms != 0 || child->rare->turn == TURN(WAITS)) {
+        if (child == NULL || !child_awaits_assignment(child) ||
+            child->generation != item->generation || child->modify_index != item->decided_at) {
             continue; /* decided on stale state; the leader decides again */
         }
         if (runs_expire(state, child)) {
             result->changed = true;
         } else if (item->node != NULL) {
-            if (!may_assign(state, child, item) || !state_may_place(state, child, NULL, 0))
-                continue;
-            struct child_record *next = child_copy(child);
-            adoption_end(state, next);
-            child_begin_assignment(state, next, item->node, state->index);
-            child_store(state, next, "assigned");
-            result->changed = true;
+            result->changed |= child_try_assign(state, child, item->node, item->session);
         } else if (g_strcmp0(child->reason, item->reason) != 0 ||
                    child->state != BROOD__CHILD_STATE__PENDING) {
             struct child_record *next = child_copy(child);

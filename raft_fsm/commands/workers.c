@@ -1,6 +1,7 @@
 /* workers.c — requests for one key of an on-demand service. */
 #include "raft_fsm/child/workers.h"
 #include "lib/base/message.h"
+#include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
@@ -115,6 +116,17 @@ static void apply_wake(struct state *state, const Brood__WorkerRequest *command,
     child_store(state, next, NULL);
 }
 
+/* The leader chose the node for the service's newest spec. A worker that has got another spec, or
+ * that waits after a failure, is left to ordinary placement. */
+static void assign_woken(struct state *state, const Brood__WorkerRequest *command, const char *name)
+{
+    const struct child_record *worker = state_child(state, name);
+    if (command->node == NULL || !child_awaits_assignment(worker)) return;
+    if (worker->state != BROOD__CHILD_STATE__PENDING) return;
+    if (!spec_equal(worker->spec, state_service(state, command->service)->spec)) return;
+    child_try_assign(state, worker, command->node, command->session);
+}
+
 static void apply_remove(struct state *state, const char *name)
 {
     const struct key_record *sleeper = state_sleeper(state, name);
@@ -141,6 +153,6 @@ void apply_worker_request(struct state *state, const Brood__WorkerRequest *comma
     switch (command->kind) {
     case WORKER_REQUEST(REMOVE): apply_remove(state, name); break;
     case WORKER_REQUEST(REPLACE_STATE): apply_replace_state(state, command, name); break;
-    default: apply_wake(state, command, name);
+    default: apply_wake(state, command, name); assign_woken(state, command, name);
     }
 }

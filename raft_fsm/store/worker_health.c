@@ -1,5 +1,7 @@
 #include "raft_fsm/store/worker_health.h"
+#include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/fit.h"
 
 /* How long a worker that kept crashing must run to count as recovered. */
 #define RECOVERY_MS 10000
@@ -39,6 +41,60 @@ bool worker_is_healthy(const struct child_record *worker, uint64_t now_ms)
     if (worker_is_sound(worker, now_ms)) return true;
     return worker->rare->worked_revision != 0 && !has_failed_before(worker) &&
            !worker_is_failing(worker, now_ms);
+}
+
+const char *worker_failure_text(const struct child_record *worker)
+{
+    if (child_serves(worker)) return "it keeps crashing";
+    if (worker->state != BROOD__CHILD_STATE__STARTING && worker->reason[0] != '\0')
+        return worker->reason;
+    if (worker->assigned->last_failure != NULL) return worker->assigned->last_failure;
+    if (worker->rare->worker_failure != NULL) return worker->rare->worker_failure;
+    return "it did not become ready while it was requested";
+}
+
+/* Whether the node where the worker ran last may only be restarting. */
+static bool expects_its_node(const struct state *state, const struct child_record *worker)
+{
+    const char *bound = child_bound_node(worker);
+    const char *name = bound != NULL ? bound : worker->previous_node;
+    const struct node_record *node = name != NULL ? state_node(state, name) : NULL;
+    if (node == NULL || node->draining) return false;
+    return node->leaving || node->state == BROOD__NODE_STATE__NODE_LEFT ||
+           node->state == BROOD__NODE_STATE__NODE_SILENT;
+}
+
+static bool has_no_place(const struct state *state, const struct child_record *worker,
+                         uint64_t now_ms)
+{
+    if (worker->node != NULL)
+        return child_awaits_data(worker) ||
+               state_node(state, worker->node)->state == BROOD__NODE_STATE__NODE_LOST;
+    if (!worker->no_node_fits) return false;
+    if (expects_its_node(state, worker) && now_ms < worker->since_ms + OUTCOME_GRACE_MS)
+        return false;
+    /* The record is outdated from the moment that a place appears until the leader assigns it. */
+    g_auto(fit_scope) fit = fit_open(state, worker, worker);
+    return fit_find(&fit, NULL, NULL) == NULL;
+}
+
+Brood__Verdict__Outcome worker_start_outcome(const struct state *state,
+                                             const struct child_record *worker, uint64_t since,
+                                             uint64_t now_ms, struct fault *fault)
+{
+    if (child_serves(worker) || worker->desired != BROOD__DESIRED__DESIRED_RUNNING)
+        return OUTCOME(PENDING);
+    if (has_no_place(state, worker, now_ms)) {
+        fault_set(fault, FAULT_UNAVAILABLE, "", "the worker cannot start: %s", worker->reason);
+        return OUTCOME(UNPLACED);
+    }
+    /* No request starts it again, so none has to wait for that. */
+    bool needs_operator =
+        worker->rare->stopped_by_supervisor && worker->state == BROOD__CHILD_STATE__FAILED;
+    if (!needs_operator && worker->rare->start_failed_index <= since) return OUTCOME(PENDING);
+    fault_set(fault, needs_operator ? FAULT_CONFLICT : FAULT_UNAVAILABLE, "",
+              "the worker has failed: %s", worker_failure_text(worker));
+    return OUTCOME(FAILED);
 }
 
 bool child_is_left_to_sleep(const struct child_record *child)

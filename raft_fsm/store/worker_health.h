@@ -5,6 +5,7 @@
 #ifndef BROOD_RAFT_FSM_STORE_WORKER_HEALTH_H
 #define BROOD_RAFT_FSM_STORE_WORKER_HEALTH_H
 
+#include "lib/model/outcome.h"
 #include "raft_fsm/store/keys.h"
 
 /* A program without a readiness check is reported as running even if it is about to crash. This is
@@ -23,6 +24,16 @@ bool worker_is_sound(const struct child_record *worker, uint64_t now_ms);
 bool worker_is_failing(const struct child_record *worker, uint64_t now_ms);
 /* Whether the worker is sound, or worked the last time and has not failed since. */
 bool worker_is_healthy(const struct child_record *worker, uint64_t now_ms);
+
+/* What is wrong with a worker that does not work. Borrowed. */
+const char *worker_failure_text(const struct child_record *worker);
+/* Whether a request should go on waiting for an awake worker (docs/design/workers.md#waking).
+ * Returns PENDING if so, or if the worker serves. Otherwise returns FAILED or UNPLACED, and sets
+ * `fault` to the cause. A request gets one new start: only failures after the index `since`, at
+ * which it began to wait, count. Cost: O(nodes) if no node fits, else O(1). */
+Brood__Verdict__Outcome worker_start_outcome(const struct state *state,
+                                             const struct child_record *worker, uint64_t since,
+                                             uint64_t now_ms, struct fault *fault);
 
 /* Whether a release or a drain is waiting for the child to fall asleep (child/sleep_wait.h). */
 bool child_is_left_to_sleep(const struct child_record *child);

@@ -391,8 +391,11 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     state_checks_applied(state, command, result);
     rollout_checks_applied(state, command);
     scheduled_jobs_applied(state, command);
-    if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) check_memory(state);
-    if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) check_state_directories(state);
+    if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN ||
+        command->kind_case == BROOD__COMMAND__KIND_WORKER_REQUEST) {
+        check_memory(state);
+        check_state_directories(state);
+    }
     if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE && result->registered != NULL) {
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
     } else if (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST) {

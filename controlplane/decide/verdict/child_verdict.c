@@ -12,6 +12,7 @@
 #include "raft_fsm/store/reloads.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/waiting_moves.h"
+#include "raft_fsm/store/worker_health.h"
 #include <string.h>
 
 static bool is_at_rest(const struct child_record *child)
@@ -70,10 +71,24 @@ static void evaluate_stopped(struct evaluation *evaluation, const struct child_r
     find(evaluation, child, runs_on ? OUTCOME(CONFLICT) : OUTCOME(PENDING));
 }
 
+/* Returns whether it has found that the worker cannot start. */
+static bool evaluate_worker_start(struct evaluation *evaluation, const struct child_record *worker)
+{
+    struct fault fault;
+    Brood__Verdict__Outcome outcome = worker_start_outcome(
+        evaluation->state, worker, evaluation->expected->since, evaluation->steady_ms, &fault);
+    if (outcome == OUTCOME(PENDING)) return false;
+    if (outcome == OUTCOME(FAILED) && evaluation->verdict->failed_child == NULL)
+        evaluation->verdict->failed_child = g_strdup(worker->name);
+    evaluation_find(evaluation, outcome, 0, "%s: %s", worker->name, fault.detail);
+    return true;
+}
+
 /* For a child that is meant to run, and does not. */
 static void evaluate_absent(struct evaluation *evaluation, const struct child_record *child,
                             enum goal goal)
 {
+    if (goal == GOAL_READY && child->is_worker && evaluate_worker_start(evaluation, child)) return;
     /* It has used up its restart limit, or can start nowhere. A look-up or a move did not cause
      * that, and waits for the next attempt. */
     bool gives_up = child->state == CHILD_STATE(BACKOFF) && child->rare->exhausted > 0 &&

@@ -1,11 +1,13 @@
 /* Memory limits against the memory of nodes, sidecars, and warnings about a placement. */
 #include "controlplane/decide/rebalance.h"
+#include "controlplane/decide/wake_placement.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/replica.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/rollouts.h"
+#include "raft_fsm/store/worker_health.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 
@@ -751,12 +753,112 @@ START_TEST(a_release_that_starts_nothing_warns_if_no_node_matches)
 }
 END_TEST
 
+/* ---------------------------------------------------------------- wake-ups */
+
+static const struct child_record *worker(char key)
+{
+    g_autofree char *name = worker_name("web", (char[]){key, '\0'});
+    return child(name);
+}
+
+/* The requests for these one-letter keys, as the leader proposes them in one batch. */
+static GPtrArray *propose_wakes(const char *keys)
+{
+    struct wake_placement placement = {.state = state};
+    GPtrArray *commands = g_ptr_array_new();
+    for (const char *key = keys; *key != '\0'; key++) {
+        Brood__Command *command = worker_request((char[]){*key, '\0'}, false);
+        const struct node_record *node = wake_placement_choose(&placement, command->worker_request);
+        if (node != NULL) {
+            command->worker_request->node = g_strdup(node->name);
+            MESSAGE_SET(command->worker_request, session, node->session);
+        }
+        g_ptr_array_add(commands, command);
+    }
+    wake_placement_clear(&placement);
+    return commands;
+}
+
+static void commit(GPtrArray *commands)
+{
+    EACH_POINTER (Brood__Command, command, commands)
+        must(command);
+    g_ptr_array_unref(commands);
+}
+
+static void put_to_sleep(char key)
+{
+    g_autofree char *name = g_strdup(worker(key)->name);
+    must(report(state, name, BROOD__CHILD_STATE__COMPLETED, true));
+    ck_assert_ptr_nonnull(state_sleeper(state, name));
+}
+
+static Brood__Verdict__Outcome start_outcome(char key, uint64_t later_ms)
+{
+    struct fault fault;
+    return worker_start_outcome(state, worker(key), state_index(state),
+                                state_steady_ms(state) + later_ms, &fault);
+}
+
+START_TEST(one_batch_of_wake_ups_is_spread_and_a_sleeper_returns_to_its_node)
+{
+    boot("n1", 8, "boot");
+    boot("n2", 8, "boot");
+    deploy(MANIFEST(ENTRY("web", ",'count':'on_demand'")));
+    commit(propose_wakes("abcd"));
+    ck_assert_uint_eq(state_node_child_count(state, "n1"), 2);
+    ck_assert_uint_eq(state_node_child_count(state, "n2"), 2);
+    put_to_sleep('a');
+    put_to_sleep('b');
+    commit(propose_wakes("ba"));
+    ck_assert_str_eq(worker('a')->node, "n1");
+    ck_assert_str_eq(worker('b')->node, "n2");
+}
+END_TEST
+
+START_TEST(a_wake_up_with_an_outdated_choice_is_placed_like_any_child)
+{
+    boot("n1", 8, "boot");
+    boot("n2", 8, "boot");
+    deploy(MANIFEST(ENTRY("web", ",'count':'on_demand'")));
+    GPtrArray *proposed = propose_wakes("a");
+    if (_i == 0) must(node_change("n1", NODE(DRAIN)));
+    else boot("n1", 8, "another boot");
+    commit(proposed);
+    ck_assert_ptr_null(worker('a')->node);
+    settle();
+    ck_assert_ptr_nonnull(worker('a')->node);
+}
+END_TEST
+
+START_TEST(a_request_for_a_bound_worker_waits_only_if_its_node_may_be_restarting)
+{
+    boot("n1", 8, "boot");
+    boot("n2", 8, "boot");
+    deploy(MANIFEST(ENTRY("web", ",'count':'on_demand'" BOUND(""))));
+    commit(propose_wakes("a"));
+    settle();
+    put_to_sleep('a');
+    must(node_change("n1", _i == 0 ? NODE(DRAIN) : NODE(SILENT)));
+    commit(propose_wakes("a"));
+    settle();
+    ck_assert_int_eq(start_outcome('a', 0), _i == 0 ? OUTCOME(UNPLACED) : OUTCOME(PENDING));
+    ck_assert_int_eq(start_outcome('a', OUTCOME_GRACE_MS), OUTCOME(UNPLACED));
+    must(node_change("n1", _i == 0 ? NODE(UNCORDON) : NODE(HEARD)));
+    ck_assert_int_eq(start_outcome('a', OUTCOME_GRACE_MS), OUTCOME(PENDING));
+}
+END_TEST
+
 TCase *placement_tests(void)
 {
     TCase *tests = tcase_create("placement");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, one_round_places_no_more_than_fits_and_the_rest_when_memory_is_free);
     tcase_add_test(tests, a_large_round_counts_memory_too);
+    tcase_add_test(tests, one_batch_of_wake_ups_is_spread_and_a_sleeper_returns_to_its_node);
+    tcase_add_loop_test(tests, a_wake_up_with_an_outdated_choice_is_placed_like_any_child, 0, 2);
+    tcase_add_loop_test(
+        tests, a_request_for_a_bound_worker_waits_only_if_its_node_may_be_restarting, 0, 2);
     tcase_add_test(tests, a_node_that_reports_no_memory_takes_any_limit);
     tcase_add_test(tests, a_pending_child_does_not_take_the_memory_of_one_that_returns);
     tcase_add_test(tests, a_reservation_ends_when_its_child_is_stopped);

@@ -130,18 +130,6 @@ START_TEST(four_successful_wake_ups_make_the_next_one_futile)
 }
 END_TEST
 
-START_TEST(a_call_waits_for_one_new_start_of_a_failed_worker)
-{
-    Brood__ChildRare rare = BROOD__CHILD_RARE__INIT;
-    struct child_record worker = {
-        .state = BROOD__CHILD_STATE__FAILED, .modify_index = 7, .rare = &rare};
-    ck_assert_int_eq(wake_retry_failure(&worker, 7), FAULT_NONE);
-    ck_assert_int_eq(wake_retry_failure(&worker, 5), FAULT_UNAVAILABLE);
-    rare.stopped_by_supervisor = true;
-    ck_assert_int_eq(wake_retry_failure(&worker, 7), FAULT_CONFLICT);
-}
-END_TEST
-
 TCase *call_retry_tests(void)
 {
     TCase *tests = tcase_create("call_retry");
@@ -156,6 +144,5 @@ TCase *call_retry_tests(void)
     tcase_add_test(tests, wake_ups_back_off_up_to_one_second);
     tcase_add_test(tests, a_refused_wake_up_is_final_unless_it_has_retry_after);
     tcase_add_test(tests, four_successful_wake_ups_make_the_next_one_futile);
-    tcase_add_test(tests, a_call_waits_for_one_new_start_of_a_failed_worker);
     return tests;
 }

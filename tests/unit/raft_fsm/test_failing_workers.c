@@ -169,6 +169,65 @@ START_TEST(requests_for_a_worker_on_a_silent_node_write_nothing)
 }
 END_TEST
 
+static Brood__Verdict__Outcome start_outcome(char key, uint64_t since)
+{
+    struct fault fault;
+    return worker_start_outcome(state, worker(key), since, state_steady_ms(state), &fault);
+}
+
+static void report_failure(char key, Brood__ChildStatus__Failure failure, uint32_t streak)
+{
+    Brood__Command *command = report(state, name_of(key), STATE(BACKOFF), false);
+    Brood__ChildStatus *status = command->report->report->children[0];
+    status->incarnation = streak;
+    MESSAGE_SET(status, failure, failure);
+    MESSAGE_SET(status, failures, streak);
+    MESSAGE_SET(status, streak, streak);
+    DO(command);
+}
+
+START_TEST(a_request_waits_for_three_starts_and_a_later_one_for_one_more)
+{
+    DO(request('c'));
+    uint64_t since = state_index(state);
+    advance('c');
+    for (uint32_t streak = 1; streak <= 3; streak++) {
+        ck_assert_int_eq(start_outcome('c', since), OUTCOME(PENDING));
+        report_failure('c', BROOD__CHILD_STATUS__FAILURE__CRASH, streak);
+    }
+    ck_assert_int_eq(start_outcome('c', since), OUTCOME(FAILED));
+    uint64_t later = state_index(state);
+    wait_ms(200000);
+    DO(request('c'));
+    ck_assert_int_eq(start_outcome('c', later), OUTCOME(PENDING));
+    report_failure('c', BROOD__CHILD_STATUS__FAILURE__CRASH, 4);
+    ck_assert_int_eq(start_outcome('c', later), OUTCOME(FAILED));
+}
+END_TEST
+
+START_TEST(one_readiness_timeout_ends_a_request)
+{
+    DO(request('c'));
+    uint64_t since = state_index(state);
+    advance('c');
+    report_failure('c', BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT, 1);
+    ck_assert_int_eq(start_outcome('c', since), OUTCOME(FAILED));
+}
+END_TEST
+
+START_TEST(a_request_learns_of_a_failure_although_another_has_started_the_worker_again)
+{
+    DO(request('c'));
+    uint64_t since = state_index(state);
+    advance('c');
+    report_as('c', STATE(FAILED), false);
+    ck_assert_int_eq(worker('c')->state, STATE(FAILED));
+    DO(request('c'));
+    ck_assert_int_eq(start_outcome('c', since), OUTCOME(FAILED));
+    ck_assert_int_eq(start_outcome('c', state_index(state)), OUTCOME(PENDING));
+}
+END_TEST
+
 START_TEST(requests_keep_a_pending_worker_awake_with_few_writes)
 {
     DO(request('c'));
@@ -712,6 +771,10 @@ Suite *suite_failing_workers(void)
     tcase_add_checked_fixture(tests, set_up_sleepers, tear_down);
     tcase_add_test(tests, requests_keep_a_pending_worker_awake_with_few_writes);
     tcase_add_test(tests, requests_for_a_worker_on_a_silent_node_write_nothing);
+    tcase_add_test(tests, a_request_waits_for_three_starts_and_a_later_one_for_one_more);
+    tcase_add_test(tests, one_readiness_timeout_ends_a_request);
+    tcase_add_test(tests,
+                   a_request_learns_of_a_failure_although_another_has_started_the_worker_again);
     tcase_add_test(tests, repeated_crashes_do_not_keep_a_worker_awake);
     tcase_add_test(tests, requests_retry_a_failed_worker_with_a_growing_delay_even_if_it_sleeps);
     tcase_add_test(tests, unplaced_and_crashing_workers_give_way_at_max_running);

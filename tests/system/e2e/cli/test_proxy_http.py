@@ -400,9 +400,10 @@ def test_the_proxy_reports_limits_and_failures_without_details(cluster):
     start_proxy(cluster)
     assert ask("alice.notes") == (200, b"alice")
     assert ask("bob.notes") == (429, b"429 Too Many Requests\n")
-    assert ask("alice.broken") == (503, b"503 Service Unavailable\n")
+    unavailable = b"503 Service Unavailable\n"
+    assert ask("alice.broken") == (503, unavailable + b"The program has failed to start.\n")
     assert cluster.run("stop", "notes").returncode == 0
-    assert ask("alice.notes") == (503, b"503 Service Unavailable\n")
+    assert ask("alice.notes") == (503, unavailable + b"The service is stopped.\n")
 
 
 def test_a_proxy_child_holds_requests_and_is_not_ready_until_it_has_reached_the_api(cluster):

@@ -97,6 +97,8 @@ START_TEST(an_open_port_is_noticed_soon_with_a_bounded_number_of_probes)
     for (uint64_t now_ms = 1000; now_ms < 60000; now_ms = check_deadline_ms(&check)) {
         expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
         check_probe_done(&check, false, "port 1: refused", now_ms);
+        if (now_ms < 1008) ck_assert_uint_eq(check_deadline_ms(&check) - now_ms, 1);
+        ck_assert_int_eq(check_is_early(&check, now_ms), now_ms < 1100);
         if (now_ms < 1500) ck_assert_uint_le(check_deadline_ms(&check) - now_ms, 15);
         probes++;
     }
