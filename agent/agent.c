@@ -48,7 +48,6 @@ static Brood__LiveChild *live_child_new(const struct manager_child_view *view)
     child->has_unkillable = child->unkillable = view->unkillable;
     if (view->disowned || view->conflict) return child;
     MESSAGE_SET(child, spec_digest, view->assignment->spec_digest);
-    child->key = g_strdup(view->assignment->key);
     PARAMETERS_SET(child, PARAMETERS_OF(view->assignment));
     if (view->assignment->has_key_index) MESSAGE_SET(child, key_index, view->assignment->key_index);
     const Brood__DynamicUser *user = view->assignment->dynamic_user;

@@ -11,6 +11,7 @@
 #include "lib/httpd/problem.h"
 #include "lib/httpd/route_message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <string.h>
@@ -160,7 +161,7 @@ static enum MHD_Result begin_logs(struct agent_http *http, struct MHD_Connection
 {
     struct log_request_query query;
     const char *fault = NULL, *field = "";
-    if (!name_is_valid(name))
+    if (!child_name_is_valid(name))
         return respond_problem(connection, FAULT_INVALID, "", "invalid child name");
     if (!log_request_parse(connection, &query, &fault, &field))
         return respond_problem(connection, FAULT_INVALID, field, fault);

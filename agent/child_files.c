@@ -7,6 +7,7 @@
 #include "lib/base/files/folder.h"
 #include "lib/base/files/tenancy.h"
 #include "lib/base/message.h"
+#include "lib/model/file_name.h"
 #include "lib/model/manifest/key_files.h"
 #include "lib/model/spec/spec.h"
 #include <fcntl.h>
@@ -74,8 +75,9 @@ static void scan_key_directories(struct job *job, uint64_t until_ms)
     if (entries == NULL) return;
     for (const char *entry; (entry = g_dir_read_name(entries)) != NULL; job->scanned++) {
         uint64_t key_index;
-        g_autofree char *name = g_strndup(entry, strcspn(entry, "+"));
-        g_autofree char *worker = key_files_parse(name, &key_index);
+        g_autofree char *stem = g_strndup(entry, strcspn(entry, "+"));
+        g_autofree char *name = files_name_of_entry(stem);
+        g_autofree char *worker = name != NULL ? key_files_parse(name, &key_index) : NULL;
         g_autofree char *link = g_build_filename(inventory, entry, NULL);
         g_autofree char *declared = g_file_read_link(link, NULL);
         if (worker == NULL || declared == NULL) continue;
@@ -85,7 +87,8 @@ static void scan_key_directories(struct job *job, uint64_t until_ms)
             MESSAGE_APPEND(item, state_directories, g_strdup(path));
         } else if (path == NULL && job->done == NULL) {
             /* A worker's data directory exists throughout its start, which must keep its stamp. */
-            g_autofree char *data = g_build_filename(job->top, "data", worker, NULL);
+            g_autofree char *data =
+                g_build_filename(job->top, "data", file_name_of(worker).text, NULL);
             if (access(data, F_OK) == 0) continue;
             tenancy_forget(declared);
             unlink(link);
@@ -109,8 +112,8 @@ static void scan(void *data)
             if (job->done == NULL && g_str_has_prefix(name, DELETED)) folder_remove(path, NULL);
             bool is_listed = job->done != NULL || (is_logs ? has_expired(job, path)
                                                            : !directory_has_files(AT_FDCWD, path));
-            if (is_listed && files_name_is_valid(name))
-                add_item(job, name, is_logs ? "logs" : "data", path, until_ms);
+            g_autofree char *owner = is_listed ? files_name_of_entry(name) : NULL;
+            if (owner != NULL) add_item(job, owner, is_logs ? "logs" : "data", path, until_ms);
             job->scanned++;
         }
     }
@@ -122,9 +125,10 @@ static void scan(void *data)
 static void remove_directories(void *argument)
 {
     struct job *job = argument;
-    g_autofree char *data = g_build_filename(job->top, "data", job->name, NULL);
-    g_autofree char *logs = g_build_filename(job->top, "logs", job->name, NULL);
-    g_autofree char *deleted = g_strconcat(job->top, "/data/" DELETED, job->name, NULL);
+    g_autofree char *entry = files_name_to_entry(job->name);
+    g_autofree char *data = g_build_filename(job->top, "data", entry, NULL);
+    g_autofree char *logs = g_build_filename(job->top, "logs", entry, NULL);
+    g_autofree char *deleted = g_strconcat(job->top, "/data/" DELETED, entry, NULL);
     g_autofree char *mark = launch_owner_mark(data);
     g_autoptr(GError) error = NULL;
     if (job->done == NULL) {

@@ -2,6 +2,7 @@
 #include "lib/base/each.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/handles.h"
+#include "lib/model/file_name.h"
 #include <fcntl.h>
 
 #define SWEEP_MS 2000
@@ -22,7 +23,7 @@ struct data_watch {
 
 static bool read_directory(const struct data_watch *watch, const char *name)
 {
-    g_autofree char *path = g_build_filename(watch->directory, name, NULL);
+    g_autofree char *path = g_build_filename(watch->directory, file_name_of(name).text, NULL);
     return directory_has_files(AT_FDCWD, path);
 }
 

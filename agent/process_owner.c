@@ -4,6 +4,7 @@
 #include "lib/base/files/directory_files.h"
 #include "lib/base/proc/own_cgroup.h"
 #include "lib/base/proc/proc.h"
+#include "lib/model/file_name.h"
 #include <glib.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -17,8 +18,8 @@
 static char *entry_of(const struct process_owner *owner)
 {
     const char *prefix = owner->ends_with_lease ? WARDEN_FENCED_PREFIX : "";
-    return g_strdup_printf("/%s%s.%" PRIu64 ".%u", prefix, owner->name, owner->epoch,
-                           owner->incarnation);
+    return g_strdup_printf("/%s%s.%" PRIu64 ".%u", prefix, file_name_of(owner->name).text,
+                           owner->epoch, owner->incarnation);
 }
 
 char *process_owner_cgroup(const struct process_owner *owner)

@@ -31,7 +31,7 @@ int resource_strip_kind(struct api *api, const char **name)
     if (exit_code != EXIT_DONE) return exit_code;
     if (!resource_is_workload(meaning))
         return command_fail(EXIT_NOT_FOUND, "'%s' is not a service or child", *name);
-    *name = slash + 1;
+    if (strcmp(meaning->name, *name) != 0) *name = slash + 1; /* unless it is a worker's name */
     return EXIT_DONE;
 }
 

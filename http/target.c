@@ -17,6 +17,15 @@ static bool decode(char *text, bool plus_is_space)
     return g_utf8_validate(text, -1, NULL);
 }
 
+/* Whether the next segment is a key, or can be the name of a worker. */
+static bool may_have_slash(const struct target *target)
+{
+    static const char *const collections[] = {"children", "names",   "services", "members",
+                                              "data",     "workers", NULL};
+    return target->segment_count > 0 &&
+           g_strv_contains(collections, target->segments[target->segment_count - 1]);
+}
+
 static bool parse_path(char *path, struct target *target, struct fault *fault)
 {
     if (path[0] != '/')
@@ -26,9 +35,7 @@ static bool parse_path(char *path, struct target *target, struct fault *fault)
         if (slash != NULL) *slash = '\0';
         if (target->segment_count == TARGET_SEGMENTS)
             return fault_set(fault, FAULT_NOT_FOUND, "", "route not found");
-        /* Only the key in /v1/services/NAME/workers/KEY is free text. */
-        bool is_key = target->segment_count == 4 && strcmp(target->segments[3], "workers") == 0;
-        if (!decode(segment, false) || (!is_key && strchr(segment, '/') != NULL)) {
+        if (!decode(segment, false) || (strchr(segment, '/') != NULL && !may_have_slash(target))) {
             return fault_set(fault, FAULT_INVALID, "",
                              "the path has an invalid percent-escape or is not valid UTF-8");
         }
@@ -216,6 +223,8 @@ bool target_matches(const struct target *target, const char *pattern,
 
 /* ------------------------------------------------------------------ cursors */
 
+#define CURSOR_SIZE_MAX 512 /* holds the name of any worker */
+
 char *cursor_encode(const char *name)
 {
     char *text = g_base64_encode((const guchar *)name, strlen(name));
@@ -227,7 +236,7 @@ char *cursor_decode(const char *cursor)
 {
     size_t size = strlen(cursor), decoded_size = 0;
 
-    if (size == 0 || size > 128 || size % 4 == 1) return NULL;
+    if (size == 0 || size > CURSOR_SIZE_MAX || size % 4 == 1) return NULL;
     g_autofree char *padded =
         g_strdup_printf("%s%s", cursor, &"==="[size % 4 == 0 ? 3 : size % 4 - 1]);
     for (char *c = padded; *c != '\0'; c++)

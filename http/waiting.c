@@ -15,6 +15,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/blobs.h"
@@ -488,7 +489,7 @@ static void query(struct request *request, uint64_t rollout)
 void outcome_of_name(struct request *request)
 {
     struct fault fault;
-    if (name_check(request->arguments[0], "", &fault)) query(request, 0);
+    if (child_name_check(request->arguments[0], "", &fault)) query(request, 0);
     else response_fault(request, &fault);
 }
 

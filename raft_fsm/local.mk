@@ -142,6 +142,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/step_records.c raft_fsm/store/step_records.h \
 	raft_fsm/store/stop_settings.c raft_fsm/store/stop_settings.h \
 	raft_fsm/store/stored_spec.c \
+	raft_fsm/store/stranded_keys.c raft_fsm/store/stranded_keys.h \
 	raft_fsm/store/tokens.c raft_fsm/store/tokens.h \
 	raft_fsm/store/waiting_moves.c raft_fsm/store/waiting_moves.h \
 	raft_fsm/store/walk.h \

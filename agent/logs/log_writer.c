@@ -5,6 +5,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/threads/background.h"
+#include "lib/model/file_name.h"
 #include "lib/model/limits.h"
 #include <errno.h>
 
@@ -61,7 +62,8 @@ static int write_text(struct log_queue *queue, uint64_t max_bytes, unsigned keep
                       const GString *text)
 {
     if (queue->file == NULL) {
-        g_autofree char *directory = g_build_filename(queue->writer->directory, queue->name, NULL);
+        g_autofree char *directory =
+            g_build_filename(queue->writer->directory, file_name_of(queue->name).text, NULL);
         queue->file = log_file_new(directory, queue->writer->group);
     }
     if (queue->refused > 0) {

@@ -10,6 +10,7 @@
 #include "lib/base/each.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/handles.h"
+#include "lib/model/file_name.h"
 #include "lib/model/limits.h"
 #include <errno.h>
 #include <string.h>
@@ -378,7 +379,7 @@ void logs_close(struct logs *logs)
 
 char *logs_child_directory(const struct logs *logs, const char *name)
 {
-    return g_build_filename(logs->directory, name, NULL);
+    return g_build_filename(logs->directory, file_name_of(name).text, NULL);
 }
 
 bool logs_settle(struct logs *logs, const char *name)

@@ -119,7 +119,7 @@ void channel_cancel(struct channel_call *call);
 
 /* Identifies a process, and a line that it has written. */
 struct channel_origin {
-    char name[LIMIT_NAME_SIZE + 1];
+    char name[LIMIT_CHILD_NAME_SIZE + 1];
     uint64_t epoch, id;
     uint32_t incarnation;
 };

@@ -164,8 +164,10 @@ static bool read_call(struct relay *relay, const struct channel_line *line, stru
     if (!read_idempotency_key(relay, line->whole, fault)) return false;
     relay->end_ms = clock_boot_ms() + timeout_ms;
     relay->body = g_strndup(line->body.text, line->body.size);
-    g_string_printf(relay->path, "/v1/agents/%s/call?from=%s&epoch=%" PRIu64, relay->outbound->node,
-                    relay->origin.name, relay->origin.epoch);
+    g_string_printf(relay->path,
+                    "/v1/agents/%s/call?epoch=%" PRIu64 "&from=", relay->outbound->node,
+                    relay->origin.epoch);
+    g_string_append_uri_escaped(relay->path, relay->origin.name, NULL, FALSE);
     return copy_string(relay, line->whole, "to", fault) &&
            copy_string(relay, line->whole, "key", fault);
 }

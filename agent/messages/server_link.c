@@ -14,7 +14,7 @@ struct server_link {
 struct message {
     uint64_t id;
     struct server_link *link;
-    char name[LIMIT_NAME_SIZE + 1];
+    char name[LIMIT_CHILD_NAME_SIZE + 1];
     struct channel_call *call; /* NULL: the child has replied */
     struct commit_wait commit;
     char *reply; /* while it waits for the commit */

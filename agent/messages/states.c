@@ -26,7 +26,7 @@ struct states {
 /* One epoch of a child. */
 struct entry {
     struct states *states;
-    char name[LIMIT_NAME_SIZE + 1];
+    char name[LIMIT_CHILD_NAME_SIZE + 1];
     uint64_t epoch;
     struct state_writer *writer;
     GList unsent; /* its link in states->unsent, if `data` is set */

@@ -10,12 +10,14 @@
 #include "agent/runner/directory_paths.h"
 #include "agent/runner/file_user.h"
 #include "agent/runner/state_marks.h"
+#include "lib/base/decimal.h"
 #include "lib/base/each.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/ownership.h"
 #include "lib/base/files/tenancy.h"
 #include "lib/base/hash.h"
+#include "lib/model/file_name.h"
 #include "lib/model/manifest/key_files.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -35,9 +37,9 @@ static char *path_of_key(const struct exec_context *context, const Brood__Direct
     if (geteuid() != 0 && directory->type != BROOD__DIRECTORY__TYPE__STATE)
         return NULL; /* it is inside BROOD_DATA_DIR */
     if (directory->type == BROOD__DIRECTORY__TYPE__RUNTIME && !directory->preserve) return NULL;
-    /* This is the hash of the key, which BROOD_NAME contains too. */
-    const char *hash = g_hash_table_lookup(context->variables, "BROOD_REPLICA");
-    const char *found = hash != NULL ? strstr(directory->path, hash) : NULL;
+    /* This is the end of the worker's file name, which begins with a mark in capital letters. */
+    const char *replica = g_hash_table_lookup(context->variables, "BROOD_REPLICA");
+    const char *found = replica != NULL ? strstr(directory->path, replica) : NULL;
     if (found == NULL) return NULL;
     return g_strndup(directory->path, (gsize)(strchrnul(found, '/') - directory->path));
 }
@@ -48,10 +50,10 @@ static bool is_of_other_child(const struct exec_context *context, int parent, co
 {
     int opened = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (opened < 0) return false;
-    char creator[128] = "";
+    char creator[FILE_NAME_SIZE + DECIMAL_SIZE] = "";
     ssize_t size = fgetxattr(opened, DIRECTORY_CHILD_ATTRIBUTE, creator, sizeof creator - 1);
     close(opened);
-    g_autofree char *own = g_strconcat(context->spec->name, "@", NULL);
+    g_autofree char *own = g_strconcat(file_name_of(context->spec->name).text, "@", NULL);
     return size > 0 && !g_str_has_prefix(creator, own);
 }
 
@@ -68,7 +70,8 @@ static bool claim_for_key(const struct exec_context *context, const Brood__Direc
     }
     bool as_child = directory_is_left_to_user(context, directory) || file_user_is_denied(parent);
     file_user_select(context->request, as_child);
-    bool claimed = tenancy_claim(parent, name, context->spec->name, context->request->key_index);
+    bool claimed = tenancy_claim(parent, name, file_name_of(context->spec->name).text,
+                                 context->request->key_index);
     file_user_select(context->request, false);
     close(parent);
     return claimed;
@@ -79,9 +82,10 @@ static bool add_to_inventory(const struct exec_context *context, const char *pat
 {
     const char *data_dir = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
     g_autofree char *inventory = g_canonicalize_filename("../../" KEY_DIRECTORIES, data_dir);
-    g_autofree char *entry = g_strdup_printf(
-        "%s/%s@%" G_GUINT64_FORMAT "+%" G_GINT64_MODIFIER "x", inventory, context->spec->name,
-        context->request->key_index, hash_string(HASH_INIT, path));
+    g_autofree char *entry =
+        g_strdup_printf("%s/%s@%" G_GUINT64_FORMAT "+%" G_GINT64_MODIFIER "x", inventory,
+                        file_name_of(context->spec->name).text, context->request->key_index,
+                        hash_string(HASH_INIT, path));
     if (g_mkdir_with_parents(inventory, 0700) != 0) return false;
     if (symlink(path, entry) == 0) return true;
     return errno == EEXIST;
@@ -181,7 +185,7 @@ static struct ownership wanted_ownership(const struct exec_context *context)
     struct ownership wanted = {.takes_back = request->uid == 0 && request->gid == 0,
                                .uid = request->uid,
                                .gid = request->gid};
-    g_strlcpy(wanted.holder, context->spec->name, sizeof wanted.holder);
+    g_strlcpy(wanted.holder, file_name_of(context->spec->name).text, sizeof wanted.holder);
     return wanted;
 }
 
@@ -225,7 +229,8 @@ static bool check_relocated(struct making *making)
 {
     const Brood__RunnerRequest *request = making->context->request;
     bool is_replica = request->spec->service != NULL && request->key_index == 0;
-    const char *name = is_replica ? request->spec->service : request->spec->name;
+    struct file_name file = file_name_of(is_replica ? request->spec->service : request->spec->name);
+    const char *name = file.text;
     g_autofree char *child = g_strdup_printf("%s@%" G_GUINT64_FORMAT, name, request->create_index);
     making->is_new = making->directory->confined && making->found.st_uid == 0 &&
                      (making->found.st_mode & ACCESSPERMS) == DIRECTORY_MODE_UNFINISHED;
@@ -234,7 +239,7 @@ static bool check_relocated(struct making *making)
         fsetxattr(making->opened, DIRECTORY_CHILD_ATTRIBUTE, child, strlen(child), 0);
         return true;
     }
-    char creator[128] = "";
+    char creator[FILE_NAME_SIZE + DECIMAL_SIZE] = "";
     fgetxattr(making->opened, DIRECTORY_CHILD_ATTRIBUTE, creator, sizeof creator - 1);
     if (request->create_index != 0 && strcmp(creator, child) == 0) return true;
     if (request->uid == 0 && !making->directory->confined) return refuse_untrusted(making);

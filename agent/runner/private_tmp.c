@@ -5,6 +5,7 @@
  * runners and systemd-tmpfiles that it is in use. */
 #include "agent/runner/exec_context.h"
 #include "lib/base/files/folder.h"
+#include "lib/model/file_name.h"
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +20,7 @@
 
 static char *name_prefix(const struct exec_context *context)
 {
-    return g_strdup_printf("brood-private-%s-", context->spec->name);
+    return g_strdup_printf("brood-private-%s-", file_name_of(context->spec->name).text);
 }
 
 /* Anyone can create an entry in /tmp, or move a directory there that is writable for them. Neither

@@ -6,6 +6,8 @@
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
 #include "lib/model/auth/child_token.h"
+#include "lib/model/file_name.h"
+#include "lib/model/manifest/replica.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -140,7 +142,8 @@ static void on_timer(uv_timer_t *timer)
 /* The name includes the epoch, so that a delayed removal cannot affect a later assignment. */
 static char *token_path(const char *directory, const Brood__Assignment *assignment)
 {
-    return g_strdup_printf("%s/%s@%" PRIu64, directory, assignment->spec->name, assignment->epoch);
+    return g_strdup_printf("%s/%s@%" PRIu64, directory, file_name_of(assignment->spec->name).text,
+                           assignment->epoch);
 }
 
 static bool write_token(const struct api_files *files, const Brood__Assignment *assignment,
@@ -201,8 +204,9 @@ bool api_files_grant(struct api_files *files, const Brood__Assignment *assignmen
 static void recall_token(struct api_files *files, const struct manager *manager, const char *file)
 {
     g_autofree char *path = g_strconcat(files->directory, "/", file, NULL);
-    g_autofree char *name = g_strndup(file, strcspn(file, "@"));
-    const Brood__Assignment *assignment = manager_assignment(manager, name);
+    g_autofree char *stem = g_strndup(file, strcspn(file, "@"));
+    g_autofree char *name = child_name_of_file(stem);
+    const Brood__Assignment *assignment = name != NULL ? manager_assignment(manager, name) : NULL;
     g_autofree char *wanted = assignment != NULL ? token_path(files->directory, assignment) : NULL;
     if (assignment == NULL || g_strcmp0(path, wanted) != 0) {
         remove_file(path);

@@ -12,6 +12,7 @@
 #include "lib/base/message.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/file_name.h"
 #include "lib/model/manifest/worker_key.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/artifact.h"
@@ -99,10 +100,13 @@ void launch_free(struct launch *launch)
 
 /* ---------------------------------------------------------------- ports */
 
+/* Between the name and the label of a port's owner. No name contains it. */
+#define PORT_SEPARATOR "\n"
+
 /* After a failed start the child gets the same port again. */
 static unsigned choose_port(struct launch *launch, const char *name, const char *label)
 {
-    g_autofree char *owner = g_strjoin("/", name, label, NULL);
+    g_autofree char *owner = g_strjoin(PORT_SEPARATOR, name, label, NULL);
     unsigned number = port_pool_find(launch->ports, owner);
     if (number != 0 && port_is_bindable(number)) return number;
     number = port_pool_choose(launch->ports, port_is_free);
@@ -113,7 +117,7 @@ static unsigned choose_port(struct launch *launch, const char *name, const char 
 
 static void take_port(struct launch *launch, const char *name, const char *label, unsigned number)
 {
-    g_autofree char *owner = g_strjoin("/", name, label, NULL);
+    g_autofree char *owner = g_strjoin(PORT_SEPARATOR, name, label, NULL);
     port_pool_take(launch->ports, owner, number);
 }
 
@@ -199,7 +203,7 @@ Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__Child
 
 void launch_return_ports(struct launch *launch, const char *name)
 {
-    g_autofree char *prefix = g_strconcat(name, "/", NULL);
+    g_autofree char *prefix = g_strconcat(name, PORT_SEPARATOR, NULL);
     port_pool_return(launch->ports, prefix);
 }
 
@@ -212,7 +216,7 @@ const char *launch_agent_directory(const struct launch *launch)
 
 char *launch_data_directory(const struct launch *launch, const char *name)
 {
-    return g_build_filename(launch->data_dir, "data", name, NULL);
+    return g_build_filename(launch->data_dir, "data", file_name_of(name).text, NULL);
 }
 
 struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account)
@@ -220,7 +224,7 @@ struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct acc
     struct ownership wanted = {.takes_back = true};
     if (account->uid != 0 || (spec->user != NULL && account->gid != 0))
         wanted = (struct ownership){.uid = account->uid, .gid = account->gid};
-    g_strlcpy(wanted.holder, spec->name, sizeof wanted.holder);
+    g_strlcpy(wanted.holder, file_name_of(spec->name).text, sizeof wanted.holder);
     return wanted;
 }
 
@@ -228,7 +232,7 @@ struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct acc
 static void give_empty_directory(const char *path, const struct warden_start *start)
 {
     struct ownership wanted = {.uid = start->uid, .gid = start->gid};
-    g_strlcpy(wanted.holder, start->identity.name, sizeof wanted.holder);
+    g_strlcpy(wanted.holder, file_name_of(start->identity.name).text, sizeof wanted.holder);
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return;
     ownership_give_empty(directory, &wanted);

@@ -120,7 +120,7 @@ static void scan(struct port_owners *owners)
 
 static char *describe(unsigned pid)
 {
-    char program[PROC_NAME_SIZE], child[LIMIT_NAME_SIZE + 1];
+    char program[PROC_NAME_SIZE], child[LIMIT_CHILD_NAME_SIZE + 1];
     proc_read_name((pid_t)pid, program);
     if (proc_read_variable((pid_t)pid, "BROOD_NAME", child, sizeof child))
         return g_strdup_printf("child '%s' (pid %u, %s)", child, pid, program);

@@ -4,6 +4,8 @@
 #include "lib/base/files/small_file.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/file_name.h"
+#include "lib/model/manifest/replica.h"
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -23,7 +25,15 @@ struct secret_files {
 
 static char *path_of(const struct secret_files *files, const char *name)
 {
-    return g_strconcat(files->directory, "/", name, SUFFIX, NULL);
+    return g_strconcat(files->directory, "/", file_name_of(name).text, SUFFIX, NULL);
+}
+
+/* The child whose file this is, for g_free; or NULL. */
+static char *name_of(const char *file)
+{
+    if (!g_str_has_suffix(file, SUFFIX)) return NULL;
+    g_autofree char *stem = g_strndup(file, strlen(file) - strlen(SUFFIX));
+    return child_name_of_file(stem);
 }
 
 static void track_file(const struct record *record, void *data)
@@ -42,10 +52,9 @@ struct secret_files *secret_files_open(const char *data_dir, const struct secret
     g_autoptr(GDir) directory = g_dir_open(files->directory, 0, NULL);
     EACH_FILE_NAME (file, directory) {
         g_autofree char *path = g_build_filename(files->directory, file, NULL);
-        g_autofree char *name =
-            g_strndup(file, g_str_has_suffix(file, SUFFIX) ? strlen(file) - strlen(SUFFIX) : 0);
-        record_file_find(records, name, track_file, files, NULL);
-        if (!g_hash_table_contains(files->epochs, name)) unlink(path);
+        g_autofree char *name = name_of(file);
+        if (name != NULL) record_file_find(records, name, track_file, files, NULL);
+        if (name == NULL || !g_hash_table_contains(files->epochs, name)) unlink(path);
     }
     return files;
 }
@@ -125,11 +134,12 @@ char *secret_files_find_unreadable(const char *data_dir, const struct secret_key
     g_autofree char *folder = g_build_filename(data_dir, FOLDER, NULL);
     g_autoptr(GDir) directory = g_dir_open(folder, 0, NULL);
     EACH_FILE_NAME (file, directory) {
-        if (!g_str_has_suffix(file, SUFFIX)) continue;
+        g_autofree char *name = name_of(file);
+        if (name == NULL) continue;
         g_autofree char *path = g_build_filename(folder, file, NULL);
         message_autofree Brood__Assignment *content = read_file(path, keys);
         if (content != NULL && secrets_find_missing(content->spec) != NULL)
-            return g_strndup(file, strlen(file) - strlen(SUFFIX));
+            return g_steal_pointer(&name);
     }
     return NULL;
 }

@@ -12,6 +12,7 @@
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/file_name.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib/gstdio.h>
@@ -306,7 +307,8 @@ bool store_save_servers(struct store *store, const char *given, const char *serv
 
 char *store_cleanup_path(const struct store *store, const char *name)
 {
-    return g_strconcat(store->directory, "/" CLEANUPS "/", name, CLEANUP_SUFFIX, NULL);
+    return g_strconcat(store->directory, "/" CLEANUPS "/", file_name_of(name).text, CLEANUP_SUFFIX,
+                       NULL);
 }
 
 bool store_save_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error)

@@ -22,8 +22,8 @@
 
 #define WARDEN_PROTOCOL 4u
 #define WARDEN_SOCKET_FD 3
-#define WARDEN_LEASE_FD 4 /* in the agent: only for WARDEN_LEASE, _HANGING and _GRANTED */
-#define WARDEN_NAME_SIZE 64
+#define WARDEN_LEASE_FD 4    /* in the agent: only for WARDEN_LEASE, _HANGING and _GRANTED */
+#define WARDEN_NAME_SIZE 176 /* LIMIT_CHILD_NAME_SIZE and a zero */
 #define WARDEN_MESSAGE_SIZE_MAX (96u * 1024)
 #define WARDEN_GROUPS_MAX 64
 #define WARDEN_CGROUP_SIZE 256

@@ -9,16 +9,27 @@ static bool is_alphanumeric(char letter)
     return (letter >= 'a' && letter <= 'z') || (letter >= '0' && letter <= '9');
 }
 
+_Static_assert(WARDEN_NAME_SIZE > LIMIT_CHILD_NAME_SIZE, "every name must fit");
+
+static bool key_is_good(const char *key)
+{
+    for (const char *at = key; *at != '\0'; at++)
+        if ((unsigned char)*at < ' ') return false;
+    return key[0] != '\0' && strlen(key) <= LIMIT_KEY_BYTES;
+}
+
 bool request_name_is_good(const char name[static WARDEN_NAME_SIZE])
 {
-    size_t size = strnlen(name, WARDEN_NAME_SIZE);
-    if (size == 0 || size > LIMIT_NAME_SIZE) return false;
+    if (strnlen(name, WARDEN_NAME_SIZE) == WARDEN_NAME_SIZE) return false;
+    size_t size = strcspn(name, "/");
+    bool is_worker = name[size] == '/';
+    if (size == 0 || size > (is_worker ? LIMIT_ON_DEMAND_NAME_SIZE : LIMIT_NAME_SIZE)) return false;
     for (size_t i = 0; i < size; i++) {
         bool inside = i > 0 && i + 1 < size;
         if (is_alphanumeric(name[i])) continue;
         if (!inside || strchr("._-", name[i]) == NULL) return false;
     }
-    return true;
+    return !is_worker || key_is_good(name + size + 1);
 }
 
 /* Parses `count` strings from `*at`; false when they do not end before `end`. */

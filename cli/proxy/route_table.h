@@ -14,7 +14,7 @@
 
 /* The exposed port of one process. It stays valid while it is acquired or not withdrawn. */
 struct route {
-    char name[LIMIT_NAME_SIZE + 1]; /* of the child */
+    char name[LIMIT_CHILD_NAME_SIZE + 1]; /* of the child */
     struct sockaddr_storage address;
     bool is_withdrawn;       /* it gets no further requests, so its connections must not be kept */
     GQueue idle_connections; /* for the user of this module */

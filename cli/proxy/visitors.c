@@ -115,7 +115,8 @@ static void log_access(const struct visitor *visitor)
     at = put_number(at, exchange->status, "");
     at = put_number(at, exchange->body_bytes, "B");
     at = put_number(at, uv_now(visitor->all->loop) - exchange->began_ms, "ms");
-    at = put_word(at, exchange->route != NULL ? exchange->route->name : NULL, LIMIT_NAME_SIZE);
+    at =
+        put_word(at, exchange->route != NULL ? exchange->route->name : NULL, LIMIT_CHILD_NAME_SIZE);
     log_write(LOG_LEVEL_INFO, line, (size_t)(at - line));
 }
 

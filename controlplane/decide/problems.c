@@ -14,6 +14,7 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/selection.h"
+#include "raft_fsm/store/stranded_keys.h"
 #include "raft_fsm/store/worker_health.h"
 
 #define SLEEPERS_MAX 100
@@ -176,10 +177,44 @@ static void evaluate_failed_keys(const struct service_record *service,
                       "several workers have crashed recently, among them %s", key->name);
 }
 
+static void add_stranded(struct problem_search *search, const struct child_record *sleeper,
+                         const char *text)
+{
+    enum problem_code code =
+        child_binding(sleeper) != NULL ? PROBLEM_DATA_UNAVAILABLE : PROBLEM_CHILD_DOWN;
+    problem_raise_child(search->list, code, sleeper, "%s", text);
+}
+
+static void evaluate_stranded_keys(const struct service_record *service,
+                                   struct problem_search *search)
+{
+    if (service->count != COUNT_ON_DEMAND) return;
+    if (search->selection != NULL && search->selection->kind == SELECTS(CHILD)) return;
+    g_autoptr(GPtrArray) stranded = service_stranded_keys(search->state, service);
+    EACH_POINTER (const struct stranded_keys, keys, stranded)
+        add_stranded(search, keys->first, keys->text);
+}
+
+/* The problems of a service name only some of its sleepers, and ignore single failures. */
+static void evaluate_selected_sleeper(struct problem_search *search)
+{
+    const struct selection *selection = search->selection;
+    if (selection == NULL || selection->kind != SELECTS(CHILD)) return;
+    const struct key_record *key = state_sleeper(search->state, selection->name);
+    if (key == NULL || state_sleeper_service(search->state, key->name)->stopped) return;
+    g_autoptr(child_scope) sleeper = key_as_child(search->state, key);
+    g_autofree char *obstacle = sleeper_obstacle(search->state, sleeper);
+    if (obstacle != NULL) add_stranded(search, sleeper, obstacle);
+    else if (key_failure(key) != NULL)
+        problem_raise_child(search->list, PROBLEM_CHILD_DOWN, sleeper, "asleep after a failure: %s",
+                            key_failure(key));
+}
+
 static bool evaluate_service(const struct service_record *record, struct problem_search *search)
 {
     evaluate_sleepers(record, search);
     evaluate_failed_keys(record, search);
+    evaluate_stranded_keys(record, search);
     /* Without a cached result, the replicas are examined. */
     size_t cost = g_atomic_int_get(&record->converged) ? 1 : PROBLEMS_STEP_RECORDS;
     enum service_drift difference = convergence_of_service(search->state, record);
@@ -368,6 +403,7 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
             break;
         default:
             evaluate_strays(search);
+            evaluate_selected_sleeper(search);
             EACH_FAILING_NOTIFIER (record, state)
                 if (access_registered(search->token, READ, record->name, NULL))
                     problem_raise(search->list, PROBLEM_NOTIFIER_FAILING, record->name, "%s",

@@ -36,13 +36,6 @@ static bool in_groups(const char *group, const struct waiter_groups *groups)
     return false;
 }
 
-/* Events do not name a child's service, and the child may be gone. Another child with such a name
- * only causes a needless wake-up. */
-static bool may_be_replica(const char *name, const char *service)
-{
-    return g_str_has_prefix(name, service) && name[strlen(service)] == '-';
-}
-
 static bool changes_name(const char *name, const struct event *event)
 {
     if (event->topic != BROOD__EVENT__TOPIC__CHILD && event->topic != BROOD__EVENT__TOPIC__NAME &&
@@ -61,7 +54,9 @@ static bool list_matches(const struct waiter_interest *interest, const struct ev
         !is_same_name(interest->supervisor, event->previous_supervisor)) {
         return false;
     }
-    if (interest->service != NULL && !may_be_replica(event->name, interest->service)) return false;
+    /* Events do not name a child's service. A similar name only causes a needless wake-up. */
+    if (interest->service != NULL && !replica_name_may_be_of(interest->service, event->name))
+        return false;
     if (interest->prefix != NULL && !g_str_has_prefix(event->name, interest->prefix)) return false;
     if (interest->node != NULL && !is_same_name(interest->node, event->node) &&
         !is_same_name(interest->node, event->previous_node)) {
@@ -284,9 +279,8 @@ void waiters_wake_event(struct waiters *waiters, const struct event *event,
     if (waiters->count == 0) return;
     wake_list(waiters, WAITER_CHILD, event->name, event, groups, woken);
     wake_list(waiters, WAITER_NAME, event->name, event, groups, woken);
-    if (event->name != NULL && g_str_has_suffix(event->name, SURGE_SUFFIX)) {
-        g_autofree char *replaced =
-            g_strndup(event->name, strlen(event->name) - strlen(SURGE_SUFFIX));
+    if (event->name != NULL && is_surge_name(event->name)) {
+        g_autofree char *replaced = surge_original_name(event->name);
         wake_list(waiters, WAITER_NAME, replaced, event, groups, woken);
     }
     wake_list(waiters, WAITER_SUPERVISOR, event->name, event, groups, woken);

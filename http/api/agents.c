@@ -400,6 +400,11 @@ void agents_call(struct request *request)
         response_problem(request, FAULT_INVALID, missing, "'%s' is required", missing + 1);
         return;
     }
+    g_autofree char *service = key == NULL ? worker_name_service(to) : NULL;
+    if (service != NULL) {
+        key = worker_name_key(to);
+        to = service;
+    }
     const struct state *state = request_read_lock(request);
     const struct child_record *caller = state_child(state, from);
     if (epoch > state_index(state))

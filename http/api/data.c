@@ -11,6 +11,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/manifest/key_files.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
@@ -27,8 +28,9 @@ static void ask_agent(struct request *request, const char *child,
     const struct node_record *node = state_node(state, name);
     bool is_gone = node == NULL || node_is_gone(node) || node->registration->instance == NULL;
     g_autofree char *id = g_uri_escape_string(is_gone ? "" : node->registration->instance, "", 0);
+    g_autofree char *escaped = child != NULL ? g_uri_escape_string(child, NULL, FALSE) : NULL;
     g_autofree char *path =
-        g_strconcat("/v1/data?instance=", id, child != NULL ? "&name=" : "", child, NULL);
+        g_strconcat("/v1/data?instance=", id, child != NULL ? "&name=" : "", escaped, NULL);
     g_autofree char *bound = claims_describe_node(state, name);
     request_read_unlock(request);
     struct client_request call = {.method = http_method_name(request->method),
@@ -113,7 +115,7 @@ static void delete_if_unused(struct request *request, struct operation *barrier)
     if (tried->fault.code == FAULT_NONE) state_try(state, command, tried);
     request_read_unlock(request);
     if (tried->fault.code == FAULT_NONE && !files_name_is_valid(forget->name))
-        name_check(forget->name, "/child", &tried->fault);
+        child_name_check(forget->name, "/child", &tried->fault);
     if (tried->fault.code != FAULT_NONE) response_fault(request, &tried->fault);
     else if (skips_agent) request_write(request, command, response_deleted);
     else ask_agent(request, forget->name, on_deleted);

@@ -95,8 +95,9 @@ static bool begin_session(struct request *request, const struct state *state, GS
         return fault_set(fault, FAULT_CONFLICT, "", "node '%s' has no running agent", child->node);
     if (request->dry_run) return true;
     append_parameter(query, "instance", node->registration->instance);
+    g_autofree char *escaped = g_uri_escape_string(child->name, NULL, FALSE);
     g_autofree char *path = g_strdup_printf("/v1/children/%s/exec?epoch=%" G_GUINT64_FORMAT "%s",
-                                            child->name, child->epoch, query->str);
+                                            escaped, child->epoch, query->str);
     exec_relay_begin(request, node, child->name, path);
     return true;
 }

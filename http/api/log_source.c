@@ -212,10 +212,11 @@ static void read_node(struct log_source *source, const struct state *state, cons
     g_free(source->node);
     g_free(source->path);
     source->node = g_strdup(node);
+    g_autofree char *escaped = g_uri_escape_string(source->name, NULL, FALSE);
     source->path = g_strdup_printf(
         "/v1/children/%s/logs?stream=%s&tail=%" G_GUINT64_FORMAT "&from_ms=%" G_GUINT64_FORMAT
         "&%s%s%s%s%s",
-        source->name, query->stream, tail, MAX(from_ms, query->since_ms), range,
+        escaped, query->stream, tail, MAX(from_ms, query->since_ms), range,
         query->follow ? "&follow" : "", query->timestamps ? "&timestamps" : "",
         query->positions ? "&positions" : "", query->incarnations ? "&incarnations" : "");
     request_output(source, state);

@@ -11,6 +11,7 @@
 #include "http/request_wait.h"
 #include "http/response.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/workload.h"
@@ -501,7 +502,7 @@ void logs_get(struct request *request)
     uint64_t created = child != NULL ? child->create_index : 0;
     /* ?from may point into the output of an earlier child of the same name. */
     bool known = child != NULL ? from.epoch == 0 || from.epoch > created
-                               : name_is_valid(name) &&
+                               : child_name_is_valid(name) &&
                                      (query->epoch > 0 || query->node != NULL || query->previous);
     /* So may ?epoch, and a removed child may have been in another scope. */
     if (known && (child == NULL || (query->epoch > 0 && query->epoch <= created)))

@@ -6,6 +6,7 @@
 #include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/rollouts.h"
 
@@ -42,7 +43,7 @@ void removals_remove_workloads(struct request *request)
     for (size_t i = 0; i < body->n_names; i++) {
         struct fault fault;
         g_autofree char *field = g_strdup_printf("/names/%zu", i);
-        if (name_check(body->names[i], field, &fault)) continue;
+        if (child_name_check(body->names[i], field, &fault)) continue;
         response_fault(request, &fault);
         return;
     }

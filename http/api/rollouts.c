@@ -95,9 +95,10 @@ static void read_next_tail(struct request *request)
     uint64_t now_ms = http_thread_now_ms(request->thread);
     while (showing->next_tail < showing->message->n_failing && now_ms < showing->until_ms) {
         const Brood__FailingChild *failing = showing->message->failing[showing->next_tail++];
+        g_autofree char *escaped = g_uri_escape_string(failing->name, NULL, FALSE);
         g_autofree char *path =
             g_strdup_printf("/v1/children/%s/logs?stream=both&tail=%d&epoch=%" G_GUINT64_FORMAT,
-                            failing->name, TAIL_LINES, failing->epoch);
+                            escaped, TAIL_LINES, failing->epoch);
         struct client_request call = {.timeout_ms = showing->until_ms - now_ms,
                                       .body_size_max = LIMIT_OUTPUT_CHILD_BYTES,
                                       .done = on_tail};

@@ -9,6 +9,7 @@
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/access.h"
 
@@ -233,9 +234,10 @@ static void ask(struct surveyed_node *node)
     uint64_t now_ms = http_thread_now_ms(thread);
     node->error = g_strdup(find_obstacle(node, now_ms));
     if (node->error != NULL) return;
+    g_autofree char *name =
+        g_uri_escape_string(survey->name != NULL ? survey->name : "", NULL, FALSE);
     g_autofree char *path = g_strdup_printf("/v1/usage?history=%d%s%s", survey->with_history,
-                                            survey->name != NULL ? "&name=" : "",
-                                            survey->name != NULL ? survey->name : "");
+                                            survey->name != NULL ? "&name=" : "", name);
     survey->calls++;
     struct client_request call = {
         .body_size_max = RESPONSE_BYTES_MAX, .data = node, .done = on_response};
@@ -257,7 +259,7 @@ static bool read_filter(struct request *request, const char *parameter, const ch
     struct fault fault;
     *value = request_parameter(request, parameter);
     if (*value == NULL) return true;
-    if (name_check(*value, parameter, &fault)) return true;
+    if (child_name_check(*value, parameter, &fault)) return true;
     return response_fault(request, &fault);
 }
 

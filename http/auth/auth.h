@@ -15,7 +15,7 @@ struct http_thread;
 
 struct caller {
     Brood__Token__Kind kind;
-    char name[LIMIT_NAME_SIZE + 8]; /* as in Brood__Caller */
+    char name[LIMIT_CHILD_NAME_SIZE + 8]; /* as in Brood__Caller */
     char from[INET6_ADDRSTRLEN];
     bool proxied;                /* a trusted proxy has passed the request on */
     char hash[TOKEN_HASH_SIZE];  /* of its token; "": it has given none */

@@ -13,7 +13,7 @@ enum {
     AT_RECEIPT_SIZE = 26
 };
 #define HEADER_BYTES 27
-G_STATIC_ASSERT(LIMIT_NAME_SIZE <= UINT8_MAX);
+G_STATIC_ASSERT(LIMIT_CHILD_NAME_SIZE <= UINT8_MAX);
 
 void link_frame_append(GString *output, const struct link_frame *frame)
 {
@@ -35,7 +35,7 @@ ssize_t link_frame_decode(const char *bytes, size_t size, struct link_frame *fra
     if (size < HEADER_BYTES) return 0;
     size_t name_size = header[AT_NAME_SIZE];
     size_t body_size = (size_t)little_endian_get(header + AT_BODY_SIZE, 4);
-    if (header[AT_KIND] >= FRAME_KINDS || name_size > LIMIT_NAME_SIZE ||
+    if (header[AT_KIND] >= FRAME_KINDS || name_size > LIMIT_CHILD_NAME_SIZE ||
         body_size > LIMIT_MESSAGE_BYTES)
         return -1;
     size_t receipt_size = header[AT_RECEIPT_SIZE];

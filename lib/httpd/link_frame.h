@@ -54,7 +54,7 @@ struct link_frame {
     enum frame_kind kind;
     uint64_t id, epoch;
     uint32_t timeout_ms;
-    char name[LIMIT_NAME_SIZE + 1];
+    char name[LIMIT_CHILD_NAME_SIZE + 1];
     char receipt_id[RECEIPT_ID_SIZE + 1]; /* of a call with an Idempotency-Key; otherwise "" */
     struct json_text body;                /* borrowed; at most LIMIT_MESSAGE_BYTES; may be empty */
 };

@@ -27,7 +27,7 @@ Brood__RouteMessage *route_message_decode(const struct link_frame *frame)
     bool has_proof =
         message->kind == ROUTE_MESSAGE(SUBSCRIBE) || message->kind == ROUTE_MESSAGE(OFFER);
     if (has_proof && strlen(message->proof) != ROUTE_PROOF_SIZE) return NULL;
-    if (strlen(message->name) > LIMIT_NAME_SIZE || message->port > UINT16_MAX) return NULL;
+    if (strlen(message->name) > LIMIT_CHILD_NAME_SIZE || message->port > UINT16_MAX) return NULL;
     return g_steal_pointer(&message);
 }
 

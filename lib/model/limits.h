@@ -5,6 +5,10 @@
 
 /* The length of a DNS label: names appear in paths, cgroups and host names. */
 #define LIMIT_NAME_SIZE 63
+/* A worker is named SERVICE/KEY. Its file name (file_name.h) must fit into NAME_MAX. */
+#define LIMIT_ON_DEMAND_NAME_SIZE 46
+#define LIMIT_KEY_BYTES 128
+#define LIMIT_CHILD_NAME_SIZE (LIMIT_ON_DEMAND_NAME_SIZE + 1 + LIMIT_KEY_BYTES)
 #define LIMIT_BODY_BYTES (1024u * 1024) /* a request's body: a spec is a few hundred bytes */
 #define LIMIT_MANIFEST_BYTES (8u * 1024 * 1024)
 #define LIMIT_MANIFEST_CHILDREN 1000

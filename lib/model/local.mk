@@ -7,6 +7,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/human.c lib/model/human.h \
 	lib/model/server_settings.c lib/model/server_settings.h \
 	lib/model/lease_parameters.c lib/model/lease_parameters.h \
+	lib/model/file_name.h \
 	lib/model/limits.h \
 	lib/model/machine.c lib/model/machine.h \
 	lib/model/message_check.c lib/model/message_check.h \

@@ -9,9 +9,9 @@
 /* The replicas of one service, or the members of one group. */
 struct peers {
     size_t serving, missed, stranded;
-    char awaited[LIMIT_NAME_SIZE + 1]; /* a missing peer, or else a stranded one */
-    size_t excused;                    /* peers that only a bound child misses */
-    char first_excused[LIMIT_NAME_SIZE + 1];
+    char awaited[LIMIT_CHILD_NAME_SIZE + 1]; /* a missing peer, or else a stranded one */
+    size_t excused;                          /* peers that only a bound child misses */
+    char first_excused[LIMIT_CHILD_NAME_SIZE + 1];
 };
 
 void budget_open(struct budget *budget, const struct state *state, absence_evaluate evaluate,

@@ -74,11 +74,6 @@ bool check_name_free(const struct state *state, const char *name, const char *fi
 {
     if (state_service(state, name) != NULL)
         return fault_set(fault, FAULT_EXISTS, field, "a service named '%s' already exists", name);
-    g_autofree char *stem = worker_name_service(name);
-    const struct service_record *service = stem != NULL ? state_service(state, stem) : NULL;
-    if (service != NULL && service->count == COUNT_ON_DEMAND)
-        return fault_set(fault, FAULT_EXISTS, field,
-                         "the name '%s' is reserved for a worker of the service '%s'", name, stem);
     const struct name_record *record = state_name(state, name);
     if (record == NULL) return true;
     return fault_set(fault, FAULT_EXISTS, field,

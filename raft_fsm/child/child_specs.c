@@ -116,8 +116,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     g_assert(removed == NULL || removed->removing);
     struct child_record *next =
         removed != NULL ? successor_of(state, removed, spec) : child_record_new(name, spec);
-    next = child_with_key(next, origin->key);
-    if (origin->key != NULL) next->rare->key_number = dynamic_users_number_key(state);
+    if (next->is_worker) next->rare->key_number = dynamic_users_number_key(state);
     PARAMETERS_SET(next->rare, origin->parameters);
     next->rare->falls_asleep = false;
     begin_generation(state, next);

@@ -16,8 +16,7 @@ void child_change_spec(struct state *state, const struct child_record *child,
 struct child_origin {
     const struct child_record *stands_in_for; /* it is the surge replica of this child; or NULL */
     const char *pinned_node;                  /* or NULL */
-    const char *key;                          /* of a worker; or NULL */
-    struct parameters parameters;             /* of that key */
+    struct parameters parameters;             /* of a worker's key */
     const struct stored_state *stored;        /* from before a removal that is undone; or NULL */
     uint64_t revision; /* of a replica whose spec is not its service's newest; else 0 */
     bool stopped;

@@ -306,7 +306,7 @@ static bool find_capacity(const struct state *state, const struct service_record
 
     uint32_t uncounted = 0;
     const struct child_record *failing = NULL;
-    g_autofree char *prefix = g_strconcat(service->name, "-", NULL);
+    g_autofree char *prefix = worker_name(service->name, "");
     EACH_CHILD (worker, walk_unconverged(state, prefix)) {
         if (!g_str_has_prefix(worker->name, prefix)) break;
         /* The index also has children that have recovered, but not the same on every server. */

@@ -19,19 +19,6 @@ Brood__OnDemand worker_limits(const struct service_record *service)
     return limits;
 }
 
-bool worker_check_name(const struct state *state, const char *name, const char *key,
-                       struct fault *fault)
-{
-    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
-    bool is_free = child != NULL
-                       ? g_strcmp0(child_key(child), key) == 0
-                       : state_name(state, name) == NULL && state_service(state, name) == NULL &&
-                             state_change(state, name) == NULL;
-    if (is_free) return true;
-    return fault_set(fault, FAULT_EXISTS, "/key",
-                     "the worker for this key needs the name '%s', which is in use", name);
-}
-
 bool worker_stop_idle(struct state *state, const char *node, const Brood__ChildStatus *status)
 {
     const struct child_record *child =

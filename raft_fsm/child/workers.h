@@ -9,9 +9,6 @@
 
 /* The numeric `on_demand` settings of the service's newest revision, or their defaults. */
 Brood__OnDemand worker_limits(const struct service_record *service);
-/* Returns false with a fault if `name` belongs to anything but the worker with this key. */
-bool worker_check_name(const struct state *state, const char *name, const char *key,
-                       struct fault *fault);
 /* Begins the planned stop of a stored worker that its agent reports as idle, unless it is already
  * stopping. Returns whether the record has changed. */
 bool worker_stop_idle(struct state *state, const char *node, const Brood__ChildStatus *status);

@@ -2,6 +2,7 @@
  * era.h. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/assignment.h"
@@ -218,21 +219,18 @@ static void load_sleepers(struct state *state, Brood__LiveChild *const *reported
 static void create_lost_key(struct state *state, const Brood__LiveChild *live)
 {
     struct fault fault;
-    if (live->name == NULL || live->key == NULL || !worker_key_check(live->key, &fault)) return;
+    if (live->name == NULL || !child_name_is_valid(live->name)) return;
     if (!state_index_is_lost(state, live->key_index) || state_child(state, live->name) != NULL)
         return;
     g_autofree char *service_name = worker_name_service(live->name);
     const struct service_record *service =
         service_name != NULL ? state_service(state, service_name) : NULL;
     if (service == NULL || service->count != COUNT_ON_DEMAND) return;
-    g_autofree char *name = worker_name(service->name, live->key);
-    if (strcmp(name, live->name) != 0 || !worker_check_wake(state, service, live->key, &fault))
-        return;
+    if (!worker_check_wake(state, service, worker_name_key(live->name), &fault)) return;
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
     if (!parameters_check_new(spec, PARAMETERS_OF(live), &fault)) return;
-    child_create(state, name, spec_ref(service->spec),
-                 &(struct child_origin){
-                     .key = live->key, .parameters = PARAMETERS_OF(live), .stopped = true});
+    child_create(state, live->name, spec_ref(service->spec),
+                 &(struct child_origin){.parameters = PARAMETERS_OF(live), .stopped = true});
 }
 
 void era_adopt_processes(struct state *state, const char *node,
@@ -255,7 +253,8 @@ void era_adopt_processes(struct state *state, const char *node,
     }
     EACH_REPEATED (const Brood__LiveChild, live, registration, children) {
         if (claims) create_lost_key(state, live);
-        if (live->name == NULL || !name_is_valid(live->name) || !live->has_spec_digest) continue;
+        if (live->name == NULL || !child_name_is_valid(live->name) || !live->has_spec_digest)
+            continue;
         if (has(idle, live->name, live->epoch)) continue;
         if (state_stray_fate(state, node, live) == FATE(STOP)) continue;
         if (claims) {

@@ -63,7 +63,6 @@ static bool check_wake(const struct state *state, const Brood__WorkerRequest *co
 static bool check_remove(const struct state *state, const Brood__WorkerRequest *command,
                          const char *name, struct apply_result *result)
 {
-    if (!worker_check_name(state, name, command->key, &result->fault)) return false;
     result->changed = worker_exists(state, name);
     if (!result->changed && state_child(state, name) == NULL)
         return refuse_unknown_key(command, &result->fault);
@@ -139,7 +138,7 @@ static void apply_replace_state(struct state *state, const Brood__WorkerRequest 
 {
     if (!worker_exists(state, name))
         child_create(state, name, spec_ref(state_service(state, command->service)->spec),
-                     &(struct child_origin){.key = command->key, .stopped = true});
+                     &(struct child_origin){.stopped = true});
     struct child_record *next = child_copy(sleeper_load(state, name));
     child_replace_state(state, next, command->state);
     child_store(state, next, "state");

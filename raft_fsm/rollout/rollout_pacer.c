@@ -44,9 +44,9 @@ enum reason {
  */
 struct decision {
     enum reason reason;
-    char awaited[LIMIT_NAME_SIZE + 1]; /* the child or node that blocks it */
-    uint32_t held_queues;              /* the change's later steps in these queues must wait too */
-    bool fits_nowhere;                 /* all nodes were searched for its target, in vain */
+    char awaited[LIMIT_CHILD_NAME_SIZE + 1]; /* the child or node that blocks it */
+    uint32_t held_queues; /* the change's later steps in these queues must wait too */
+    bool fits_nowhere;    /* all nodes were searched for its target, in vain */
 
     /* Only for MAY_BEGIN. */
     bool takes_slot;

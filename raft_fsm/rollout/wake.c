@@ -50,7 +50,6 @@ bool worker_check_record(const struct state *state, const struct service_record 
                          const char *key, struct fault *fault)
 {
     g_autofree char *name = worker_name(service->name, key);
-    if (!worker_check_name(state, name, key, fault)) return false;
     const struct change *change = state_change(state, service->name);
     if (change != NULL && change->target == NULL)
         return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is being removed",
@@ -109,9 +108,8 @@ void worker_wake(struct state *state, const char *service, const char *key,
     bool joins = step == NULL && !is_awake(state, name) && !spec_equal(spec, workload.newest.spec);
     if (worker_exists(state, name)) worker_start(state, name, spec, revision);
     else
-        child_create(
-            state, name, spec_ref(spec),
-            &(struct child_origin){.key = key, .parameters = parameters, .revision = revision});
+        child_create(state, name, spec_ref(spec),
+                     &(struct child_origin){.parameters = parameters, .revision = revision});
     if (!joins) return;
     struct change *change = change_edit(state, state_change(state, service));
     change_amend(state, change, change->target, change->count);

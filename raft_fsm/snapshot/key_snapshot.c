@@ -32,7 +32,6 @@ static void append_key(GByteArray *bytes, const struct kept_keys *kept,
     message.workload = kept->workload;
     message.removed_by = kept->removed_by;
     message.name = (char *)key->name;
-    message.key = (char *)key_text(key);
     message.revision = key->revision;
     message.create_index = key->create_index;
     message.modify_index = key->modify_index;
@@ -107,7 +106,7 @@ const char *key_restore(struct state *state, Brood__SnapshotKey *message)
     if (table == NULL) return "a key belongs to no table";
     const char *fault = check_key(table, message);
     if (fault != NULL) return fault;
-    struct key_record *key = key_record_new(message->name, message->key);
+    struct key_record *key = key_record_new(message->name);
     key->revision = message->revision;
     key->create_index = message->create_index;
     key->modify_index = message->modify_index;

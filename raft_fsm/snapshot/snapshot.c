@@ -398,7 +398,6 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     if (child->no_node_fits) MESSAGE_SET(message, no_node_fits, true);
     MESSAGE_SET(message, since_ms, child->since_ms);
     if (child->memory_bytes != 0) MESSAGE_SET(message, memory_bytes, child->memory_bytes);
-    message->key = (char *)child_key(child);
     message->assigned = child->assigned;
     message->rare = child->rare;
     if (child->deployed) MESSAGE_SET(message, deployed, true);

@@ -278,8 +278,7 @@ static const char *restore_child(struct state *state, Brood__SnapshotChild *mess
     if (message->name == NULL) return "a child has no name";
     struct spec *spec = restore_spec(state, message);
     if (spec == NULL) return "a child's spec cannot be read";
-    struct child_record *child =
-        child_with_key(child_record_new(message->name, spec), message->key);
+    struct child_record *child = child_record_new(message->name, spec);
     restore_fields(child, message);
     const char *fault = restore_prefetch(child, message->prefetch);
     if (fault == NULL) fault = child_check_invariants(child);

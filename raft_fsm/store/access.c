@@ -52,6 +52,9 @@ bool access_name(const struct state *state, const Brood__Token *token, Brood__Ru
     if (service != NULL && !access_service(token, right, service, fault)) return false;
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     if (child != NULL) return access_child(token, right, child, fault);
+    /* Otherwise the response would reveal which keys exist. */
+    g_autofree char *of_worker = worker_name_service(name);
+    if (of_worker != NULL) return access_name(state, token, right, of_worker, fault);
     return state_name(state, name) == NULL || access_registered(token, right, name, fault);
 }
 

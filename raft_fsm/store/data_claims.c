@@ -120,7 +120,8 @@ static enum rank rank_of(const struct claim *claim, const struct node_record *no
     /* The directory of a backup job must not draw all replicas below it to one node. */
     if (child->spec->service != NULL && !is_owner(claim->data)) return RANK_NONE;
     enum rank rank = is_owner(claim->data) ? RANK_REMOVED_OWNER : RANK_GUEST;
-    const char *number = child->spec->service != NULL ? strrchr(child->name, '-') : NULL;
+    const char *number =
+        child->spec->service != NULL && !child->is_worker ? strrchr(child->name, '-') : NULL;
     if (number != NULL && g_str_has_suffix(claim->name, number)) rank = RANK_PREDECESSOR;
     if (spec_is_job(child->spec)) return rank;
     if (node == NULL || child->spec->follows != NULL) return RANK_NONE;

@@ -1,24 +1,25 @@
 #include "raft_fsm/store/key_table.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
+#include "lib/model/manifest/replica.h"
 #include "raft_fsm/store/data_claims.h"
 #include <string.h>
 
 /* ------------------------------------------------------------------ records */
 
-struct key_record *key_record_new(const char *name, const char *text)
+struct key_record *key_record_new(const char *name)
 {
-    size_t name_size = strlen(name) + 1, text_size = strlen(text) + 1;
-    struct key_record *key = g_malloc0(sizeof *key + name_size + text_size);
+    size_t size = strlen(name) + 1;
+    struct key_record *key = g_malloc0(sizeof *key + size);
     g_atomic_ref_count_init(&key->references);
-    memcpy(key->name, name, name_size);
-    memcpy(key->name + name_size, text, text_size);
+    memcpy(key->name, name, size);
     return key;
 }
 
 struct key_record *key_copy(const struct key_record *key)
 {
-    struct key_record *copy = key_record_new(key->name, key_text(key));
+    struct key_record *copy = key_record_new(key->name);
     /* Another thread may be changing the reference count. */
     size_t first = offsetof(struct key_record, revision);
     memcpy((char *)copy + first, (const char *)key + first,
@@ -52,7 +53,7 @@ const struct key_record *key_of_name(const char *name)
 
 const char *key_text(const struct key_record *key)
 {
-    return key->name + strlen(key->name) + 1;
+    return worker_name_key(key->name);
 }
 
 const char *key_failure(const struct key_record *key)
@@ -102,6 +103,20 @@ static void count_on_node(struct key_table *table, const char *node, bool one_mo
     else g_hash_table_insert(table->by_node, g_strdup(node), GUINT_TO_POINTER(count));
 }
 
+/* A reinstalled node has the name of its predecessor, but not its data. */
+static void count_at_home(struct key_table *table, const struct key_record *key, bool one_more)
+{
+    g_autofree char *home = g_strconcat(key->data->node, "/", key->data->agent_id, NULL);
+    struct name_set *keys = g_tree_lookup(table->by_home, home);
+    if (keys == NULL) {
+        keys = name_set_new_ordered(strcmp);
+        g_tree_insert(table->by_home, g_strdup(home), keys);
+    }
+    if (one_more) name_set_put(keys, (char *)key->name);
+    else name_set_remove(keys, key->name);
+    if (name_set_count(keys) == 0) g_tree_remove(table->by_home, home);
+}
+
 static void count_key(struct key_table *table, const struct key_record *key, bool one_more)
 {
     for (enum key_index index = 0; index < KEY_INDEXES; index++) {
@@ -112,6 +127,7 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
     size_t size = stored_state_size(key_table_stored(table, key));
     table->state_bytes = one_more ? table->state_bytes + size : table->state_bytes - size;
     claims_count(table->claims, key->name, NULL, key->data, one_more);
+    if (key->data != NULL && !key->data->rebind) count_at_home(table, key, one_more);
     if (key->data != NULL) count_on_node(table, key->data->node, one_more);
     else if (key->has_files) count_on_node(table, key->node, one_more);
 }
@@ -137,6 +153,7 @@ struct key_table *key_table_new(const Brood__KeyTable *head)
         table->indexes[index] =
             name_set_new_ordered(index == KEYS_WITH_ALARM ? compare_alarms : compare_uses);
     table->claims = claims_new();
+    table->by_home = g_tree_new_full(compare_keys, NULL, g_free, (GDestroyNotify)name_set_free);
     table->by_node = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     return table;
 }
@@ -144,6 +161,7 @@ struct key_table *key_table_new(const Brood__KeyTable *head)
 void key_table_free(struct key_table *table)
 {
     g_hash_table_unref(table->by_node);
+    g_tree_unref(table->by_home);
     g_tree_unref(table->claims);
     for (enum key_index index = 0; index < KEY_INDEXES; index++)
         name_set_free(table->indexes[index]);

@@ -6,7 +6,7 @@
 #include "raft_fsm/store/keys.h"
 
 /* A record with all other fields zero. It may be edited until it is put into a table. */
-struct key_record *key_record_new(const char *name, const char *text);
+struct key_record *key_record_new(const char *name);
 struct key_record *key_copy(const struct key_record *key);
 /* Any thread. */
 void key_unref(struct key_record *key);
@@ -29,6 +29,7 @@ struct key_table {
     struct name_set *indexes[KEY_INDEXES];
     GTree *claims;        /* of the keys' data locations: see claims_new */
     GHashTable *by_node;  /* see state_sleepers_on; its iteration order is never used */
+    GTree *by_home;       /* a name_set for each node and agent id to which keys are bound */
     uint64_t state_bytes; /* of the keys */
 
     /* Only while its service exists: */

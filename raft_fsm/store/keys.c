@@ -147,7 +147,7 @@ static const char *last_node(const struct child_record *worker)
 
 void sleeper_store(struct state *state, const struct child_record *worker)
 {
-    struct key_record *key = key_record_new(worker->name, child_key(worker));
+    struct key_record *key = key_record_new(worker->name);
     bool is_asleep = child_is_asleep(worker);
     key->revision = (uint32_t)child_revision(worker);
     key->create_index = worker->create_index;
@@ -207,7 +207,6 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     const struct key_table *table = table_of_worker(state, key->name);
     const struct service_record *service = state_service(state, table->head->workload);
     struct child_record *next = child_record_new(key->name, spec_ref(service->spec));
-    next = child_with_key(next, key_text(key));
     if (key->rare != NULL) child_set_rare(next, message_copy(&key->rare->base));
     next->generation = next->assigned_generation = 1;
     next->lineage.at_ms = service->lineage.at_ms;

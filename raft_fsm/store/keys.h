@@ -32,7 +32,7 @@ struct key_record {
     bool exits_at_once;
     bool has_run;
     bool has_files; /* in its BROOD_DATA_DIR on `node` */
-    char name[];    /* of the worker, followed by the key */
+    char name[];    /* of the worker */
 };
 /* The key itself. */
 const char *key_text(const struct key_record *key);

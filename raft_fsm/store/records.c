@@ -4,6 +4,7 @@
 #include "lib/model/arena.h"
 #include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
@@ -73,12 +74,10 @@ void child_set_rare(struct child_record *child, Brood__ChildRare *rare)
     child->rare = rare;
 }
 
-/* The key follows the name, so that it costs other children nothing. */
-static struct child_record *child_alloc(const char *name, const char *key)
+static struct child_record *child_alloc(const char *name)
 {
-    size_t size = strlen(name) + 1, key_size = key != NULL ? strlen(key) + 1 : 0;
-    struct child_record *child = g_malloc(sizeof *child + size + key_size);
-    if (key != NULL) memcpy((char *)(child + 1) + size, key, key_size);
+    size_t size = strlen(name) + 1;
+    struct child_record *child = g_malloc(sizeof *child + size);
     *child = (struct child_record){.name = memcpy(child + 1, name, size)};
     g_atomic_ref_count_init(&child->references);
     return child;
@@ -86,7 +85,8 @@ static struct child_record *child_alloc(const char *name, const char *key)
 
 struct child_record *child_record_new(const char *name, struct spec *spec)
 {
-    struct child_record *child = child_alloc(name, NULL);
+    struct child_record *child = child_alloc(name);
+    child->is_worker = worker_name_key(name) != NULL;
     child->spec = spec;
     child->reason = child->reported_reason = "";
     child->rare = group_copy(&rare_defaults.base, &rare_defaults.base);
@@ -105,12 +105,12 @@ void child_compact(struct child_record *child, struct string_cache *strings)
     child->assigned = group_share(&child->assigned->base, &assigned_defaults.base);
 }
 
-static struct child_record *copy_with_key(const struct child_record *child, const char *key)
+struct child_record *child_copy(const struct child_record *child)
 {
     struct child_record *copy =
-        record_copy_part(child_alloc(child->name, key), child, offsetof(struct child_record, place),
+        record_copy_part(child_alloc(child->name), child, offsetof(struct child_record, place),
                          offsetof(struct child_record, rendered_child));
-    copy->is_worker = key != NULL;
+    copy->is_worker = child->is_worker;
     spec_ref(copy->spec);
     shared_string_ref(copy->reason);
     shared_string_ref(copy->node);
@@ -131,22 +131,9 @@ static struct child_record *copy_with_key(const struct child_record *child, cons
     return copy;
 }
 
-struct child_record *child_copy(const struct child_record *child)
-{
-    return copy_with_key(child, child_key(child));
-}
-
-struct child_record *child_with_key(struct child_record *child, const char *key)
-{
-    if (g_strcmp0(child_key(child), key) == 0) return child;
-    struct child_record *copy = copy_with_key(child, key);
-    child_unref(child);
-    return copy;
-}
-
 const char *child_key(const struct child_record *child)
 {
-    return child->is_worker ? child->name + strlen(child->name) + 1 : NULL;
+    return child->is_worker ? worker_name_key(child->name) : NULL;
 }
 
 bool child_is_asleep(const struct child_record *child)

@@ -14,9 +14,6 @@ bool spec_equal(const struct spec *a, const struct spec *b); /* either may be NU
 
 struct child_record *child_record_new(const char *name, struct spec *spec); /* owns the reference */
 struct child_record *child_copy(const struct child_record *child); /* without the rendered caches */
-/* Sets the key (NULL: none) of a record that is being edited. Takes ownership of `child`, and
- * returns its replacement. */
-struct child_record *child_with_key(struct child_record *child, const char *key);
 /* The same with another spec, to ask where that would fit. Takes ownership of `spec`. */
 struct child_record *child_copy_with_spec(const struct child_record *child, struct spec *spec);
 /* Finishes editing: the record replaces its own data with shared copies where possible. Invalidates

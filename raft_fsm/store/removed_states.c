@@ -28,7 +28,7 @@ void removed_states_keep_child(struct state *state, const struct child_record *c
         table = key_table_new(&head);
         g_tree_insert(state->keys->removed, table->head, table);
     }
-    struct key_record *record = key_record_new(child->name, "");
+    struct key_record *record = key_record_new(child->name);
     record->stored = stored_state_ref(child->stored);
     key_table_put(table, record);
 }

@@ -660,7 +660,7 @@ static bool has_subject(const struct rollout *rollout, const char *name)
     for (size_t i = 0; i < rollout->step_count; i++) {
         if (!g_str_has_prefix(name, rollout->steps[i].name)) continue;
         const char *rest = name + strlen(rollout->steps[i].name);
-        if (*rest == '\0' || strcmp(rest, SURGE_SUFFIX) == 0) return true;
+        if (*rest == '\0' || (strcmp(rest, SURGE_SUFFIX) == 0 && is_surge_name(name))) return true;
     }
     return false;
 }
@@ -798,7 +798,7 @@ const struct change *state_change(const struct state *state, const char *name)
 const struct step *state_step(const struct state *state, const char *name)
 {
     const struct step *step = g_hash_table_lookup(state->rollouts->steps, name);
-    if (step != NULL || !g_str_has_suffix(name, SURGE_SUFFIX)) return step;
+    if (step != NULL || !is_surge_name(name)) return step;
     g_autofree char *covered = surge_original_name(name);
     step = g_hash_table_lookup(state->rollouts->steps, covered);
     return step != NULL && step->surge != SURGE_NONE ? step : NULL;

@@ -21,6 +21,7 @@ struct selection *selection_new(const struct state *state, const char *text)
     g_autofree char *prefix = g_strndup(text, slash != NULL ? (gsize)(slash - text) : 0);
     int kind = json_enum_value(&brood__selection__kind__descriptor, prefix);
     const char *name = slash != NULL && kind >= 0 ? slash + 1 : text;
+    if (kind < 0 && slash != NULL) kind = SELECTS(CHILD); /* a worker */
     for (int each = SELECTS(SERVICE); kind < 0 && each <= SELECTS(NODE); each++)
         if (exists(state, each, name)) kind = each;
     /* As in /v1/services, a workload without a count may be called a service. */
@@ -141,16 +142,16 @@ static bool has_replica(const struct selection *selection, const struct state *s
 {
     const struct child_record *child = state_child(state, name);
     if (child != NULL) return has_workload(selection, child->spec->service);
-    g_autofree char *own = g_strndup(
-        name, strlen(name) - (g_str_has_suffix(name, SURGE_SUFFIX) ? strlen(SURGE_SUFFIX) : 0));
+    g_autofree char *of_worker = worker_name_service(name);
+    if (of_worker != NULL) return has_workload(selection, of_worker);
+    g_autofree char *own = surge_original_name(name);
     for (const char *dash = strchr(own, '-'); dash != NULL; dash = strchr(dash + 1, '-')) {
         g_autofree char *service = g_strndup(own, (gsize)(dash - own));
         if (has_workload(selection, service) &&
             (replica_index(service, own) >= 0 || state_node(state, dash + 1) != NULL))
             return true;
     }
-    g_autofree char *of_worker = worker_name_service(own);
-    return has_workload(selection, own) || has_workload(selection, of_worker);
+    return has_workload(selection, own);
 }
 
 bool selection_has_event(const struct selection *selection, const struct state *state,

@@ -141,12 +141,13 @@ size_t state_service_count(const struct state *state)
     return (size_t)g_tree_nnodes(state->services->all);
 }
 
-/* The names of a service's children begin with "SERVICE-", as those of other children may. */
+/* The names of a service's children begin with "SERVICE-" or "SERVICE/". Those of other children
+ * may begin with the former too, or sort between the two. */
 static const void *next_of_service(struct record_walk *walk)
 {
     for (const struct child_record *child; (child = child_map_next(walk)) != NULL;) {
         if (g_strcmp0(child->spec->service, walk->key) == 0) return child;
-        if (!g_str_has_prefix(child->name, walk->key) || child->name[strlen(walk->key)] != '-')
+        if (!g_str_has_prefix(child->name, walk->key) || child->name[strlen(walk->key)] > '/')
             break;
     }
     return NULL;

@@ -18,6 +18,7 @@
 #include "agent/warden/start.h"
 #include "agent/warden/stop.h"
 #include "agent/warden/warden_log.h"
+#include "lib/model/file_name.h"
 #include "tests/fuzz/fuzz.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -79,7 +80,7 @@ static int any_descriptor(void)
 
 int cgroup_make(const struct process *process)
 {
-    g_assert(strchr(process->identity.name, '/') == NULL);
+    g_assert(strchr(file_name_of(process->identity.name).text, '/') == NULL);
     return any_descriptor();
 }
 

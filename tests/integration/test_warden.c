@@ -405,7 +405,7 @@ static void path_name(struct warden_start *start)
 }
 static void endless_name(struct warden_start *start)
 {
-    memset(start->identity.name, 'a', 64);
+    memset(start->identity.name, 'a', WARDEN_NAME_SIZE);
 }
 static void a_stop(struct warden_start *start)
 {

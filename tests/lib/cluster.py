@@ -35,6 +35,15 @@ ELECTION_MS = 1000
 STEADY_LEADER = ("--election-ms", str(ELECTION_MS))  # as options of a server
 
 
+def child_path(name):
+    return "/v1/children/" + urllib.parse.quote(name, safe="")
+
+
+def file_name(name):
+    """The name of a child's directories, if its key consists of letters and digits."""
+    return name.replace("/", "-KEY-")
+
+
 class Cluster:
     """Servers and agents, each a child of this process. `tools` has `build`, the build directory,
     and `slow`, the factor by which all time limits are stretched. A subclass adjusts its programs
@@ -310,7 +319,7 @@ class Cluster:
         return self.api("GET", f"/v1/nodes/{name}")
 
     def child(self, name, **options):
-        return self.api("GET", f"/v1/children/{name}", **options)
+        return self.api("GET", child_path(name), **options)
 
     def children(self, query="", specs=True, **options):
         path = "/v1/children?" + "&".join(filter(None, ["limit=1000", specs and "specs", query]))
@@ -399,7 +408,9 @@ class Cluster:
     def witness_log(self, name):
         """A list of (word, fence, pid, ns, node), in the order of writing."""
         try:
-            with open(os.path.join(self.witness_dir, name), encoding="ascii") as file:
+            with open(
+                os.path.join(self.witness_dir, name.replace("/", "+")), encoding="ascii"
+            ) as file:
                 lines = file.read().split("\n")[:-1]  # without one that is still being written
                 return [
                     (word, int(fence), int(pid), int(ns), node)

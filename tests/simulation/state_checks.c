@@ -7,7 +7,7 @@
 
 /* What the servers must have for a name. */
 struct kept {
-    char name[LIMIT_NAME_SIZE + 1];
+    char name[LIMIT_CHILD_NAME_SIZE + 1];
     uint64_t create_index;
     unsigned version;
 };

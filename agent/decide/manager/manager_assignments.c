@@ -3,6 +3,7 @@
 #include "agent/decide/manager/manager_internal.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/spec.h"
 
@@ -93,7 +94,7 @@ static void change_epoch(struct manager *manager, struct child *child,
 static bool check_assignment(const Brood__Assignment *assignment, GError **error)
 {
     const Brood__ChildSpec *spec = assignment->spec;
-    if (spec == NULL || spec->name == NULL || !name_is_valid(spec->name))
+    if (spec == NULL || spec->name == NULL || !child_name_is_valid(spec->name))
         return manager_refuse(error, ERROR_INVALID, "?", "the assignment has no valid name");
     if (assignment->epoch == 0)
         return manager_refuse(error, ERROR_INVALID, spec->name, "the assignment has no epoch");

@@ -1,6 +1,7 @@
 #include "agent/decide/manager/manager_child.h"
 #include "agent/decide/exit_reason.h"
 #include "lib/base/message.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/signals.h"
@@ -694,7 +695,8 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     const Brood__ChildStatus *status = record->status;
     if (assignment == NULL || assignment->spec == NULL || status == NULL) return NULL;
     const char *name = assignment->spec->name;
-    if (name == NULL || !name_is_valid(name) || g_strcmp0(name, status->name) != 0) return NULL;
+    if (name == NULL || !child_name_is_valid(name) || g_strcmp0(name, status->name) != 0)
+        return NULL;
     if (assignment->epoch == 0 || assignment->epoch != status->epoch) return NULL;
 
     struct child *child = child_new(name);

@@ -30,7 +30,7 @@ enum usage_value {
 
 /* A child, and its current start. All zero for the node. */
 struct usage_subject {
-    char name[LIMIT_NAME_SIZE + 1];
+    char name[LIMIT_CHILD_NAME_SIZE + 1];
     uint64_t epoch;
     uint32_t incarnation;
     int32_t pid; /* 0: it has no process */

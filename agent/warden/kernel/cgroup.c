@@ -4,6 +4,7 @@
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/kernel_text.h"
 #include "lib/base/proc/own_cgroup.h"
+#include "lib/model/file_name.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -17,7 +18,8 @@
 #include <unistd.h>
 
 #define CLEAR_POLL_MS 1000
-#define ENTRY_SIZE 128 /* fenced@name.epoch.incarnation, and the name of a file in it */
+#define ENTRY_SIZE                                                                                 \
+    (FILE_NAME_SIZE + 96) /* fenced@name.epoch.incarnation, and the name of a file in it */
 
 /* The leaf that the warden enters so that controllers can be enabled. */
 #define OWN_LEAF "brood-keeper"
@@ -323,8 +325,8 @@ int cgroup_open_kill(void)
 static void entry_of(char entry[static ENTRY_SIZE], const struct process *process, const char *file)
 {
     snprintf(entry, ENTRY_SIZE, "%s%s.%llu.%u%s%s",
-             process->ends_with_lease ? WARDEN_FENCED_PREFIX : "", process->identity.name,
-             (unsigned long long)process->identity.epoch,
+             process->ends_with_lease ? WARDEN_FENCED_PREFIX : "",
+             file_name_of(process->identity.name).text, (unsigned long long)process->identity.epoch,
              process->identity.incarnation & ~WARDEN_CLEANUP,
              warden_is_cleanup(&process->identity) ? ".cleanup" : "", file);
 }

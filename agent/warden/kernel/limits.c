@@ -4,6 +4,7 @@
 #include "agent/warden/kernel/node_memory.h"
 #include "agent/warden/warden_log.h"
 #include "lib/base/proc/kernel_files.h"
+#include "lib/model/file_name.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -14,7 +15,7 @@
 #include <unistd.h>
 
 #define BASE_SIZE 512 /* of the path of a directory of v1 */
-#define PLACE_SIZE (BASE_SIZE + WARDEN_NAME_SIZE + 64)
+#define PLACE_SIZE (BASE_SIZE + FILE_NAME_SIZE + 64)
 #define CPU_PERIOD_US 100000u
 
 /* A v1 controller is usable if we may write this file. */
@@ -114,8 +115,9 @@ static void place_of(char place[static PLACE_SIZE], enum warden_resource resourc
                      const struct warden_identity *identity, const char *file)
 {
     /* The precision is for gcc 16, which takes the size of all bases for that of one. */
-    snprintf(place, PLACE_SIZE, "%.*s/%s.%llu.%u%s", BASE_SIZE - 1, bases[resource], identity->name,
-             (unsigned long long)identity->epoch, identity->incarnation, file);
+    snprintf(place, PLACE_SIZE, "%.*s/%s.%llu.%u%s", BASE_SIZE - 1, bases[resource],
+             file_name_of(identity->name).text, (unsigned long long)identity->epoch,
+             identity->incarnation, file);
 }
 
 enum warden_force limits_mechanism(enum warden_resource resource)

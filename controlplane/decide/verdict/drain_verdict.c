@@ -10,6 +10,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/stranded_keys.h"
 #include "raft_fsm/store/waiting_moves.h"
 #include "raft_fsm/store/worker_health.h"
 #include <string.h>
@@ -200,6 +201,34 @@ static void review_events(struct evaluation *evaluation, bool is_empty)
     }
 }
 
+/* Whether the keys could wake if the node were available. */
+static bool have_needed_node(const struct state *state, const struct stranded_keys *keys,
+                             const char *name)
+{
+    if (keys->node != NULL) return strcmp(keys->node, name) == 0;
+    if (child_binding(keys->first) != NULL) return false;
+    const struct node_record *node = state_node(state, name);
+    if (node == NULL) return g_strcmp0(keys->first->previous_node, name) == 0;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(keys->first->spec);
+    return node_unmet_constraint(node, spec) == NULL;
+}
+
+void evaluate_stranded_keys(struct evaluation *evaluation, const char *event, uint64_t grace_ms)
+{
+    const struct state *state = evaluation->state;
+    const char *node = evaluation->expected->name;
+    EACH_SERVICE (service, state, NULL) {
+        if (service->count != COUNT_ON_DEMAND) continue;
+        g_autoptr(GPtrArray) stranded = service_stranded_keys(state, service);
+        EACH_POINTER (const struct stranded_keys, keys, stranded) {
+            if (!have_needed_node(state, keys, node)) continue;
+            evaluation_note(evaluation, "%s: %s", keys->first->name, keys->text);
+            evaluation_find(evaluation, OUTCOME(UNPLACED), grace_ms, "%s %s, but %s cannot wake",
+                            node, event, keys->first->name);
+        }
+    }
+}
+
 void evaluate_drain(struct evaluation *evaluation)
 {
     const char *name = evaluation->expected->name;
@@ -217,6 +246,7 @@ void evaluate_drain(struct evaluation *evaluation)
             EACH_CHILD (child, walk_evicted(evaluation->state, evaluation->expected->since))
                 evaluate_evicted(child, evaluation);
         else evaluate_remaining(evaluation, node);
+        if (is_empty) evaluate_stranded_keys(evaluation, "is empty", OUTCOME_GRACE_MS);
         if (is_empty && !node_is_gone(node) && parameters_await_handover(evaluation->state, name))
             evaluation_find(evaluation, OUTCOME(PENDING), 0,
                             "%s is empty, but not every node has applied the new set of witnesses",

@@ -34,6 +34,9 @@ void evaluate_name(struct evaluation *evaluation);
 void evaluate_removal(struct evaluation *evaluation, const char *name);
 void evaluate_rollout(struct evaluation *evaluation);
 void evaluate_drain(struct evaluation *evaluation);
+/* Finds `unplaced` if sleeping keys cannot wake without the node. `event` says what has happened to
+ * the node, such as "is empty". */
+void evaluate_stranded_keys(struct evaluation *evaluation, const char *event, uint64_t grace_ms);
 void evaluate_rebalance(struct evaluation *evaluation);
 void evaluate_machine_removed(struct evaluation *evaluation);
 void evaluate_server_joined(struct evaluation *evaluation);

@@ -2,6 +2,8 @@
 #include "controlplane/decide/token_review.h"
 #include "controlplane/decide/verdict/evaluation.h"
 #include "raft_fsm/store/data_claims.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/key_rotation.h"
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/sealed_secrets.h"
@@ -46,6 +48,19 @@ static void record_remaining_work(struct evaluation *evaluation)
     }
 }
 
+/* Nothing but an operator can start what is bound to the machine, so there is no grace period. */
+static void evaluate_stranded(struct evaluation *evaluation)
+{
+    const char *name = evaluation->expected->name;
+    EACH_CHILD (child, walk_unconverged(evaluation->state, NULL)) {
+        if (child->node == NULL && child_wants_to_run(child) &&
+            g_strcmp0(child_bound_node(child), name) == 0)
+            evaluation_find(evaluation, OUTCOME(UNPLACED), 0, "%s was removed, but %s cannot start",
+                            name, child->name);
+    }
+    evaluate_stranded_keys(evaluation, "was removed", 0);
+}
+
 void evaluate_machine_removed(struct evaluation *evaluation)
 {
     const struct state *state = evaluation->state;
@@ -55,6 +70,7 @@ void evaluate_machine_removed(struct evaluation *evaluation)
     const struct node_record *node = state_node(state, name);
     g_autofree char *awaited = key_rotation_describe(state);
     if (!state_has_machine(state, name)) {
+        evaluate_stranded(evaluation);
         record_remaining_work(evaluation);
     } else if (removal == REMOVAL(NONE) || (server != NULL && !server->leaving)) {
         evaluation_find(evaluation, OUTCOME(SUPERSEDED), 0,

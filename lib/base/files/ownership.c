@@ -20,7 +20,7 @@ struct note {
 
 static bool note_read(int directory, struct note *note)
 {
-    char text[128];
+    char text[sizeof note->given.holder + 64];
     ssize_t size = fgetxattr(directory, ATTRIBUTE, text, sizeof text - 1);
     if (size < 0) return false;
     text[size] = '\0';

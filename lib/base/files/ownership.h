@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 struct ownership {
-    char holder[64]; /* for whom the change is made, such as a child's name */
+    char holder[256]; /* for whom the change is made, without spaces */
     /* Reverts an earlier change: the directory returns to `uid` only if its owner was changed for
      * this holder. A program that starts as root may change the owner itself, and that must be
      * preserved. */

@@ -2,7 +2,9 @@
 #include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/token_rules.h"
+#include "lib/model/file_name.h"
 #include "lib/model/json/json.h"
+#include "lib/model/manifest/replica.h"
 #include <gnutls/crypto.h>
 #include <nettle/eddsa.h>
 #include <string.h>
@@ -32,8 +34,8 @@ Brood__Token *child_token_new(const char *child, uint64_t epoch, const Brood__Ap
     EACH_REPEATED (const Brood__Rule, rule, token, rules)
         g_string_append_printf(rights, "%d %s\n", (int)rule->right, rule->scope);
     g_autofree char *digest = g_compute_checksum_for_string(G_CHECKSUM_SHA256, rights->str, -1);
-    token->id =
-        g_strdup_printf(CHILD_TOKEN_PREFIX "%s/%" G_GUINT64_FORMAT "/%.32s", child, epoch, digest);
+    token->id = g_strdup_printf(CHILD_TOKEN_PREFIX "%s/%" G_GUINT64_FORMAT "/%.32s",
+                                file_name_of(child).text, epoch, digest);
     token->name = g_strdup(child);
     return token;
 }
@@ -58,7 +60,9 @@ char *child_token_holder(const char *id)
 {
     if (!g_str_has_prefix(id, CHILD_TOKEN_PREFIX)) return NULL;
     const char *name = id + strlen(CHILD_TOKEN_PREFIX);
-    return g_strndup(name, strcspn(name, "/"));
+    g_autofree char *file = g_strndup(name, strcspn(name, "/"));
+    char *holder = child_name_of_file(file);
+    return holder != NULL ? holder : g_steal_pointer(&file);
 }
 
 struct child_token_keys child_token_derive_keys(const void *material, size_t size)

@@ -1,7 +1,8 @@
 /* child_token.h — the token that a spec's `api` gives to a child. Pure; any thread.
  *
- * Its id is "child/NAME/EPOCH/DIGEST", where DIGEST identifies the rights. Its secret is the id, a
- * tilde, and the node's Ed25519 signature of the id. See docs/design/security.md#tokens. */
+ * Its id is "child/FILE/EPOCH/DIGEST", where FILE is the child's file name and DIGEST identifies
+ * the rights. Its secret is the id, a tilde, and the node's Ed25519 signature of the id. See
+ * docs/design/security.md#tokens. */
 #ifndef BROOD_MODEL_AUTH_CHILD_TOKEN_H
 #define BROOD_MODEL_AUTH_CHILD_TOKEN_H
 

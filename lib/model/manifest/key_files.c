@@ -1,21 +1,43 @@
 #include "lib/model/manifest/key_files.h"
-#include "lib/model/spec/spec.h"
+#include "lib/model/file_name.h"
+#include "lib/model/manifest/replica.h"
 #include <glib.h>
 
 char *key_files_parse(const char *text, uint64_t *key_index)
 {
-    const char *separator = strchr(text, '@');
+    g_autofree char *head = worker_name_service(text);
+    char *separator = head != NULL ? strchr(head, '@') : NULL;
     if (separator == NULL) return NULL;
-    g_autofree char *name = g_strndup(text, (gsize)(separator - text));
-    if (!name_is_valid(name)) return NULL;
+    *separator = '\0';
     if (!g_ascii_string_to_unsigned(separator + 1, 10, 1, G_MAXUINT64, key_index, NULL))
         return NULL;
-    return g_steal_pointer(&name);
+    g_autofree char *name = worker_name(head, worker_name_key(text));
+    return child_name_is_valid(name) ? g_steal_pointer(&name) : NULL;
 }
 
 bool files_name_is_valid(const char *text)
 {
     uint64_t key_index;
     g_autofree char *worker = key_files_parse(text, &key_index);
-    return worker != NULL || name_is_valid(text);
+    return worker != NULL || child_name_is_valid(text);
+}
+
+char *files_name_to_entry(const char *text)
+{
+    uint64_t key_index;
+    g_autofree char *worker = key_files_parse(text, &key_index);
+    if (worker == NULL) return g_strdup(file_name_of(text).text);
+    return g_strdup_printf("%s@%" G_GUINT64_FORMAT, file_name_of(worker).text, key_index);
+}
+
+char *files_name_of_entry(const char *entry)
+{
+    const char *index = strchrnul(entry, '@');
+    g_autofree char *file = g_strndup(entry, (gsize)(index - entry));
+    g_autofree char *name = child_name_of_file(file);
+    if (name == NULL || *index == '\0') return g_steal_pointer(&name);
+    g_autofree char *service = worker_name_service(name);
+    if (service == NULL) return NULL;
+    g_autofree char *text = g_strconcat(service, index, "/", worker_name_key(name), NULL);
+    return files_name_is_valid(text) ? g_steal_pointer(&text) : NULL;
 }

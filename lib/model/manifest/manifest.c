@@ -5,6 +5,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest_reader.h"
 #include "lib/model/manifest/manifest_rollout.h"
+#include "lib/model/schema/api.pb-c.h"
 #include "lib/model/spec/dynamic_user.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/spec.h"
@@ -282,9 +283,26 @@ static bool check_replica_names(const struct reading *reading)
     return true;
 }
 
+static bool check_on_demand_name(const char *name, const struct json_path *path,
+                                 struct fault *fault)
+{
+    if (strlen(name) > LIMIT_ON_DEMAND_NAME_SIZE)
+        return json_path_refuse_key(
+            path, "name", fault, "the name of an on-demand service must not exceed %d characters",
+            LIMIT_ON_DEMAND_NAME_SIZE);
+    if (json_enum_value(&brood__selection__kind__descriptor, name) >= 0)
+        return json_path_refuse_key(path, "name", fault,
+                                    "an on-demand service cannot be named '%s', because '%s/NAME' "
+                                    "selects a %s and not a worker",
+                                    name, name, name);
+    return true;
+}
+
 static bool check_service_name(const struct manifest_entry *entry, const struct json_path *path,
                                struct fault *fault)
 {
+    if (entry->count == COUNT_ON_DEMAND)
+        return check_on_demand_name(entry->spec->name, path, fault);
     if (entry->count == COUNT_PER_NODE && strlen(entry->spec->name) > PER_NODE_NAME_SIZE)
         return json_path_refuse_key(path, "name", fault,
                                     "the name of a per-node service must not exceed %d characters",

@@ -10,7 +10,6 @@
 
 char *entry_longest_name(const struct manifest_entry *entry)
 {
-    if (entry->count == COUNT_ON_DEMAND) return worker_name(entry->spec->name, "");
     return entry->count > 0 ? replica_name(entry->spec->name, (uint32_t)entry->count - 1)
                             : g_strdup(entry->spec->name);
 }

@@ -1,14 +1,13 @@
 #include "lib/model/manifest/replica.h"
 #include "lib/base/decimal.h"
 #include "lib/base/hash.h"
+#include "lib/model/file_name.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <string.h>
 
 #define HASH_DIGITS 8
-#define KEY_HASH_DIGITS 16
-#define KEY_BYTES_MAX 128
 
 bool count_is_valid(int32_t count)
 {
@@ -33,9 +32,9 @@ char *replica_name_on_node(const char *service, const char *node)
 
 bool worker_key_check(const char *key, struct fault *fault)
 {
-    if (key[0] == '\0' || strlen(key) > KEY_BYTES_MAX)
+    if (key[0] == '\0' || strlen(key) > LIMIT_KEY_BYTES)
         return fault_set(fault, FAULT_INVALID, "/key", "a key must have 1 to %d bytes",
-                         KEY_BYTES_MAX);
+                         LIMIT_KEY_BYTES);
     /* HTTP clients remove the segments "." and ".." from a path. */
     if (strcmp(key, ".") == 0 || strcmp(key, "..") == 0)
         return fault_set(fault, FAULT_INVALID, "/key", "a key must not be '.' or '..'");
@@ -48,19 +47,70 @@ bool worker_key_check(const char *key, struct fault *fault)
     return true;
 }
 
-/* Keys come from an application's users, who must not be able to occupy the name of another key. */
 char *worker_name(const char *service, const char *key)
 {
-    g_autofree char *hash = g_compute_checksum_for_string(G_CHECKSUM_SHA256, key, -1);
-    return g_strdup_printf("%s-%.*s", service, KEY_HASH_DIGITS, hash);
+    return g_strconcat(service, "/", key, NULL);
 }
 
 char *worker_name_service(const char *name)
 {
-    const char *dash = strrchr(name, '-');
-    bool matches = dash != NULL && strspn(dash + 1, "0123456789abcdef") == KEY_HASH_DIGITS &&
-                   dash[1 + KEY_HASH_DIGITS] == '\0';
-    return matches ? g_strndup(name, (gsize)(dash - name)) : NULL;
+    const char *slash = strchr(name, '/');
+    return slash != NULL ? g_strndup(name, (gsize)(slash - name)) : NULL;
+}
+
+const char *worker_name_key(const char *name)
+{
+    const char *slash = strchr(name, '/');
+    return slash != NULL ? slash + 1 : NULL;
+}
+
+bool child_name_check(const char *name, const char *field, struct fault *fault)
+{
+    g_autofree char *service = worker_name_service(name);
+    if (service == NULL) return name_check(name, field, fault);
+    if (!name_check(service, field, fault)) return false;
+    if (strlen(service) > LIMIT_ON_DEMAND_NAME_SIZE)
+        return fault_set(fault, FAULT_INVALID, field,
+                         "the name of an on-demand service has at most %d characters",
+                         LIMIT_ON_DEMAND_NAME_SIZE);
+    struct fault of_key;
+    if (worker_key_check(worker_name_key(name), &of_key)) return true;
+    return fault_set(fault, FAULT_INVALID, field, "%s", of_key.detail);
+}
+
+bool child_name_is_valid(const char *name)
+{
+    if (worker_name_key(name) == NULL) return name_is_valid(name);
+    return child_name_check(name, "", NULL);
+}
+
+/* Returns the key in the text that follows FILE_NAME_MARK, for g_free; or NULL. */
+static char *decode_key(const char *text)
+{
+    g_autofree char *copy = g_strdup(*text != '\0' ? text + 1 : text);
+    if (*text == '-') return g_uri_unescape_string(g_strdelimit(copy, "_", '%'), NULL);
+    g_strdelimit(g_strdelimit(copy, "-", '+'), "_", '/');
+    g_autofree char *padded = g_strconcat(copy, &"==="[(strlen(copy) + 3) % 4], NULL);
+    gsize size;
+    g_autofree guchar *key = g_base64_decode(padded, &size);
+    return g_strndup((const char *)key, size);
+}
+
+char *child_name_of_file(const char *file)
+{
+    const char *mark = strstr(file, FILE_NAME_MARK);
+    if (mark == NULL) return name_is_valid(file) ? g_strdup(file) : NULL;
+    g_autofree char *key = decode_key(mark + strlen(FILE_NAME_MARK));
+    if (key == NULL) return NULL;
+    g_autofree char *name = g_strdup_printf("%.*s/%s", (int)(mark - file), file, key);
+    if (!child_name_is_valid(name) || strcmp(file_name_of(name).text, file) != 0) return NULL;
+    return g_steal_pointer(&name);
+}
+
+bool replica_name_may_be_of(const char *service, const char *name)
+{
+    size_t size = strlen(service);
+    return strncmp(name, service, size) == 0 && (name[size] == '-' || name[size] == '/');
 }
 
 int64_t replica_index(const char *service, const char *name)
@@ -92,7 +142,7 @@ char *surge_name(const char *name)
 char *surge_original_name(const char *surge)
 {
     size_t size = strlen(surge);
-    if (g_str_has_suffix(surge, SURGE_SUFFIX)) size -= strlen(SURGE_SUFFIX);
+    if (is_surge_name(surge)) size -= strlen(SURGE_SUFFIX);
     return g_strndup(surge, size);
 }
 

@@ -1,13 +1,16 @@
 /* replica.h — the names of a service's replicas, and of surge replicas. Pure; any thread.
  *
  * A replica is named SERVICE-INDEX, with indexes from 0. A replica of a per-node service is named
- * SERVICE-NODE. That of an on-demand service, a worker, is named SERVICE-HASH after its key. */
+ * SERVICE-NODE. That of an on-demand service, a worker, is named SERVICE/KEY. No other name
+ * contains a slash, but a key may. */
 #ifndef BROOD_MODEL_MANIFEST_REPLICA_H
 #define BROOD_MODEL_MANIFEST_REPLICA_H
 
 #include "lib/model/fault.h"
 #include "lib/model/schema/spec.pb-c.h"
+#include <glib.h>
 #include <stdbool.h>
+#include <string.h>
 
 /* In the place of a count: one replica on each node that meets placement.require. */
 #define COUNT_PER_NODE (-1)
@@ -24,8 +27,18 @@
 bool worker_key_check(const char *key, struct fault *fault);
 /* The name of the worker with this key, for g_free. */
 char *worker_name(const char *service, const char *key);
-/* The service that could have a worker of this name, for g_free; NULL if it has another form. */
+/* The parts of a worker's name, or NULL for any other name. The service is for g_free, and the key
+ * points into `name`. */
 char *worker_name_service(const char *name);
+const char *worker_name_key(const char *name);
+
+/* Like name_check and name_is_valid (spec.h), but they also accept the name of a worker. */
+bool child_name_check(const char *name, const char *field, struct fault *fault);
+bool child_name_is_valid(const char *name);
+/* The inverse of file_name_of (file_name.h), for g_free. Returns NULL if no child has that file. */
+char *child_name_of_file(const char *file);
+/* Whether the name begins like those of the service's replicas or workers. */
+bool replica_name_may_be_of(const char *service, const char *name);
 
 /* Is it COUNT_PER_NODE, COUNT_ON_DEMAND, or a number of replicas that a service may have? */
 bool count_is_valid(int32_t count);
@@ -42,6 +55,11 @@ bool replica_is_within(const char *service, int32_t count, const char *name);
 
 /* With start_first, "web.next" serves while "web" is replaced. */
 #define SURGE_SUFFIX ".next"
+/* Whether the name ends in that suffix. A worker has no surge replica, whatever its key is. */
+static inline bool is_surge_name(const char *name)
+{
+    return g_str_has_suffix(name, SURGE_SUFFIX) && strchr(name, '/') == NULL;
+}
 /* "web.next" for "web", and the reverse. Both are for g_free. */
 char *surge_name(const char *name);
 char *surge_original_name(const char *surge);

@@ -1,5 +1,6 @@
 #include "lib/model/spec/expansion.h"
 #include "lib/base/each.h"
+#include "lib/model/file_name.h"
 #include "lib/model/json/json_internal.h"
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/field_rules.h"
@@ -19,7 +20,7 @@ static const struct {
     {&brood__child_spec__descriptor, "cwd", EXPANDS_ALL},
     {&brood__ready__descriptor, "command", EXPANDS_CHECK},
     {&brood__health__descriptor, "command", EXPANDS_CHECK},
-    /* Root opens these paths. Unlike a worker's key, a name cannot lead out of a directory. */
+    /* Root opens these paths. Unlike a worker's key, a file name cannot lead out of a directory. */
     {&brood__directory__descriptor, "path", EXPANDS_NAMES},
     {&brood__child_spec__descriptor, "env_files", EXPANDS_NAMES},
     {&brood__process__descriptor, "pid_file", EXPANDS_NAMES},
@@ -174,6 +175,15 @@ char *expansion_port_name(const char *label)
     return g_ascii_strup(g_strdelimit(name, "-", '_'), -1);
 }
 
+/* Specs put the name into paths, which a worker's key must not be able to choose. */
+static void append_value(GString *result, const char *variable)
+{
+    const char *value = strchr(variable, '=') + 1;
+    if (g_str_has_prefix(variable, "BROOD_NAME="))
+        g_string_append(result, file_name_of(value).text);
+    else g_string_append(result, value);
+}
+
 char *expansion_apply(const char *text, char *const *variables, size_t count)
 {
     GString *result = g_string_new(NULL);
@@ -186,7 +196,7 @@ char *expansion_apply(const char *text, char *const *variables, size_t count)
         size_t length = size - strlen("${}");
         for (size_t i = 0; i < count; i++)
             if (strncmp(variables[i], text + 2, length) == 0 && variables[i][length] == '=')
-                g_string_append(result, variables[i] + length + 1);
+                append_value(result, variables[i]);
         text += size;
     }
     return g_string_free(result, FALSE);
@@ -197,10 +207,11 @@ char **expansion_names(const Brood__ChildSpec *spec, const char *node)
     char **names = g_new0(char *, 4);
     names[0] = g_strconcat("BROOD_NAME=", spec->name, NULL);
     if (spec->service == NULL) return names;
-    /* A replica is named SERVICE-INDEX or SERVICE-NODE, and its surge replica has a suffix too. */
-    const char *rest = spec->name + MIN(strlen(spec->service) + 1, strlen(spec->name));
+    /* A replica's file name is SERVICE-REPLICA, and that of its surge replica has a suffix too. */
+    struct file_name file = file_name_of(spec->name);
+    const char *rest = file.text + MIN(strlen(spec->service) + 1, strlen(file.text));
     size_t size = strlen(rest);
-    if (g_str_has_suffix(rest, SURGE_SUFFIX) && g_strcmp0(rest, node) != 0)
+    if (is_surge_name(spec->name) && size >= strlen(SURGE_SUFFIX) && g_strcmp0(rest, node) != 0)
         size -= strlen(SURGE_SUFFIX);
     names[1] = g_strconcat("BROOD_SERVICE=", spec->service, NULL);
     names[2] = g_strdup_printf("BROOD_REPLICA=%.*s", (int)size, rest);

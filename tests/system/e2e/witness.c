@@ -90,8 +90,8 @@ static void leave_grandchild(void)
 
 int main(int argc, char **argv)
 {
-    const char *name = getenv("BROOD_NAME");
-    if (argc < 2 || name == NULL) {
+    const char *given = getenv("BROOD_NAME");
+    if (argc < 2 || given == NULL) {
         fprintf(stderr, "usage: BROOD_NAME=… witness DIRECTORY [OPTION…]\n");
         return 2;
     }
@@ -99,6 +99,10 @@ int main(int argc, char **argv)
     if (option(argc, argv, "stubborn", 0)) signal(SIGTERM, SIG_IGN);
     else sigaddset(&stop_signals, SIGTERM);
     sigprocmask(SIG_BLOCK, &stop_signals, NULL);
+    char name[256];
+    snprintf(name, sizeof name, "%s", given);
+    for (char *slash; (slash = strchr(name, '/')) != NULL;)
+        *slash = '+';
     log_fd = open_in(argv[1], name, "");
     int lock = open_in(argv[1], name, ".lock");
     if (flock(lock, LOCK_EX | LOCK_NB) != 0) say("overlap");

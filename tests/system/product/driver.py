@@ -321,7 +321,7 @@ class Driver:
         return self.send([verb, name], "POST", f"services/{name}/{verb}?wait")
 
     def restart_replica(self, name, force=False):
-        path = f"children/{name}/restart?wait" + "&force" * force
+        path = f"children/{name.replace('/', '%2F')}/restart?wait" + "&force" * force
         return self.send(["restart", name] + ["--force"] * force, "POST", path)
 
     def scale(self, name, count):
@@ -375,7 +375,7 @@ class Driver:
     # ------------------------------------------------------------ keys
 
     def child_of(self, target):
-        return self.get(f"services/{target.service}/workers/{target.key}")["name"]
+        return f"{target.service}/{target.key}"
 
     def stranded_keys(self):
         """The keys whose files are on a machine that is no longer a member."""

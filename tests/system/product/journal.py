@@ -8,6 +8,10 @@ from tests.lib.harness import process_alive
 NO_KEY = "-"
 
 
+def workload_of(name):
+    return name.replace("/", "-").partition("-")[0]
+
+
 class Process(typing.NamedTuple):
     pid: int
     name: str
@@ -19,7 +23,7 @@ class Process(typing.NamedTuple):
 
     @property
     def workload(self):
-        return self.name.partition("-")[0]
+        return workload_of(self.name)
 
     @property
     def is_job(self):

@@ -6,8 +6,7 @@ whoever fixes a fault must delete its function."""
 
 import typing
 
-from tests.system.product.model import BLOCKED, COUNTER, DRAFTS, NOTES, TIMER, WEB, Target
-from tests.system.product.users import is_sleeper
+from tests.system.product.model import BLOCKED, COUNTER, DRAFTS, TIMER, WEB, Target
 
 KNOWN_FAULTS = {}  # by name
 
@@ -47,14 +46,6 @@ def is_in(seen, operation):
     return seen.after.situations[-1:] == [operation]
 
 
-def whereabouts(violation, seen):
-    """For a key of NOTES whose machine runs nothing, the reason."""
-    home = seen.homes.get(violation.target)
-    if violation.target.service != NOTES or home in (None, *seen.after.nodes):
-        return None
-    return seen.after.vacant.get(home, "removed")
-
-
 # ---------------------------------------------------------------- files
 
 
@@ -65,23 +56,6 @@ def a_key_wakes_without_its_files(violation, seen):
         return False
     missing, home = seen.audits[violation.target][1], seen.users.home(violation.target)
     return bool(missing) and all(seen.users.written_on[note] != home for note in missing)
-
-
-@known_fault(STATUS, SUCCESS, example="at_night>drain_all_nodes_in_turn")
-def a_drain_strands_sleeping_keys(violation, seen):
-    """Neither the drain nor the status counts the keys that are asleep on an empty node."""
-    may_have_slept = (
-        is_sleeper(seen.before, violation.target) or seen.before.services[NOTES].idle_ms
-    )
-    # The status is also wrong about a key that the node's shutdown has put to sleep.
-    is_asleep = may_have_slept or violation.property == STATUS
-    return is_asleep and whereabouts(violation, seen) in ("drained", "shut down")
-
-
-@known_fault(STATUS, SUCCESS, example="at_night>replace_a_server")
-def the_keys_of_a_removed_machine_are_all_well(violation, seen):
-    """`machine rm` exits with 0, and the status reports nothing, although keys are stranded."""
-    return whereabouts(violation, seen) == "removed"
 
 
 @known_fault(LOSS, example="restore_a_backup")

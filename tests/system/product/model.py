@@ -202,7 +202,7 @@ def commit_of(workloads):
 
 def instance_of(process):
     """The name that the process would have if its workload had a count."""
-    return process.name if "-" in process.name else f"{process.name}-0"
+    return process.name if process.name != process.workload else f"{process.name}-0"
 
 
 class Call(typing.NamedTuple):

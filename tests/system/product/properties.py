@@ -12,6 +12,7 @@ import typing
 from tests.lib.harness import wait_until
 from tests.system.product.driver import Reply
 from tests.system.product.faults import FaultDriver
+from tests.system.product.journal import workload_of
 from tests.system.product.model import (
     ANY,
     COUNTER,
@@ -141,7 +142,7 @@ def brood_reports_the_real_processes(seen):
     reported = {
         (each["name"], each["node"], each["pid"])
         for each in children
-        if each["ready"] and each["name"].partition("-")[0] not in (*SERVICES, "proxy", "forgotten")
+        if each["ready"] and workload_of(each["name"]) not in (*SERVICES, "proxy", "forgotten")
     }
     real = {(each.name, each.node, each.pid) for each in seen.journal.ready}
     assert reported == real, "the ready children"
@@ -338,13 +339,13 @@ def a_request_reaches_only_its_key_and_at_most_once(seen):
     users = seen.users
     for name, key, node, note in users.arrivals.read():
         request = users.notes[note]
-        assert request.target == (name.partition("-")[0], key), f"{request} reached {name}"
+        assert request.target == (workload_of(name), key), f"{request} reached {name}"
         assert note not in users.written_on, f"{request} arrived twice"
         users.written_on[note] = node
     for request in users.requests:
         if request.status == 200 and request.is_page:
             name, key, _, *rest = request.text.split()
-            assert request.target == (name.partition("-")[0], key), request
+            assert request.target == (workload_of(name), key), request
             if request.body:
                 assert rest == [request.body] and request.body in users.written_on, request
 

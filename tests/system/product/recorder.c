@@ -222,7 +222,11 @@ int main(int argc, char **argv)
     sigprocmask(SIG_BLOCK, &signals, NULL);
     journal = open_in(argv[1], "journal", ".log", O_WRONLY | O_APPEND);
     requests = open_in(argv[1], "requests", ".log", O_WRONLY | O_APPEND);
-    int lock = open_in(argv[1], variable("BROOD_NAME"), ".lock", O_RDONLY | O_CREAT);
+    char name[256];
+    snprintf(name, sizeof name, "%s", variable("BROOD_NAME"));
+    for (char *slash; (slash = strchr(name, '/')) != NULL;)
+        *slash = '+';
+    int lock = open_in(argv[1], name, ".lock", O_RDONLY | O_CREAT);
 
     record("start");
     if (flock(lock, LOCK_EX | LOCK_NB) != 0) record("overlap");

@@ -1,6 +1,7 @@
 /* The outcome of requests, rollouts and drains; what a child waits for; a service's state. */
 #include "controlplane/decide/verdict/verdict.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/keys.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 #include <stdlib.h>
 
@@ -224,6 +225,36 @@ START_TEST(a_stop_of_a_service_reports_the_lost_state_of_a_worker_that_now_sleep
 }
 END_TEST
 
+/* The first is bound to its data, and the second has a constraint that only n2 meets. */
+static const char *const ties[] = {"'bind_to_data':true", "'require':['node == n2']"};
+
+START_TEST(a_drain_fails_if_a_sleeping_key_cannot_wake_elsewhere)
+{
+    DO(register_node("n2", "n2", "boot"));
+    g_autofree char *manifest = g_strdup_printf(
+        "{'children':[{'name':'room','count':'on_demand','command':['1'],'placement':{%s}}]}",
+        ties[_i]);
+    DO(apply_manifest(manifest));
+    Brood__Command *wake = worker_request("a", false);
+    g_free(wake->worker_request->service);
+    wake->worker_request->service = g_strdup("room");
+    DO(wake);
+    DO(assign(state, "room/a", "n2"));
+    Brood__Command *started = report(state, "room/a", BROOD__CHILD_STATE__RUNNING, false);
+    MESSAGE_SET(started->report->report->children[0], started_at, 1);
+    DO(started);
+    DO(service_request("{'name':'room','kind':'stop'}"));
+    report_stop("room/a", false);
+    ck_assert_ptr_nonnull(state_sleeper(state, "room/a"));
+
+    await(NODE("n2", DRAIN), GOAL_DRAINED, "n2");
+    AFTER(0, SUCCEEDED);
+    DO(service_request("{'name':'room','kind':'start'}"));
+    AFTER(0, PENDING);
+    AFTER(OUTCOME_GRACE_MS, UNPLACED);
+}
+END_TEST
+
 static Brood__Service__State state_of_web(void)
 {
     message_autofree Brood__Service *web = service_describe(state, state_service(state, "web"));
@@ -260,6 +291,8 @@ int main(void)
     tcase_add_test(tests, a_blocked_drain_differs_from_one_that_has_emptied_its_node);
     tcase_add_test(tests, a_drain_reports_a_lost_state_after_the_child_has_left_its_next_node);
     tcase_add_test(tests, a_stop_of_a_service_reports_the_lost_state_of_a_worker_that_now_sleeps);
+    tcase_add_loop_test(tests, a_drain_fails_if_a_sleeping_key_cannot_wake_elsewhere, 0,
+                        G_N_ELEMENTS(ties));
     tcase_add_test(tests, a_service_without_a_ready_replica_is_down);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

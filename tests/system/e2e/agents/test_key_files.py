@@ -8,7 +8,7 @@ import uuid
 
 import pytest
 
-from tests.lib.cluster import SHORT_LEASE_MS, Cluster
+from tests.lib.cluster import SHORT_LEASE_MS, Cluster, child_path
 from tests.lib.harness import skip_part, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.children.test_data import brood
@@ -114,7 +114,7 @@ def test_a_new_key_starts_without_the_files_of_a_deleted_one(cluster):
     assert wait_until("it has output", lambda: brood(cluster, "logs", name)) == "c\n"
 
     data, *directories = unused(cluster)
-    assert data["kind"] == "data" and data["name"].startswith(name + "@") and directories
+    assert data["kind"] == "data" and data["name"].startswith("room@") and directories
     assert brood(cluster, "data", "n1", "--unused", "-o", "name") == data["name"] + "\n"
     for item in directories:
         path = pathlib.Path(item["state_directories"][0])
@@ -147,7 +147,7 @@ def test_files_return_with_an_undone_removal_but_not_after_a_purge_or_an_expiry(
     brood(cluster, "rm", "--purge", "room")
     deploy(cluster, idle_ms=1000, expire_ms=1000)
     assert append(cluster, "c") == "c"
-    wait_until("the key expires", lambda: cluster.get(f"/v1/children/{name}").status == 404)
+    wait_until("the key expires", lambda: cluster.get(child_path(name)).status == 404)
     assert append(cluster, "d") == "d"
 
 

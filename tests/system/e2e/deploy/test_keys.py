@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+from tests.lib.cluster import child_path
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_on_demand import call, path, wait_asleep
@@ -98,7 +99,7 @@ def test_only_an_operator_sees_a_state_and_a_replacement_takes_effect_at_once(cl
         assert ask("GET", state).text.strip() == PRECISE
 
     ask("PUT", path("asleep") + "/state", PRECISE.encode())
-    sleeper = "/v1/children/" + ask("GET", path("asleep")).json["name"]
+    sleeper = child_path("room/asleep")
     for other in others:
         for owner in (path("asleep"), sleeper):
             for method, body in (("GET", None), ("PUT", b"1"), ("DELETE", None)):
@@ -195,4 +196,4 @@ def test_a_near_limit_is_a_warning_and_refusals_are_an_error_until_there_is_room
     assert "max_state_bytes" in cluster.problems()["workers_refused"]
     cluster.api("PUT", path("b") + "/state", ["x" * 2000], 429)
     sleeper = cluster.api("GET", path("b"))["name"]
-    cluster.api("PUT", f"/v1/children/{sleeper}/state", ["x" * 2000], 429)
+    cluster.api("PUT", child_path(sleeper) + "/state", ["x" * 2000], 429)

@@ -4,6 +4,7 @@ from urllib.parse import quote
 
 import pytest
 
+from tests.lib.cluster import child_path
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.security.test_authorization import holder
@@ -124,7 +125,7 @@ def test_a_worker_without_a_channel_sleeps_when_it_exits_successfully(cluster):
     first = cluster.api("PUT", path("a"))
     assert first["address"] and first["ports"]["http"] > 0
     assert cluster.api("PUT", path("a"))["fence"] == first["fence"]
-    cluster.api("POST", f"/v1/children/{first['name']}/signal", {"signal": "SIGUSR1"})
+    cluster.api("POST", child_path(first["name"]) + "/signal", {"signal": "SIGUSR1"})
     wait_asleep(cluster, 1)
     assert cluster.api("PUT", path("a"))["fence"] > first["fence"]
 

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from tests.lib.cluster import SHORT_LEASE_MS
+from tests.lib.cluster import SHORT_LEASE_MS, child_path, file_name
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.children.test_data import brood
@@ -244,7 +244,7 @@ def test_a_key_keeps_its_files_when_it_moves_on_a_share_with_root_squash(cluster
 @pytest.mark.cluster(servers=1, agents=0)
 def test_a_key_does_not_set_aside_the_directory_of_another_workload(cluster, var_lib):
     deploy(cluster, "room")
-    name = shell(cluster, ANN, "echo $BROOD_NAME")
+    name = file_name(shell(cluster, ANN, "echo $BROOD_NAME"))
     confined = {**STATE[0], "confined": True}
     deploy(cluster, "app", directories=[{**confined, "path": f"tenants/{name}"}])
     shell(cluster, APP, "touch $STATE_DIRECTORY/f")
@@ -301,11 +301,11 @@ class Tenants:
     def delete_a_key(self):
         name = self.cluster.api("PUT", ANN)["name"]
         self.cluster.api("DELETE", ANN, status=(200, 202, 204))
-        wait_until("it is gone", lambda: self.cluster.get(f"/v1/children/{name}").status == 404)
+        wait_until("it is gone", lambda: self.cluster.get(child_path(name)).status == 404)
         del self.notes[ANN]
         uid = self.uids.pop(ANN)
         uid_of(self.cluster, ANN)
-        kept = self.var_lib.glob(f"agent/data/{name}@*/f")
+        kept = self.var_lib.glob(f"agent/data/{file_name(name)}@*/f")
         assert uid in [file.stat().st_uid for file in kept]
 
     def restart_the_agent(self):

@@ -3,6 +3,7 @@
 import signal
 
 from tests.lib.counters import BROKEN_VERSIONS
+from tests.system.product.journal import workload_of
 from tests.system.product.model import (
     ANY,
     COUNTER,
@@ -82,7 +83,7 @@ def crash_of_a_process(model, dice):
     proven = [name for name in model.workloads if name not in model.trials]  # a canary would fail
     if names := [each for name in proven for each in model.instances(name)]:
         name = dice.choice(names)
-        yield fault(call("kill_process", name), restarts=[name], may_fail=[name.partition("-")[0]])
+        yield fault(call("kill_process", name), restarts=[name], may_fail=[workload_of(name)])
 
 
 @operation(Kind.CRASH)
@@ -468,7 +469,8 @@ def replace_a_dead_server(model, dice):
     name = dice.choice(model.servers)
     yield lose(model, name, call("power_off", [name]))
     take_out(model, [name])
-    yield Step(call("remove_machines", [name], "--dead"), waits=False, may_fail=["calls"])
+    removal = call("remove_machines", [name], "--dead")
+    yield Step(removal, ("succeeded", "unplaced"), waits=False, may_fail=["calls"])
     yield abandon_files(dice)
     yield join(model, model.servers)
     yield fault(call("boot", [name]), a_while(dice))

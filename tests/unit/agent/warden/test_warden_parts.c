@@ -80,10 +80,14 @@ END_TEST
 START_TEST(names_are_safe_as_directories)
 {
     static const char *const good[] = {
-        "a", "web-1", "a.b_c", "0",
+        "a",
+        "web-1",
+        "a.b_c",
+        "0",
+        "a/Key with/slash",
         "abcdefghijklmnopqrstuvwxyzabcdefghijklmnopqrstuvwxyzabcdefghijk"};
-    static const char *const bad[] = {"",  ".",   "..",   "a/b", "-a", "a-",
-                                      "A", "a b", "../a", "a\n", "ä"};
+    static const char *const bad[] = {"",   ".", "..",  "a/",   "/a",  "a/\n", "-a",
+                                      "a-", "A", "a b", "../a", "a\n", "ä"};
     char name[WARDEN_NAME_SIZE];
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
         memset(name, 0, sizeof name);

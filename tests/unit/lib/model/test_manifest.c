@@ -1,6 +1,9 @@
 /* test_manifest.c — many children in one document. */
+#include "lib/model/file_name.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/key_files.h"
 #include "lib/model/manifest/manifest.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/spec.h"
 #include "tests/unit/lib/model/model_test.h"
 
@@ -154,6 +157,49 @@ static const struct refusal refusals[] = {
      "/children", "1000 children"},
 };
 
+static void expect_harmless_file_name(const char *name)
+{
+    struct file_name file = file_name_of(name);
+    ck_assert_uint_eq(strspn(file.text, G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "._-"),
+                      strlen(file.text));
+    g_autofree char *again = child_name_of_file(file.text);
+    ck_assert_pstr_eq(again, name);
+}
+
+START_TEST(a_file_name_is_harmless_and_identifies_its_child)
+{
+    ck_assert_str_eq(file_name_of("web-1").text, "web-1");
+    ck_assert_str_eq(file_name_of("room/a@b.c").text, "room-KEY-a_40b.c");
+    static const char *const parts[] = {"a", "K", "_", "/", "@", ".", "-KEY-", "_40", " ", "ä"};
+    g_autofree char *longest = g_strnfill(LIMIT_ON_DEMAND_NAME_SIZE, 's');
+    g_autoptr(GRand) random = g_rand_new_with_seed(1);
+    for (int i = 0; i < 5000; i++) {
+        g_autoptr(GString) key = g_string_new(NULL);
+        for (size_t size = 1 + (size_t)i % LIMIT_KEY_BYTES; key->len < size;)
+            g_string_append(key, parts[g_rand_int_range(random, 0, G_N_ELEMENTS(parts))]);
+        g_autofree char *name = worker_name(i % 3 == 0 ? longest : "room", key->str);
+        if (child_name_is_valid(name)) expect_harmless_file_name(name);
+    }
+    static const char *const others[] = {"room-KEY", "room-KEY-",   "room-KEY-_61", "room-KEY_YQ",
+                                         "-KEY-a",   "room-KEY-..", "room-KEY-_00", ".given"};
+    for (size_t i = 0; i < G_N_ELEMENTS(others); i++)
+        ck_assert_msg(child_name_of_file(others[i]) == NULL, "%s", others[i]);
+}
+END_TEST
+
+START_TEST(no_key_names_the_files_of_a_deleted_key)
+{
+    static const char *const pairs[][2] = {{"room@25/a", "room-KEY-a@25"},
+                                           {"room/a@25", "room-KEY-a_4025"}};
+    for (size_t i = 0; i < G_N_ELEMENTS(pairs); i++) {
+        g_autofree char *entry = files_name_to_entry(pairs[i][0]);
+        g_autofree char *name = files_name_of_entry(pairs[i][1]);
+        ck_assert_pstr_eq(name, pairs[i][0]);
+        ck_assert_str_eq(entry, pairs[i][1]);
+    }
+}
+END_TEST
+
 START_TEST(bad_manifests_are_refused)
 {
     for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++) {
@@ -215,6 +261,8 @@ Suite *manifest_suite(void)
     tcase_add_test(cases, an_entry_with_a_count_is_the_template_of_a_service);
     tcase_add_test(cases, without_a_supervisor_each_child_keeps_its_own);
     tcase_add_test(cases, the_entries_of_all_manifests_have_one_limit);
+    tcase_add_test(cases, a_file_name_is_harmless_and_identifies_its_child);
+    tcase_add_test(cases, no_key_names_the_files_of_a_deleted_key);
     tcase_add_test(cases, bad_manifests_are_refused);
     tcase_add_test(cases, replica_names_are_valid_and_distinct);
     tcase_add_test(cases, a_full_manifest_is_read);
