@@ -20,10 +20,8 @@ static struct child_record *provisional_worker_new(const struct state *state,
     g_autofree char *name = worker_name(request->service, request->key);
     if (state_child(state, name) != NULL) return NULL;
     const struct key_record *sleeper = state_sleeper(state, name);
-    struct child_record *worker =
-        sleeper != NULL
-            ? key_as_child(state, sleeper)
-            : child_with_key(child_record_new(name, spec_ref(service->spec)), request->key);
+    struct child_record *worker = sleeper != NULL ? key_as_child(state, sleeper)
+                                                  : child_record_new(name, spec_ref(service->spec));
     worker->desired = BROOD__DESIRED__DESIRED_RUNNING;
     worker->state = BROOD__CHILD_STATE__PENDING;
     return worker;

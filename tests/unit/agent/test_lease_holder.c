@@ -372,7 +372,7 @@ START_TEST(the_largest_parameters_fit_into_the_note)
         Brood__Witness *witness = lease_parameters_witness(parameters, slot);
         g_free(witness->name);
         g_free(witness->address);
-        witness->name = g_strnfill(WARDEN_NAME_SIZE - 1, (char)('b' + slot));
+        witness->name = g_strnfill(LIMIT_NAME_SIZE, (char)('b' + slot));
         witness->address = g_strdup_printf("%.*s:65535", WITNESS_ADDRESS_SIZE - 7, witness->name);
     }
     g_free(parameters->request_key);

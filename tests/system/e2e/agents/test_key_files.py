@@ -8,7 +8,7 @@ import uuid
 
 import pytest
 
-from tests.lib.cluster import SHORT_LEASE_MS, Cluster, child_path
+from tests.lib.cluster import SHORT_LEASE_MS, Cluster, child_path, file_name
 from tests.lib.harness import skip_part, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.system.e2e.children.test_data import brood
@@ -186,5 +186,5 @@ def test_a_restored_key_has_its_own_files(cluster, is_running):
     brood(cluster, "nodes", "confirm-list")
     brood(cluster, "restart", name)
     assert append(cluster, "c") == ("bc" if is_running else "ac")
-    (aside,) = pathlib.Path(cluster.data).glob(f"*/data/{name}@*/notes")
+    (aside,) = pathlib.Path(cluster.data).glob(f"*/data/{file_name(name)}@*/notes")
     assert aside.read_text() == ("a" if is_running else "b")
