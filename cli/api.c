@@ -66,9 +66,9 @@ static bool open_tls(struct api *api, const struct context *target, const char *
     g_autofree char *copy = NULL;
     /* Also without TLS: `brood rm SERVICE --key KEY` must not remove the whole service. */
     if (global_options.key != NULL && target->certificate == NULL) {
-        *exit_code = command_fail(EXIT_USAGE,
-                                  "--cert and --key must be used together; to select a worker by "
-                                  "its key, use --worker");
+        *exit_code =
+            command_fail(EXIT_USAGE, "--cert and --key must be used together; a worker is named "
+                                     "SERVICE/KEY");
         return false;
     }
     if (!endpoints_use_tls(api->endpoints)) {

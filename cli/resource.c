@@ -1,15 +1,25 @@
 #include "cli/resource.h"
 #include "cli/command.h"
 #include "cli/pages.h"
+#include "lib/model/json/json.h"
+#include "lib/model/manifest/replica.h"
 #include <string.h>
+
+bool resource_is_worker(const char *text)
+{
+    g_autofree char *service = worker_name_service(text);
+    return service != NULL && json_enum_value(&brood__selection__kind__descriptor, service) < 0;
+}
 
 int resource_identify(struct api *api, const char *text, bool stale, Brood__Selection **meaning)
 {
-    g_auto(api_response) response = {0};
-    const char *pattern = stale ? "/v1/resolve?stale&about={}" : "/v1/resolve?about={}";
-    *meaning = api_fetch(api, pattern, text, &brood__selection__descriptor, &response);
-    if (*meaning != NULL) return EXIT_DONE;
-    if (response.status != 404 || strchr(text, '/') != NULL) return api_fail(&response);
+    if (!resource_is_worker(text)) {
+        g_auto(api_response) response = {0};
+        const char *pattern = stale ? "/v1/resolve?stale&about={}" : "/v1/resolve?about={}";
+        *meaning = api_fetch(api, pattern, text, &brood__selection__descriptor, &response);
+        if (*meaning != NULL) return EXIT_DONE;
+        if (response.status != 404 || strchr(text, '/') != NULL) return api_fail(&response);
+    }
     *meaning = message_new(&brood__selection__descriptor);
     (*meaning)->kind = BROOD__SELECTION__KIND__CHILD;
     (*meaning)->name = g_strdup(text);
@@ -25,7 +35,7 @@ bool resource_is_workload(const Brood__Selection *meaning)
 int resource_strip_kind(struct api *api, const char **name)
 {
     const char *slash = strchr(*name, '/');
-    if (slash == NULL) return EXIT_DONE;
+    if (slash == NULL || resource_is_worker(*name)) return EXIT_DONE;
     message_autofree Brood__Selection *meaning = NULL;
     int exit_code = resource_identify(api, *name, false, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
@@ -46,7 +56,7 @@ static int read_workload(struct api *api, struct resource *resource, struct api_
 {
     resource_clear(resource);
     int exit_code = resource_strip_kind(api, &resource->name);
-    if (exit_code != EXIT_DONE) return exit_code;
+    if (exit_code != EXIT_DONE || resource_is_worker(resource->name)) return exit_code;
     Brood__Service *workload =
         api_fetch(api, "/v1/services/{}", resource->name, &brood__service__descriptor, response);
     if (response->status == 404) return EXIT_DONE;

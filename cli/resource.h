@@ -11,12 +11,15 @@
 /* For the description of a command that accepts any name. */
 #define ANY_NAME_HELP                                                                              \
     "\n\nNAME is a service, child, rollout, supervisor or node, looked up in that order.\n"        \
-    "Write KIND/NAME, such as node/db, to select one kind."
+    "Write KIND/NAME, such as node/db, to select one kind, and SERVICE/KEY for a worker."
+
+/* Pure. Whether the text has the form SERVICE/KEY, and not KIND/NAME. The key need not exist. */
+bool resource_is_worker(const char *text);
 
 /* Asks the server what `text` means, and sets `*meaning` to the response of GET /v1/resolve, for
  * message_free. An unknown name is taken as a child's, because a removed child can still have
- * output or be restored. With `stale`, no leader is needed. Returns the exit code; an error has
- * been printed. */
+ * output or be restored, and a key can be created. With `stale`, no leader is needed. Returns the
+ * exit code; an error has been printed. */
 int resource_identify(struct api *api, const char *text, bool stale, Brood__Selection **meaning);
 /* Pure. Whether that response describes a service or a child. */
 bool resource_is_workload(const Brood__Selection *meaning);

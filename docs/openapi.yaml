@@ -818,7 +818,7 @@ paths:
     post:
       operationId: startChild
       tags: ["children"]
-      summary: "Start an existing child"
+      summary: "Start a child, or create or wake a worker"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -829,6 +829,10 @@ paths:
         - {"$ref": "#/components/parameters/wait_for_process"}
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/stable_ms"}
+      requestBody:
+        description: "Only for a worker, as in `wakeWorker`"
+        required: false
+        content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkerPut"}, "example": {"parameters": {}}}}
       responses:
         "200":
           description: "The child"
@@ -1352,7 +1356,6 @@ paths:
           required: true
           description: "The program. Repeat the parameter for each argument, up to 128 words and 7000 bytes of the URL"
           schema: {"type": "array", "items": {"type": "string"}}
-        - {"name": "key", "in": "query", "description": "Selects a worker of an on-demand service", "schema": {"type": "string"}}
         - {"name": "stdin", "in": "query", "description": "The client sends standard input", "schema": {"type": "boolean"}}
         - {"name": "tty", "in": "query", "description": "Give the command a terminal; all output then arrives on channel 1", "schema": {"type": "boolean"}}
         - {"name": "width", "in": "query", "description": "The terminal’s initial number of columns", "schema": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}}
@@ -1972,7 +1975,7 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
-        description: "409 if the key exists with another value of a given parameter"
+        description: "A new value replaces the key's process, and needs the right `operate`. Choosing an artifact needs `deploy`"
         required: false
         content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkerPut"}, "example": {"parameters": {}}}}
       responses:
@@ -4919,7 +4922,7 @@ components:
       properties:
         url: {"type": "string", "nullable": true, "description": "An `http` or `https` URL without a password."}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The checksum, required with `url`."}
-        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The checksum of an uploaded file."}
+        blob: {"type": "string", "pattern": "^([0-9a-f]{64}|[$][{]BROOD_PARAM_[A-Z0-9_]+[}])$", "nullable": true, "description": "The checksum of an uploaded file, or `${BROOD_PARAM_<NAME>}`."}
         text: {"type": "string", "maxLength": 65536, "nullable": true, "description": "The file's content. Requires `to`."}
         unpack: {"type": "boolean", "x-default": false, "description": "Unpacks a zip or tar archive (plain, gzip, xz or zstd)."}
         to: {"type": "string", "nullable": true, "description": "The relative path to write or unpack to. A file's default is the URL's last part."}
@@ -5033,7 +5036,7 @@ components:
         csr: {"type": "string", "description": "A PKCS #10 request in PEM format. Only its public key is used."}
     Child:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key", "release"]
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
       properties:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         revision: {"type": "integer", "format": "int64", "description": "Counts the specs of its workload, up to the child's. It is not a release number."}
@@ -5116,6 +5119,7 @@ components:
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
+        parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
         release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
     ChildList:
       type: "object"
@@ -5760,7 +5764,7 @@ components:
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
     ListedChild:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key", "release"]
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
       properties:
         spec: {"$ref": "#/components/schemas/ListedSpec"}
         revision: {"type": "integer", "format": "int64", "description": "Counts the specs of its workload, up to the child's. It is not a release number."}
@@ -5843,6 +5847,7 @@ components:
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
+        parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
         release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
     ListedService:
       type: "object"
@@ -5945,7 +5950,6 @@ components:
         stopping: {"type": "boolean", "nullable": true, "description": "It has been told to stop."}
         failed_exits: {"type": "integer", "format": "int64", "nullable": true, "description": "How many processes of this epoch have failed."}
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Its memory limit."}
-        key: {"type": "string", "nullable": true, "description": "Of a worker: its key."}
         key_number: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker with a dynamic user: the serial number of its key."}
         key_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a worker: the index at which its key was created."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}}
@@ -6162,7 +6166,7 @@ components:
       additionalProperties: false
       properties:
         auto_create: {"type": "boolean", "x-default": true, "description": "If false, calls and the proxy get 404 for an unknown key, and only a `PUT` creates it."}
-        parameters: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/KeyParameter"}, "description": "The values that can be set when a key is created."}
+        parameters: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/KeyParameter"}, "description": "The values that each key can set."}
         key_pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a new key must match."}
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker sleeps after this time without use. 0 disables this."}
         wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
@@ -6898,7 +6902,7 @@ components:
       properties:
         url: {"type": "string", "nullable": true, "description": "An `http` or `https` URL without a password."}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The checksum, required with `url`."}
-        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The checksum of an uploaded file."}
+        blob: {"type": "string", "pattern": "^([0-9a-f]{64}|[$][{]BROOD_PARAM_[A-Z0-9_]+[}])$", "nullable": true, "description": "The checksum of an uploaded file, or `${BROOD_PARAM_<NAME>}`."}
         text: {"type": "string", "maxLength": 65536, "nullable": true, "description": "The file's content. Requires `to`."}
         unpack: {"type": "boolean", "description": "Unpacks a zip or tar archive (plain, gzip, xz or zstd)."}
         to: {"type": "string", "nullable": true, "description": "The relative path to write or unpack to. A file's default is the URL's last part."}
@@ -7059,7 +7063,7 @@ components:
       required: ["auto_create", "parameters", "key_pattern", "idle_ms", "wait_for_sleep_ms", "expire_ms", "max_running", "max_workers", "max_state_bytes"]
       properties:
         auto_create: {"type": "boolean", "description": "If false, calls and the proxy get 404 for an unknown key, and only a `PUT` creates it."}
-        parameters: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredKeyParameter"}, "description": "The values that can be set when a key is created."}
+        parameters: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredKeyParameter"}, "description": "The values that each key can set."}
         key_pattern: {"type": "string", "maxLength": 200, "description": "A regular expression that all of a new key must match."}
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "A worker sleeps after this time without use. 0 disables this."}
         wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
@@ -7426,4 +7430,4 @@ components:
       type: "object"
       additionalProperties: false
       properties:
-        parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Values for the service's `on_demand.parameters`."}
+        parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Values for the service's `on_demand.parameters`. The key's other values are kept."}

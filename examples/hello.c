@@ -1,8 +1,8 @@
 /* hello.c — a worker that says hi at random intervals, and crashes when it is told to. It stores
  * its delay with each reply and before a planned stop, so the next process continues with it:
  *
- *     brood child call hello-c '{"type":"status"}'
- *     brood child call hello-c '{"type":"crash"}'
+ *     brood call hello-c '{"type":"status"}'
+ *     brood call hello-c '{"type":"crash"}'
  *     brood child move hello-c */
 #include <brood.h>
 #include <errno.h>

@@ -276,6 +276,7 @@ static char *encode_child(const struct child_record *child, const struct node_re
     message.groups = (char **)groups->pdata;
     if (child->rare->handoff_index != 0) message.handoff = (char *)"asked";
     message.key = (char *)child_key(child);
+    MESSAGE_BORROW(&message, parameters, child->rare);
     message.handoff_reason = child->rare->handoff_error;
     MESSAGE_SET(&message, move_waits, child->assigned->move_waits);
     message.move_waits_for = child->assigned->move_waits_for;

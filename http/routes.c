@@ -78,7 +78,7 @@ const struct route routes[] = {
           .parameters = {"replace", "adopt", "abort_release", WAIT, "stable_ms"},
           .takes_yaml = true),
     ROUTE(DELETE, CHILD, DEPLOY, CHILD, ON_CHILD(REMOVE), MAY_ABORT(REMOVED)),
-    ROUTE(POST, CHILD "/start", OPERATE, CHILD, ON_CHILD(START), WAITS_STABLE(RUNNING)),
+    ROUTE(POST, CHILD "/start", OPERATE, CHILD, children_start, WAITS_STABLE(RUNNING)),
     ROUTE(POST, CHILD "/stop", OPERATE, CHILD, ON_CHILD(STOP), .goal = GOAL_STOPPED,
           .parameters = {WAIT, "stable_ms", "force", "abort_release"}),
     ROUTE(POST, CHILD "/restart", OPERATE, CHILD, children_restart, .goal = GOAL_RUNNING,
@@ -100,7 +100,7 @@ const struct route routes[] = {
     ROUTE_AT(HERE, GET, CHILD "/logs", READ, CHILD, logs_get,
              .parameters = {LOGS, "epoch", "incarnations", "node"}),
     ROUTE(GET, CHILD "/exec", DEPLOY, CHILD, exec_get, .upgrades = true, .cannot_forward = true,
-          .parameters = {"command", "key", "stdin", "tty", "width", "height", "term"}),
+          .parameters = {"command", "stdin", "tty", "width", "height", "term"}),
     ROUTE(GET, CHILD "/events", READ, CHILD, children_events, WATCHES(CHILD),
           .parameters = {"after", "limit"}),
 

@@ -35,10 +35,15 @@ static bool parse_path(char *path, struct target *target, struct fault *fault)
         if (slash != NULL) *slash = '\0';
         if (target->segment_count == TARGET_SEGMENTS)
             return fault_set(fault, FAULT_NOT_FOUND, "", "route not found");
-        if (!decode(segment, false) || (strchr(segment, '/') != NULL && !may_have_slash(target))) {
+        if (!decode(segment, false)) {
             return fault_set(fault, FAULT_INVALID, "",
                              "the path has an invalid percent-escape or is not valid UTF-8");
         }
+        if (strchr(segment, '/') != NULL && !may_have_slash(target))
+            return fault_set(fault, FAULT_INVALID, "",
+                             "invalid name '%.200s': this request does not apply to a worker, and "
+                             "no other name contains '/'",
+                             segment);
         target->segments[target->segment_count++] = segment;
         if (slash != NULL && slash[1] == '\0') { /* "/v1/children/" is another path */
             return fault_set(fault, FAULT_NOT_FOUND, "",

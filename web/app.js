@@ -54,7 +54,8 @@ const drawers = {
 let drawer = drawers.child; // the one that is open, if any is
 
 // ---- the address bar: #/children?q=…&state=…&node=…&supervisor=…, #/nodes, #/servers,
-// #/events, #/new/workload, and #/KIND/NAME[/TAB] for an application, workload, child or node
+// #/events, #/new/workload, and #/KIND/NAME[/TAB] for an application, workload, child or node.
+// The slash in a worker's name is escaped, unless a user has typed #/child/SERVICE/KEY.
 
 function behindDrawer() {
   const {view} = document.body.dataset;
@@ -67,7 +68,8 @@ function followAddress() {
   if (Object.hasOwn(drawers, place) && name) {
     if (drawer !== drawers[place]) drawer.close();
     drawer = drawers[place];
-    drawer.open(decode(name), tab);
+    const isKey = place === 'child' && tab && !drawer.hasTab(tab);
+    drawer.open(decode(isKey ? path.slice('child/'.length) : name), isKey ? '' : tab);
     if (place === 'child') table.selectName(drawer.name);
     return;
   }
@@ -106,7 +108,8 @@ const confirmations = {
     confirm: 'Stop',
     danger: true,
     text: 'The child receives its stop signal, and is killed if it does not exit in time. ' +
-        'It stays stopped until it is started again.'
+        (name.includes('/') ? 'The next request for its key wakes it.'
+                            : 'It stays stopped until it is started again.')
   }),
   restart: (name) => ({
     title: `Restart ${name}?`,

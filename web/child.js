@@ -4,7 +4,7 @@ import {may} from './access.js';
 import {childPath, request} from './api.js';
 import {Drawer, fieldItems, note} from './drawer.js';
 import {eventItem} from './events.js';
-import {childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, plural, releaseLink, timeElement, workloadAddress} from './format.js';
+import {childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, parameterRows, plural, releaseLink, timeElement, workloadAddress} from './format.js';
 import {describeSchedule} from './jobs.js';
 import {LogView} from './logs.js';
 import {describeRun, runList} from './runs.js';
@@ -33,7 +33,19 @@ function scheduleRows({spec, schedule}) {
   ];
 }
 
+const isAsleep = (child) => Boolean(child.key) && child.state === 'stopped';
+
+function workerButtons(child) {
+  const awake = [
+    ['stop', 'Put to sleep'], ['restart', 'Restart'],
+    child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null, ['move', 'Move']
+  ];
+  return (isAsleep(child) ? [['start', 'Wake']] : awake)
+      .filter((action) => action && may('operate', child));
+}
+
 function buttonsOf(child) {
+  if (child.key) return workerButtons(child);
   const ended = ['stopped', 'completed', 'failed'].includes(child.state);
   const stopped = child.desired === 'stopped';
   return [
@@ -94,7 +106,8 @@ export class ChildDrawer extends Drawer {
     // The store replaces a child on every read, also when nothing has changed.
     if (JSON.stringify(child) === JSON.stringify(this.#drawn)) return;
     this.#drawn = child;
-    this.drawHead(child, buttonsOf(child), (action) => this.#perform(action, this.name));
+    const head = isAsleep(child) ? {...child, state: 'asleep'} : child;
+    this.drawHead(head, buttonsOf(child), (action) => this.#perform(action, this.name));
     if (this.tab === 'overview') this.#drawOverview(child);
     else if (this.tab === 'spec') this.#drawSpec(child);
     else if (this.tab === 'runs') this.#loadRuns(child);
@@ -103,7 +116,7 @@ export class ChildDrawer extends Drawer {
 
   #drawMissing() {
     this.#drawn = null;
-    this.drawHead({reason: 'Child not found. It may have been removed, or be a sleeping worker.'});
+    this.drawHead({reason: 'Child not found. It may have been removed.'});
     if (this.tab !== 'timeline' && this.tab !== 'logs') this.parts.panel.replaceChildren();
   }
 
@@ -147,6 +160,7 @@ export class ChildDrawer extends Drawer {
       spec.service
           ? ['Replica of', element('a', {href: workloadAddress(spec.service)}, spec.service)]
           : ['Workload', element('a', {href: workloadAddress(spec.name)}, spec.name)],
+      ...parameterRows(child),
       ['Release', releaseLink(child.release)],
       ['Node', child.node ? element('a', {href: nodeAddress(child.node)}, child.node) : '–'],
       spec.placement?.same_node_as && ['Same node as', childLink(spec.placement.same_node_as)],
@@ -195,7 +209,7 @@ export class ChildDrawer extends Drawer {
                                           : `${artifact.to} (inline text)`))]),
       ...daemonRows(spec),
       portsOf.length ? ['Ports', portsOf.join(', ')] : null,
-      spec.channel ? ['Channel', `yes: brood child call ${spec.name} '…'`] : null,
+      spec.channel ? ['Channel', `yes: brood call ${spec.name} '…'`] : null,
       child.groups?.length ? ['Groups', child.groups.join(', ')] : null,
       ...Object.entries(spec.secrets ?? {}).map(([name,
         secret]) => ['Secret', secret.name ? `${name}, from ${secret.name}` : name]),

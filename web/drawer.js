@@ -29,6 +29,10 @@ export class Drawer {
     return this.name;
   }
 
+  hasTab(id) {
+    return Object.hasOwn(this.#tabs, id);
+  }
+
   open(name, wantedTab) {
     const ids = Object.keys(this.#tabs);
     const tab = ids.includes(wantedTab) ? wantedTab : ids[0];

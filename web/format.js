@@ -213,3 +213,8 @@ export function reasonOf(child) {
   if (child.state === 'running' || child.state === 'starting') return '';
   return child.last_exit ? `last: ${describeExit(child.last_exit)}` : '';
 }
+
+// The parameters of a key, as "name=value".
+export const parameterTexts = ({parameters}) =>
+    Object.entries(parameters ?? {}).map(([name, value]) => `${name}=${value}`);
+export const parameterRows = (worker) => parameterTexts(worker).map((text) => ['Parameter', text]);

@@ -4,7 +4,7 @@ import {may} from './access.js';
 import {read, remove, servicePath} from './api.js';
 import {confirmAction, perform} from './dialogs.js';
 import {fieldItems, note} from './drawer.js';
-import {childLink, element, formatNumber, plural, redraw, stateElement, tableElement, timeElement} from './format.js';
+import {childLink, element, formatNumber, parameterRows, parameterTexts, plural, redraw, stateElement, tableElement, timeElement} from './format.js';
 import {LogView} from './logs.js';
 
 const page_size = 25;
@@ -100,6 +100,7 @@ export class KeysView {
                                    {class: 'key-link'}),
         stateOf(worker),
         worker.node ?? '–',
+        parameterTexts(worker).join(' ') || '–',
         plural(worker.state_bytes, 'byte'),
         timeElement(worker.slept_at),
     ];
@@ -112,7 +113,7 @@ export class KeysView {
           button('next', 'Next', () => this.#turnTo([...cursors, next_cursor]),
               {disabled: !next_cursor}));
       return [
-        pager, tableElement(['Key', 'State', 'Node', 'Stored', 'Fell asleep'], items.map(cells))
+        pager, tableElement(['Key', 'State', 'Node', 'Parameters', 'Stored', 'Fell asleep'], items.map(cells))
       ];
     });
   }
@@ -149,7 +150,8 @@ function factsOf(worker) {
   return [
     ['State', stateOf(worker)],
     worker.reason && ['Reason', worker.reason],
-    ['Child', worker.asleep ? worker.name : childLink(worker.name)],
+    ['Child', childLink(worker.name)],
+    ...parameterRows(worker),
     worker.node && [worker.asleep ? 'Last node' : 'Node', worker.node],
     ['Stored', plural(worker.state_bytes, 'byte')],
     worker.slept_at && ['Fell asleep', timeElement(worker.slept_at)],

@@ -60,6 +60,8 @@ static bool fetch(const struct install *install, const Brood__Artifact *artifact
                                 .limit_ms = LIMIT_FETCH_MS,
                                 .cancelled = install->cancelled};
     if (artifact->blob == NULL) return download_run(&download, error);
+    if (!sha256_is_valid(artifact->blob))
+        return error_set(error, ERROR_INVALID, "the key has no checksum for %.64s", artifact->blob);
     g_auto(GStrv) urls = g_new0(char *, g_strv_length(request->blob_urls) + 1);
     for (size_t i = 0; request->blob_urls[i] != NULL; i++)
         urls[i] = g_strconcat(request->blob_urls[i], artifact->blob, NULL);

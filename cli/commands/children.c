@@ -14,7 +14,8 @@
 #include <string.h>
 
 static struct {
-    char *node, *key;
+    char *node;
+    char **parameters;
     bool rebind, purge, discard_state, force, abort_release;
 } options;
 
@@ -89,8 +90,13 @@ static int send_action(struct api *api, struct pending *pending, const struct ac
     }
     bool forces = options.force && resource->service == NULL;
     g_autofree char *suffix = g_strconcat(action->suffix, forces ? "?force" : NULL, NULL);
-    g_autofree char *path = options.purge ? api_path("/v1/services/", resource->name, "?purge")
-                                          : resource_path(resource, suffix);
+    g_autofree char *path = NULL;
+    /* The route for keys does not need the right to deploy. */
+    if (action->goal == GOAL_REMOVED && resource_is_worker(resource->name))
+        exit_code = workers_path(resource->name, &path);
+    else if (options.purge) path = api_path("/v1/services/", resource->name, "?purge");
+    else path = resource_path(resource, suffix);
+    if (exit_code != EXIT_DONE) return exit_code;
     g_autofree char *confirmed = confirmed_path(path);
     struct api_request request = {.method = action->method, .path = confirmed, .body = body};
     if (!api_send(api, &request, &pending->response)) return api_fail(&pending->response);
@@ -132,7 +138,7 @@ static void show_child_result(struct pending *pending, enum goal goal)
     message_autofree Brood__Child *child =
         api_decode(&pending->response, &brood__child__descriptor);
     if (child == NULL) printf("%s: %s\n", name, goal_name(goal));
-    else if (goal == GOAL_MOVED && child->binding != NULL &&
+    else if (goal == GOAL_MOVED && child->binding != NULL && child->key == NULL &&
              g_strcmp0(child->desired, "stopped") == 0)
         show_next_start(name, child->binding);
     else show_state_line(name, child);
@@ -286,7 +292,7 @@ static int expand_names(const struct invocation *call, enum skipped skipped, tar
 }
 
 /* Stopping and starting a supervisor must not run its migrations again. */
-static int run_action(const struct invocation *call)
+static int run_action_with(const struct invocation *call, const char *body)
 {
     g_auto(target_list) targets = targets_new();
     const GPtrArray *names = targets.names;
@@ -294,8 +300,38 @@ static int run_action(const struct invocation *call)
     if (exit_code != EXIT_DONE) return exit_code;
     const struct action *action = call->command->data;
     if (action->goal == GOAL_STOPPED) targets_sort_for_stop(&targets);
-    return send_and_await(call->api, (char **)names->pdata, (int)names->len, action, NULL);
+    return send_and_await(call->api, (char **)names->pdata, (int)names->len, action, body);
 }
+
+static int run_action(const struct invocation *call)
+{
+    return run_action_with(call, NULL);
+}
+
+static int run_start(const struct invocation *call)
+{
+    if (options.parameters == NULL) return run_action(call);
+    for (char **name = call->arguments; *name != NULL; name++)
+        if (!resource_is_worker(*name))
+            return command_fail(EXIT_USAGE, "--param requires a name of the form SERVICE/KEY");
+    g_autoptr(cJSON) body = cJSON_CreateObject();
+    cJSON *values = cJSON_AddObjectToObject(body, "parameters");
+    for (char **pair = options.parameters; *pair != NULL; pair++) {
+        const char *equals = strchr(*pair, '=');
+        if (equals == NULL)
+            return command_fail(EXIT_USAGE, "invalid --param '%s': expected NAME=VALUE", *pair);
+        g_autofree char *name = g_strndup(*pair, (gsize)(equals - *pair));
+        json_put(values, name, cJSON_CreateString(equals + 1));
+    }
+    g_autofree char *text = cJSON_PrintUnformatted(body);
+    return run_action_with(call, text);
+}
+
+static const struct cli_option start_options[] = {
+    {"param", 0, OPTION_TEXTS(&options.parameters, "NAME=VALUE"),
+     "Set a parameter of the key; a new value replaces its process (repeatable)"},
+    {0},
+};
 
 #define SUPERVISOR_HELP "\n\nThe name of a supervisor means all of its workloads, except "
 
@@ -304,10 +340,12 @@ const struct command start_command = {
     .summary = "Start stopped services or children",
     .usage = "NAME... [OPTION...]",
     .description = "Starts children that were stopped or have exited, or all replicas of a "
-                   "service." SUPERVISOR_HELP "finished jobs.",
+                   "service. SERVICE/KEY creates or wakes a worker, and fails as soon as it "
+                   "crashes:\n\n"
+                   "  brood start preview/pr-8 --param build=4f2a" SUPERVISOR_HELP "finished jobs.",
     .arguments = {1, UNLIMITED},
-    .options = {action_options},
-    .run = run_action,
+    .options = {start_options, action_options},
+    .run = run_start,
     .data = &(const struct action){"POST", "/start", "start requested", GOAL_RUNNING},
 };
 
@@ -324,7 +362,8 @@ const struct command stop_command = {
     .usage = "NAME... [OPTION...]",
     .description =
         "Stops children, or all replicas of a service at once. They keep their specs and\n"
-        "stay stopped until 'brood start'." SUPERVISOR_HELP "finished jobs.",
+        "stay stopped until 'brood start'. A worker (SERVICE/KEY) is put to sleep." SUPERVISOR_HELP
+        "finished jobs.",
     .arguments = {1, UNLIMITED},
     .options = {stop_options, action_options},
     .run = run_action,
@@ -420,19 +459,10 @@ const struct command move_command = {
     .run = run_move,
 };
 
-#define PURGE_HELP "Erase the specs, secrets and states; this cannot be undone"
-
-static const struct cli_option job_remove_options[] = {
-    {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
-    {"purge", 0, OPTION_FLAG(&options.purge), PURGE_HELP},
-    {0},
-};
-
 static const struct cli_option remove_options[] = {
     {"abort-release", 0, OPTION_FLAG(&options.abort_release), ABORT_HELP},
-    {"purge", 0, OPTION_FLAG(&options.purge), PURGE_HELP},
-    {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
-     "Delete only this key of an on-demand service; this cannot be undone"},
+    {"purge", 0, OPTION_FLAG(&options.purge),
+     "Erase the specs, secrets and states; this cannot be undone"},
     {0},
 };
 
@@ -519,11 +549,6 @@ static int remove_together(struct api *api, const GPtrArray *names)
 static int run_remove(const struct invocation *call)
 {
     if (manifest_set_is_given() == (call->count > 0)) return command_fail_usage(call);
-    if (options.key != NULL) {
-        if (call->count != 1)
-            return command_fail(EXIT_USAGE, "--worker requires the name of one service");
-        return workers_remove(call->api, call->arguments[0], options.key);
-    }
     g_auto(target_list) targets = targets_new();
     const GPtrArray *names = targets.names;
     int exit_code;
@@ -543,7 +568,8 @@ const struct command remove_command = {
     .description =
         "Stops children, or all replicas of a service, then removes them. If a manifest\n"
         "has deployed NAME, 'brood rollback NAME' restores it, by default for a day.\n"
-        "Workloads of an application that are removed together are restored together.\n\n"
+        "Workloads of an application that are removed together are restored together.\n"
+        "SERVICE/KEY deletes a key and its stored state, which cannot be undone.\n\n"
         "supervisor/NAME means all workloads of that supervisor. With -f, removes the\n"
         "workloads that the manifests list. Supervisors themselves are kept.",
     .arguments = {0, UNLIMITED},
@@ -571,7 +597,7 @@ const struct command job_remove_command = {
     .usage = "NAME... [OPTION...]",
     .description = "Like 'brood rm', but changes nothing unless every NAME is a job.",
     .arguments = {1, UNLIMITED},
-    .options = {job_remove_options, action_options},
+    .options = {remove_options, action_options},
     .run = run_job_remove,
 };
 

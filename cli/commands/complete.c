@@ -4,11 +4,14 @@
 #include "cli/command_names.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
+#include "cli/resource.h"
+#include "lib/model/manifest/replica.h"
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #define SERVER_LIMIT_S 3 /* a user at a prompt will not wait longer */
+#define KEYS_OFFERED_MAX "200"
 
 static void offer(const char *prefix, const char *text, const char *description)
 {
@@ -79,6 +82,22 @@ static int offer_list(struct api *api, const struct name_list *list, const char 
     return EXIT_DONE;
 }
 
+/* Only the first page, because a service can have a million keys. They are sorted by name. */
+static int offer_keys(struct api *api, const char *prefix)
+{
+    g_autofree char *service = worker_name_service(prefix);
+    const struct api_filter filters[] = {
+        {"service", service}, {"prefix", prefix}, {"limit", KEYS_OFFERED_MAX}, {0}};
+    g_autofree char *path = api_list_path("/v1/children", filters);
+    g_auto(api_response) response = {0};
+    api_get(api, path, &response);
+    g_autoptr(GPtrArray) workers = page_decode(&response, &brood__child__descriptor);
+    if (workers == NULL) return api_fail(&response);
+    EACH_POINTER (const Brood__Child, worker, workers)
+        puts(worker->name);
+    return EXIT_DONE;
+}
+
 static int offer_names(const char *prefix, const char *kind)
 {
     g_auto(GStrv) contexts = g_strcmp0(kind, "CONTEXT") == 0 ? context_names(NULL) : NULL;
@@ -92,6 +111,7 @@ static int offer_names(const char *prefix, const char *kind)
         if (g_strcmp0(kind, list->kind) != 0) continue;
         if (api == NULL) api = api_open(&exit_code);
         if (api == NULL) return exit_code;
+        if (strcmp(kind, "NAME") == 0 && resource_is_worker(prefix)) return offer_keys(api, prefix);
         exit_code = offer_list(api, list, prefix);
     }
     return exit_code;

@@ -19,7 +19,6 @@
 
 static struct {
     bool interactive, no_stdin, tty, no_tty;
-    char *key;
 } options;
 
 static const struct cli_option exec_options[] = {
@@ -28,8 +27,6 @@ static const struct cli_option exec_options[] = {
     {"tty", 't', OPTION_FLAG(&options.tty),
      "Give the command a terminal (default, if no stream is redirected)"},
     {"no-tty", 'T', OPTION_FLAG(&options.no_tty), "Do not give the command a terminal"},
-    {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
-     "Use the running worker of this key in an on-demand service"},
     {0},
 };
 
@@ -232,7 +229,6 @@ static char *exec_path(const char *name, char *const *command, bool has_terminal
     g_autofree char *route = api_path("/v1/children/", name, "/exec");
     GString *path = g_string_new(route);
     g_string_append(path, options.no_stdin ? "?stdin=false" : "?stdin=true");
-    append_parameter(path, "key", options.key);
     for (char *const *word = command; *word != NULL; word++)
         append_parameter(path, "command", *word);
     if (has_terminal) {

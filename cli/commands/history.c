@@ -6,6 +6,7 @@
 #include "cli/output/release_text.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
+#include "cli/resource.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
@@ -20,7 +21,7 @@
 static int strip_kind(struct api *api, const char **name)
 {
     const char *slash = strchr(*name, '/');
-    if (slash == NULL) return EXIT_DONE;
+    if (slash == NULL || resource_is_worker(*name)) return EXIT_DONE; /* the server refuses it */
     g_auto(api_response) response = {0};
     message_autofree Brood__Selection *meaning =
         api_fetch(api, "/v1/resolve?about={}", *name, &brood__selection__descriptor, &response);

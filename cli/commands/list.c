@@ -21,7 +21,6 @@ static struct {
     bool watch;
     char *service, *supervisor, *group, *node, *state, *prefix;
     char **meta;
-    char *key;
     const char *about; /* the argument; may be NULL */
 } options;
 
@@ -123,9 +122,9 @@ const struct command jobs_command = {
 };
 
 static const char *const wide_headings[] = {
-    "NAME",   "STATE",      "NODE",        "PID",     "RESTARTS", "SINCE",  "CPU",
-    "MEMORY", "EPOCH",      "INCARNATION", "RELEASE", "COMMIT",   "KEY",    "ADDRESS",
-    "PORTS",  "SUPERVISOR", "GROUPS",      "META",    "COMMAND",  "REASON", NULL};
+    "NAME",   "STATE",      "NODE",        "PID",     "RESTARTS", "SINCE",      "CPU",
+    "MEMORY", "EPOCH",      "INCARNATION", "RELEASE", "COMMIT",   "PARAMETERS", "ADDRESS",
+    "PORTS",  "SUPERVISOR", "GROUPS",      "META",    "COMMAND",  "REASON",     NULL};
 
 static void add_wide_cells(struct table *table, const Brood__Child *child,
                            const Brood__ChildUsage *usage)
@@ -135,7 +134,7 @@ static void add_wide_cells(struct table *table, const Brood__Child *child,
     cell_positive(table, child->epoch);
     cell_positive(table, child->incarnation);
     add_release_cells(table, child->release);
-    table_add(table, child->key);
+    cell_pairs(table, child->parameters, child->n_parameters);
     table_add(table, child->address);
     cell_ports(table, child->ports, child->n_ports);
     table_add(table, spec->supervisor);
@@ -250,7 +249,7 @@ static void add_child(struct pass *pass, const Brood__Child *child, cJSON *tree)
     } else if (!pass->folds_workers || child->key == NULL) {
         if (child->spec->service != NULL)
             g_hash_table_add(pass->services, g_strdup(child->spec->service));
-        add_row(pass, child, ENUM_TEXT(child, state));
+        add_row(pass, child, child_state_text(child));
     }
     pass->children++;
 }
@@ -339,9 +338,34 @@ static int print_rest(struct api *api, struct pass *pass)
     return EXIT_DONE;
 }
 
+/* Whether the name means an on-demand service. An error is left to the request for the list. */
+static bool is_on_demand(struct api *api, const char *name)
+{
+    g_auto(api_response) response = {0};
+    message_autofree Brood__Service *service =
+        api_fetch(api, "/v1/services/{}", name, &brood__service__descriptor, &response);
+    return service != NULL && service->on_demand;
+}
+
+/* Whether only the keys of options.service are asked for, in a form that can be streamed. */
+static bool lists_only_keys(void)
+{
+    if (global_options.output != OUTPUT_TABLE && global_options.output != OUTPUT_NAME) return false;
+    g_autofree char *path = list_path(false);
+    return strchr(path, '&') == NULL && options.meta == NULL && !options.watch;
+}
+
 static int run_ps(const struct invocation *call)
 {
     options.about = call->arguments[0];
+    const char *name = options.about;
+    if (name != NULL && g_str_has_prefix(name, "service/")) name += strlen("service/");
+    if (name != NULL && options.service == NULL && strchr(name, '/') == NULL &&
+        is_on_demand(call->api, name)) {
+        options.service = (char *)name; /* unlike `about`, this filter includes the sleepers */
+        options.about = NULL;
+        if (lists_only_keys()) return workers_list(call->api, name);
+    }
     g_autofree char *path =
         list_path(global_options.output == OUTPUT_JSON || global_options.output == OUTPUT_WIDE);
     g_autofree char *shown = NULL;
@@ -371,7 +395,7 @@ const struct command ps_command = {
     .summary = "List the children, problems first",
     .usage = "[NAME] [OPTION...]",
     .description = "Lists the children, problems first. An on-demand service has one line;\n"
-                   "specify its name to list the workers that are awake." ANY_NAME_HELP,
+                   "specify its name to list its keys, awake and asleep." ANY_NAME_HELP,
     .arguments = {0, 1},
     .options = {ps_options},
     .run = run_ps,
@@ -478,24 +502,28 @@ static void add_release(struct api *api, Brood__Child *child)
     child->release = g_steal_pointer(&listed->release);
 }
 
+/* Returns the record of the child's key, for message_free; or NULL if it has none. */
+static Brood__Worker *fetch_key(struct api *api, const Brood__Child *child)
+{
+    g_autofree char *path = NULL;
+    if (child->key == NULL || workers_path(child->name, &path) != EXIT_DONE) return NULL;
+    g_auto(api_response) response = {0};
+    api_get(api, path, &response);
+    return api_decode(&response, &brood__worker__descriptor);
+}
+
 static void print_child(struct api *api, Brood__Child *child)
 {
+    message_autofree Brood__Worker *worker = fetch_key(api, child);
     struct usage_lookup usage = {.api = api, .query.name = child->name};
     add_release(api, child);
-    show_child(child, usage_lookup_find(&usage, child));
+    show_child(child, worker, usage_lookup_find(&usage, child));
     usage_lookup_finish(&usage);
     show_events(api, child->name);
 }
 
-static const struct cli_option show_options[] = {
-    {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
-     "Show this key of an on-demand service, without waking it"},
-    {0},
-};
-
 static int run_show(const struct invocation *call)
 {
-    if (options.key != NULL) return workers_show(call->api, call->arguments[0], options.key);
     message_autofree Brood__Selection *meaning = NULL;
     int exit_code = resource_identify(call->api, call->arguments[0], false, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
@@ -512,7 +540,7 @@ static int run_show(const struct invocation *call)
     else if (global_options.output == OUTPUT_NAME) puts(resource.name);
     else if (resource.service != NULL) exit_code = print_service(call->api, &resource);
     else print_child(call->api, resource.child);
-    if (exit_code == EXIT_DONE && output_is_for_people())
+    if (exit_code == EXIT_DONE && output_is_for_people() && !resource_is_worker(resource.name))
         show_application_of(call->api, resource.name);
     return exit_code;
 }
@@ -526,6 +554,5 @@ const struct command show_command = {
                    "spec and recent events. For any other name, shows its status and its "
                    "children." ANY_NAME_HELP,
     .arguments = {1, 1},
-    .options = {show_options},
     .run = run_show,
 };

@@ -1,6 +1,5 @@
 /* logs: prints or follows the output of a child, or the merged output of several. */
 #include "cli/command.h"
-#include "cli/commands/workers.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
@@ -16,7 +15,7 @@
 static struct {
     bool follow, timestamps, previous;
     uint64_t tail, epoch, run;
-    char *stream, *node, *since, *key;
+    char *stream, *node, *since;
 } options = {.tail = TAIL_NOT_GIVEN, .epoch = ANY_EPOCH, .run = ANY_RUN};
 
 static const struct cli_option logs_options[] = {
@@ -24,8 +23,6 @@ static const struct cli_option logs_options[] = {
      "Keep printing, across restarts and moves, until the child completes, fails or is removed"},
     {"tail", 'n', OPTION_NUMBER(&options.tail, "N"),
      "Number of most recent lines to show per child (default: 100; with --run or --since, all)"},
-    {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
-     "Show the output of this key of an on-demand service, even if it is asleep"},
     {"since", 0, OPTION_TEXT(&options.since, "TIME"), SINCE_HELP},
     {"timestamps", 0, OPTION_FLAG(&options.timestamps), "Prefix each line with a timestamp"},
     {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
@@ -229,16 +226,6 @@ static int print_output(struct api *api, const char *name, bool merged, bool can
     return read_once(api, path);
 }
 
-static int print_worker_output(struct api *api, const char *service)
-{
-    g_auto(api_response) response = {0};
-    int exit_code = workers_look_up(api, service, options.key, true, &response);
-    if (exit_code != EXIT_DONE) return exit_code;
-    message_autofree Brood__Worker *worker = api_decode(&response, &brood__worker__descriptor);
-    if (worker == NULL) return api_fail(&response);
-    return print_output(api, worker->name, false, true);
-}
-
 static int run_logs(const struct invocation *call)
 {
     if (global_options.output == OUTPUT_JSON)
@@ -250,7 +237,6 @@ static int run_logs(const struct invocation *call)
         return command_fail(EXIT_USAGE, "--previous, --epoch and --run cannot be used together");
     if (options.tail == TAIL_NOT_GIVEN)
         options.tail = options.run != ANY_RUN || options.since != NULL ? LOG_TAIL_ALL : 100;
-    if (options.key != NULL) return print_worker_output(call->api, call->arguments[0]);
     /* Output can be read while the cluster has no leader. */
     message_autofree Brood__Selection *meaning = NULL;
     const char *text = call->arguments[0];

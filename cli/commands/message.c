@@ -1,6 +1,5 @@
 /* call, send: messages to a child's channel by its name, or to all members of a group. */
 #include "cli/command.h"
-#include "cli/commands/workers.h"
 #include "cli/output/show.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
@@ -11,7 +10,7 @@
 
 static struct {
     bool group;
-    char *key, *idempotency_key;
+    char *idempotency_key;
     int64_t timeout_ms;
 } options = {.timeout_ms = TIMEOUT_DEFAULT_MS};
 
@@ -22,8 +21,6 @@ static const struct cli_option message_options[] = {
 };
 
 static const struct cli_option call_options[] = {
-    {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
-     "Call this worker of the on-demand service NAME, and start it if necessary"},
     {"idempotency-key", 0, OPTION_TEXT(&options.idempotency_key, "TEXT"),
      "If a call with this key has already stored a state, print its reply instead"},
     {0},
@@ -136,19 +133,12 @@ static bool is_header_value(const char *text)
 static int run_delivery(const struct invocation *call)
 {
     bool is_call = call->command == &call_command;
-    if (options.group && options.key != NULL)
-        return command_fail(EXIT_USAGE, "--to-group and --worker cannot be used together");
     g_autofree char *message = read_message(call->arguments[1]);
     if (message == NULL) return EXIT_FAILED;
     g_autofree char *suffix = g_strdup_printf("/%s?timeout_ms=%" G_GINT64_FORMAT,
                                               is_call ? "call" : "messages", options.timeout_ms);
-    g_autofree char *path = NULL;
-    if (options.key != NULL) {
-        int exit_code = workers_path(call->api, call->arguments[0], options.key, suffix, &path);
-        if (exit_code != EXIT_DONE) return exit_code;
-    } else {
-        path = api_path(options.group ? "/v1/groups/" : "/v1/names/", call->arguments[0], suffix);
-    }
+    g_autofree char *path =
+        api_path(options.group ? "/v1/groups/" : "/v1/names/", call->arguments[0], suffix);
     g_autofree char *header = NULL;
     if (options.idempotency_key != NULL) {
         if (!is_header_value(options.idempotency_key))
@@ -171,13 +161,15 @@ static int run_delivery(const struct invocation *call)
 }
 
 const struct command call_command = {
-    .name = "child call",
-    .summary = "Call a child or a group and print the replies",
+    .name = "call",
+    .summary = "Call a child, a worker or a group and print the replies",
     .usage = "[OPTION...] NAME JSON",
     .description =
         "Sends a request over a child's channel and prints the reply. With --to-group, calls\n"
-        "all members in parallel. If JSON is -, it is read from standard input.\n\n"
-        "  brood child call web '{\"type\":\"status\"}'",
+        "all members in parallel. If JSON is -, it is read from standard input. A worker\n"
+        "is created or woken if necessary.\n\n"
+        "  brood call web '{\"type\":\"status\"}'\n"
+        "  brood call counter/alice 5",
     .arguments = {2, 2},
     .options = {message_options, call_options},
     .run = run_delivery,

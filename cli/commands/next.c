@@ -112,7 +112,8 @@ static int run_next(const struct invocation *call)
     const char *subject = call->arguments[0];
     if (options.count < 1 || options.count > COUNT_MAX)
         return command_fail(EXIT_USAGE, "--count must be between 1 and %d", COUNT_MAX);
-    bool is_expression = strpbrk(subject, "@* \t") != NULL; /* no name has these */
+    /* Only a key can have these characters. An expression has several fields, or begins with @. */
+    bool is_expression = strpbrk(subject, "* \t") != NULL || subject[0] == '@';
     if (is_expression) return show_due_times(subject, 0, options.time_zone);
     return show_due_times_of_job(subject);
 }

@@ -1,6 +1,5 @@
 /* child state: the stored state of a child or of a key. */
 #include "cli/command.h"
-#include "cli/commands/workers.h"
 #include "cli/output/show.h"
 #include "cli/resource.h"
 #include "lib/model/limits.h"
@@ -8,15 +7,8 @@
 #include <string.h>
 
 static struct {
-    char *key;
     int64_t timeout_ms;
 } options = {.timeout_ms = 30000};
-
-static const struct cli_option key_options[] = {
-    {"worker", 0, OPTION_TEXT(&options.key, "KEY"),
-     "Select this key of the on-demand service NAME"},
-    {0},
-};
 
 static const struct cli_option write_options[] = {
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
@@ -24,17 +16,14 @@ static const struct cli_option write_options[] = {
     {0},
 };
 
-/* Sends `request` to the selected child's or key's path plus `suffix`. Returns the exit code. */
+/* Sends `request` to the child's path plus `suffix`. Returns the exit code. */
 static int send_request(const struct invocation *call, struct api_request request,
                         const char *suffix, struct api_response *response)
 {
     const char *name = call->arguments[0];
     int exit_code = resource_strip_kind(call->api, &name);
     if (exit_code != EXIT_DONE) return exit_code;
-    g_autofree char *path = NULL;
-    if (options.key == NULL) path = api_path("/v1/children/", name, suffix);
-    else exit_code = workers_path(call->api, name, options.key, suffix, &path);
-    if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *path = api_path("/v1/children/", name, suffix);
     request.path = path;
     if (!api_send(call->api, &request, response)) return api_fail(response);
     return EXIT_DONE;
@@ -55,7 +44,6 @@ const struct command state_show_command = {
     .usage = "NAME [OPTION...]",
     .description = "Prints the stored state as JSON. A sleeping worker is not woken.",
     .arguments = {1, 1},
-    .options = {key_options},
     .run = run_show,
 };
 
@@ -72,7 +60,7 @@ static int replace(const struct invocation *call, const char *text)
     g_auto(api_response) response = {0};
     int exit_code = send_request(call, request, suffix, &response);
     if (exit_code != EXIT_DONE) return exit_code;
-    return show_outcome(options.key != NULL ? options.key : call->arguments[0], response.body,
+    return show_outcome(call->arguments[0], response.body,
                         text != NULL ? "state replaced" : "state deleted");
 }
 
@@ -93,9 +81,9 @@ const struct command state_set_command = {
     .usage = "NAME JSON [OPTION...]",
     .description = "Replaces the stored state, and restarts a running process with it. A key that\n"
                    "does not exist is created. If JSON is -, it is read from standard input.\n\n"
-                   "  brood child state set room --worker lobby - < state.json",
+                   "  brood child state set room/lobby - < state.json",
     .arguments = {2, 2},
-    .options = {key_options, write_options},
+    .options = {write_options},
     .run = run_set,
 };
 
@@ -112,6 +100,6 @@ const struct command state_remove_command = {
         "Deletes the stored state and the alarm, and restarts a running process without\n"
         "them. This cannot be undone.",
     .arguments = {1, 1},
-    .options = {key_options, write_options},
+    .options = {write_options},
     .run = run_remove,
 };

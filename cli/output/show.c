@@ -37,6 +37,7 @@ static const struct {
     {"succeeded", 36},
     {"scheduled", 36},
     {"stopped", 36},
+    {"asleep", 36},
     /* Of services. */
     {"down", 31},
     {"mixed", 31},
@@ -165,7 +166,10 @@ int show_outcome(const char *name, const char *json, const char *outcome)
 
 int show_action(const char *name, const char *action, const char *outcome)
 {
-    g_autofree char *json = g_strdup_printf("{\"name\":\"%s\",\"action\":\"%s\"}", name, action);
+    g_autoptr(cJSON) object = cJSON_CreateObject();
+    cJSON_AddStringToObject(object, "name", name);
+    cJSON_AddStringToObject(object, "action", action);
+    g_autofree char *json = cJSON_PrintUnformatted(object);
     return show_outcome(name, json, outcome);
 }
 
@@ -178,10 +182,22 @@ char *running_text(const Brood__Child *child, int64_t now_ms)
 
 /* ---------------------------------------------------------------- a child */
 
+static bool is_asleep(const Brood__Child *child)
+{
+    return child->key != NULL && child->state == BROOD__CHILD_STATE__STOPPED;
+}
+
+const char *child_state_text(const Brood__Child *child)
+{
+    return is_asleep(child) ? "asleep" : ENUM_TEXT(child, state);
+}
+
 static char *state_summary(const Brood__Child *child)
 {
-    GString *text = g_string_new(ENUM_TEXT(child, state));
     const char *node = child->node, *reason = text_or(child->reason, NULL);
+    /* The reason of a sleeper is a whole description. */
+    if (is_asleep(child) && reason != NULL) return text_for_terminal(reason);
+    GString *text = g_string_new(ENUM_TEXT(child, state));
     if (node != NULL) g_string_append_printf(text, " on %s", node);
     if (child->pid > 0) g_string_append_printf(text, ", pid %d", child->pid);
     if (reason != NULL) g_string_append_printf(text, ": %s", reason);
@@ -369,7 +385,16 @@ static void show_usage(const Brood__ChildUsage *usage)
     show_field("storage i/o", "%s read, %s written", input, output);
 }
 
-void show_child(const Brood__Child *child, const Brood__ChildUsage *usage)
+static void show_key(const Brood__Worker *worker)
+{
+    text_field("asleep since", time_text(worker->slept_at).text);
+    if (worker->asleep) text_field("last node", worker->node);
+    show_field("stored", "%" PRIu64 " bytes", worker->state_bytes);
+    text_field("alarm", time_text(worker->alarm_at).text);
+}
+
+void show_child(const Brood__Child *child, const Brood__Worker *worker,
+                const Brood__ChildUsage *usage)
 {
     const Brood__ChildSpec *spec = child->spec;
     g_autofree char *message = state_summary(child);
@@ -377,6 +402,8 @@ void show_child(const Brood__Child *child, const Brood__ChildUsage *usage)
     text_field("name", spec->name);
     text_field("state", message);
     text_field("replica of", spec->service);
+    pairs_field("parameters", child->parameters, child->n_parameters);
+    if (worker != NULL) show_key(worker);
     text_field("status text", child->status_text);
     const Brood__ReloadStatus *reload = child->reload;
     if (reload != NULL) {
@@ -459,23 +486,6 @@ void show_service_line(const Brood__Service *service)
     if (g_strcmp0(service->desired, "stopped") == 0)
         printf("; the service is stopped, run 'brood start %s' to start it", name);
     putchar('\n');
-}
-
-void show_worker(const Brood__Worker *worker)
-{
-    bool is_asleep = worker->asleep;
-    text_field("key", worker->key);
-    text_field("service", worker->service);
-    text_field("name", worker->name);
-    text_field("state", is_asleep ? "asleep" : ENUM_TEXT(worker, state));
-    text_field("since", time_text(worker->slept_at).text);
-    text_field("reason", worker->reason);
-    text_field(is_asleep ? "last node" : "node", worker->node);
-    text_field("address", worker->address);
-    ports_field("ports", worker->ports, worker->n_ports);
-    pairs_field("parameters", worker->parameters, worker->n_parameters);
-    show_field("stored", "%" PRIu64 " bytes", worker->state_bytes);
-    text_field("alarm", time_text(worker->alarm_at).text);
 }
 
 void show_service(const Brood__Service *service)

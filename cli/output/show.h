@@ -39,16 +39,17 @@ int show_action(const char *name, const char *action, const char *outcome);
 
 /* Prints one line of a detailed view, fit for a terminal. Prints nothing if the value is empty. */
 void show_field(const char *label, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* The name of the child's state, or "asleep"; a static string. */
+const char *child_state_text(const Brood__Child *child);
 /* "web: running on n2, pid 4711". */
 void show_state_line(const char *name, const Brood__Child *child);
 /* For the members of a group or service. */
 extern const struct columns place_columns;
 /* Prints the response to GET /v1/names/{name}. */
 void show_place(const Brood__Name *place);
-/* Prints all details of a child. `usage` may be NULL. */
-void show_child(const Brood__Child *child, const Brood__ChildUsage *usage);
-/* Prints the response to GET /v1/services/{name}/workers/{key}. */
-void show_worker(const Brood__Worker *worker);
+/* Prints all details of a child. `worker`, which describes its key, and `usage` may be NULL. */
+void show_child(const Brood__Child *child, const Brood__Worker *worker,
+                const Brood__ChildUsage *usage);
 /* "web: release 3, 2 of 2 replicas are ready", with advice if it is stopped. */
 void show_service_line(const Brood__Service *service);
 /* Prints all details of a service except its replicas. */

@@ -85,6 +85,7 @@ static void add_artifacts(Brood__Assignment *assignment, const struct child_reco
     /* The next run of a job may be placed on another node. */
     if (child->prefetch == NULL || spec_is_job(child->prefetch->outgoing)) return;
     message_autofree Brood__ChildSpec *next = spec_unpack(child->spec);
+    parameters_bind_artifacts(next, PARAMETERS_OF(child->rare));
     assignment->fetch = g_steal_pointer(&next->artifacts);
     assignment->n_fetch = next->n_artifacts;
     next->n_artifacts = 0;
@@ -163,6 +164,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     if (assignment->spec->dynamic_user)
         assignment->dynamic_user = child_dynamic_user(child, collected->route_key);
     PARAMETERS_SET(assignment, PARAMETERS_OF(child->rare));
+    parameters_bind_artifacts(assignment->spec, PARAMETERS_OF(child->rare));
     /* The policy is fixed for the epoch, even if the child is bound or unbound meanwhile. */
     if (child->held && assignment->spec->partition == BROOD__PARTITION_POLICY__AUTO)
         MESSAGE_SET(assignment->spec, partition, BROOD__PARTITION_POLICY__HOLD);

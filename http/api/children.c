@@ -112,11 +112,12 @@ bool children_check_supervisor(struct request *request)
                             supervisor);
 }
 
-/* Sleepers are listed only if all of them match, so that no request searches through them. */
+/* Sleepers are listed only if all of them match, or a range of their names, so that no request
+ * searches through them. */
 static bool selects_all_sleepers(const struct waiter_interest *filter)
 {
-    return filter->service != NULL && filter->prefix == NULL && filter->node == NULL &&
-           filter->supervisor == NULL && filter->group == NULL &&
+    return filter->service != NULL && filter->node == NULL && filter->supervisor == NULL &&
+           filter->group == NULL &&
            (filter->state < 0 || filter->state == BROOD__CHILD_STATE__STOPPED);
 }
 
@@ -128,6 +129,12 @@ static GPtrArray *read_batch(const struct state *state, const struct request *re
         access_name(state, request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL))
         return state_service_page(state, service, after, SLICES_STEP_RECORDS);
     GPtrArray *batch = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    const char *about = request->about != NULL ? request->about->name : NULL;
+    if (service == NULL && after == NULL && about != NULL && worker_name_key(about) != NULL) {
+        struct child_record *worker = state_child_or_sleeper(state, about);
+        if (worker != NULL) g_ptr_array_add(batch, worker);
+        return batch;
+    }
     EACH_CHILD (child, service == NULL ? walk_children(state, after)
                                        : walk_replicas(state, service, after)) {
         g_ptr_array_add(batch, child_ref(child));
@@ -205,6 +212,17 @@ static void respond_listing(struct request *request)
     list_respond(&listing->list);
 }
 
+/* Advances to a name shortly before the prefix, unless the cursor is beyond it. */
+static void skip_to_prefix(struct listing *listing)
+{
+    const char *prefix = listing->filter.prefix;
+    if (*prefix == '\0' || g_strcmp0(listing->list.after, prefix) >= 0) return;
+    /* No name contains the byte 0xff, which is not valid in UTF-8. */
+    g_autofree char *before = g_strconcat(prefix, "\xff", NULL);
+    before[strlen(prefix) - 1] -= 1;
+    list_advance(&listing->list, before);
+}
+
 void children_list(struct request *request)
 {
     struct listing *listing = g_new0(struct listing, 1);
@@ -222,7 +240,8 @@ void children_list(struct request *request)
     if (request->about != NULL && request->about->kind == SELECTS(SERVICE) &&
         filter->service == NULL)
         filter->service = request->about->name; /* uses the index */
-    request->response.shown_index = 0;          /* the first batch sets it */
+    if (listing->with_sleepers && filter->prefix != NULL) skip_to_prefix(listing);
+    request->response.shown_index = 0; /* the first batch sets it */
     slices_run(request, list_step, respond_listing);
 }
 
@@ -370,7 +389,9 @@ void children_create(struct request *request)
 
 static void action_done(struct request *request, struct apply_result *result)
 {
-    respond_written(request, MHD_HTTP_OK, result);
+    /* A start that would create a key has no child to show. */
+    if (request->dry_run && result->created) response_put_action(request, MHD_HTTP_OK, result);
+    else respond_written(request, MHD_HTTP_OK, result);
 }
 
 /* `body` supplies the command's fields of the same names. It may be NULL. */
@@ -392,6 +413,13 @@ static void act(struct request *request, Brood__ChildRequest__Kind kind,
 void children_act(struct request *request)
 {
     if (request_check_empty(request)) act(request, request->route->action, NULL);
+}
+
+void children_start(struct request *request)
+{
+    message_autofree Brood__WorkerPut *body =
+        request_decode(request, &brood__worker_put__descriptor);
+    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__START, &body->base);
 }
 
 void children_restart(struct request *request)

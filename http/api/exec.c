@@ -87,8 +87,7 @@ static bool begin_session(struct request *request, const struct state *state, GS
         return false;
     }
     const struct child_record *child =
-        exec_target_find(state, request->caller.rules, request->arguments[0],
-                         request_parameter(request, "key"), fault);
+        exec_target_find(state, request->caller.rules, request->arguments[0], fault);
     if (child == NULL) return false;
     const struct node_record *node = state_node(state, child->node);
     if (node == NULL || !node_has_agent(node) || node->registration->instance == NULL)

@@ -17,6 +17,7 @@
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/store/application_views.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workload.h"
@@ -185,7 +186,7 @@ static bool collect_next(struct request *request)
 static bool collect_one(struct export *export, const char *name, struct fault *fault)
 {
     struct workload workload;
-    const struct child_record *child = state_child(export->state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(export->state, name);
     if (!access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, name, fault))
         return false;
     if (child != NULL && child->spec->service != NULL)

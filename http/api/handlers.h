@@ -18,7 +18,7 @@ route_handler supervisors_list, supervisors_get, supervisors_put, supervisors_de
 route_handler removals_delete_application, removals_remove_workloads;
 /* children.c */
 route_handler children_list, search_get, children_get, children_put, children_create, children_act;
-route_handler children_restart, children_move, children_signal;
+route_handler children_start, children_restart, children_move, children_signal;
 route_handler runs_get;
 route_interest children_interest;
 /* services.c */

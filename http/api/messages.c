@@ -7,6 +7,7 @@
 #include "http/api/messages.h"
 #include "http/agent_links.h"
 #include "http/api/handlers.h"
+#include "http/api/workers.h"
 #include "http/call_retry.h"
 #include "http/http_thread.h"
 #include "http/render.h"
@@ -572,14 +573,22 @@ void messages_deliver(struct request *request, bool call, const struct message_t
     begin(request, call, false, target);
 }
 
+static void deliver_to_name(struct request *request, bool call)
+{
+    const char *name = request->arguments[0];
+    g_autofree char *service = worker_name_service(name);
+    if (service != NULL) workers_deliver(request, call, service, worker_name_key(name));
+    else begin(request, call, false, &(struct message_target){.name = name});
+}
+
 void names_send(struct request *request)
 {
-    begin(request, false, false, &(struct message_target){.name = request->arguments[0]});
+    deliver_to_name(request, false);
 }
 
 void names_call(struct request *request)
 {
-    begin(request, true, false, &(struct message_target){.name = request->arguments[0]});
+    deliver_to_name(request, true);
 }
 
 void groups_send(struct request *request)

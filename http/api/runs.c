@@ -5,6 +5,7 @@
 #include "http/list.h"
 #include "http/request_input.h"
 #include "http/response.h"
+#include "raft_fsm/store/keys.h"
 
 static void respond_all(struct request *request, const struct child_record *child)
 {
@@ -33,9 +34,8 @@ void runs_get(struct request *request)
 {
     uint64_t number = 0;
     if (!request_number(request, "run", 1, UINT64_MAX, &number)) return;
-    const struct child_record *found =
-        state_child(request_read_lock(request), request->arguments[0]);
-    g_autoptr(child_scope) child = found != NULL ? child_ref(found) : NULL;
+    g_autoptr(child_scope) child =
+        state_child_or_sleeper(request_read_lock(request), request->arguments[0]);
     request_read_unlock(request);
     if (child == NULL) children_respond_not_found(request, request->arguments[0]);
     else if (number == 0) respond_all(request, child);

@@ -7,6 +7,7 @@
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
 
 #include <string.h>
@@ -178,7 +179,7 @@ static bool examine_named(struct request *request)
     const struct search *search = request->data;
     const struct state *state = request_read_lock_again(request);
     for (char **name = search->names; *name != NULL; name++) {
-        const struct child_record *child = state_child(state, *name);
+        g_autoptr(child_scope) child = state_child_or_sleeper(state, *name);
         bool is_repeated = g_strv_contains((const char *const *)name + 1, *name);
         if (child != NULL && !is_repeated) examine(request, child);
     }
@@ -263,7 +264,10 @@ static bool read_words_and_names(struct request *request, struct search *search)
     }
     const char *names = request_parameter(request, "names");
     if (names == NULL) return true;
-    search->names = g_strsplit(names, ",", -1);
+    /* A key may contain commas. */
+    g_autoptr(child_scope) worker = state_child_or_sleeper(request_read_lock(request), names);
+    request_read_unlock(request);
+    search->names = g_strsplit(names, ",", worker != NULL ? 1 : -1);
     if (g_strv_length(search->names) <= BATCH_CHILDREN) return true;
     return response_problem(request, FAULT_INVALID, "/names",
                             "query parameter 'names' must have at most %d names", BATCH_CHILDREN);

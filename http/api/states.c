@@ -43,8 +43,7 @@ void states_get(struct request *request)
     if (child == NULL) {
         response_fault(request, &fault);
     } else if (stored_state_text(child->stored) == NULL) {
-        response_problem(request, FAULT_NOT_FOUND, "", "'%s' has no stored state",
-                         request->arguments[names_key(request) ? 1 : 0]);
+        response_problem(request, FAULT_NOT_FOUND, "", "'%s' has no stored state", child->name);
     } else {
         request->response.etag = child->stored->index;
         response_json(request, MHD_HTTP_OK, g_strdup(stored_state_text(child->stored)));

@@ -98,6 +98,9 @@ static struct child_record *reassign(struct state *state, const char *node,
     if (next->is_worker && state_index_is_lost(state, live->key_index)) {
         next->create_index = live->key_index;
         if (live->has_key_number) next->rare->key_number = live->key_number;
+    }
+    /* A process that was started after the copy was made has the key's newest parameters. */
+    if (next->is_worker && state_index_is_lost(state, live->epoch)) {
         message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
         if (parameters_check_new(spec, PARAMETERS_OF(live), &(struct fault){0}))
             PARAMETERS_SET(next->rare, PARAMETERS_OF(live));

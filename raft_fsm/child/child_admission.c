@@ -1,6 +1,7 @@
 #include "raft_fsm/child/child_admission.h"
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/parameters.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
@@ -126,7 +127,7 @@ bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, 
                        struct fault *fault)
 {
     for (size_t i = 0; i < spec->n_artifacts; i++) {
-        const char *sum = spec->artifacts[i]->blob;
+        const char *sum = parameters_blob(spec, spec->artifacts[i], PARAMETERS_NONE);
         if (sum == NULL || state_blob(state, sum) != NULL) continue;
         g_autofree char *own = g_strdup_printf("/artifacts/%zu/blob", i);
         fault_set(fault, FAULT_NOT_FOUND, field != NULL ? field : own,

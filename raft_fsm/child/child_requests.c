@@ -11,6 +11,7 @@
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/surge.h"
+#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/schedules.h"
@@ -135,15 +136,14 @@ static bool starts_process(const struct child_record *child, Brood__ChildRequest
                                     kind == BROOD__CHILD_REQUEST__KIND__TRIGGER));
 }
 
-/* These requests take effect without waking the worker. */
+/* The others need a process. Only a start wakes the worker. */
 static bool applies_to_sleeper(const Brood__ChildRequest *command)
 {
     switch (command->kind) {
-    case BROOD__CHILD_REQUEST__KIND__REPLACE_STATE:
-    case BROOD__CHILD_REQUEST__KIND__STOP: return true;
+    case BROOD__CHILD_REQUEST__KIND__SIGNAL:
+    case BROOD__CHILD_REQUEST__KIND__RELOAD: return false;
     case BROOD__CHILD_REQUEST__KIND__MOVE: return command->rebind;
-    case BROOD__CHILD_REQUEST__KIND__RESTART: return command->discard_state;
-    default: return false;
+    default: return true;
     }
 }
 
@@ -154,9 +154,10 @@ bool child_request_check(const struct state *state, const struct child_record *c
         return check_not_managed(child, "", fault);
     if (child->removing)
         return fault_set(fault, FAULT_CONFLICT, "", "the child '%s' is being removed", child->name);
-    if (child_is_asleep(child) && !applies_to_sleeper(command))
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "the worker '%s' is asleep; a request for its key wakes it", child->name);
+    if (child_is_asleep(child) && !applies_to_sleeper(command)) {
+        fault_set(fault, FAULT_CONFLICT, "", "the worker '%s' is asleep", child->name);
+        return fault_advise(fault, ADVICE_START_FIRST, child->name, NULL);
+    }
     if (child_risks_downgrade(child) && child->rare->recovery->differs &&
         starts_process(child, command->kind))
         return fault_set(fault, FAULT_CONFLICT, "", "cannot start '%s': " REASON_DOWNGRADE,
@@ -313,6 +314,12 @@ bool child_request_apply(struct state *state, const struct child_record *old,
         next->rare->recovery->unconfirmed = false;
         if (event == NULL) event = "start";
     }
+    bool starts = command->kind == BROOD__CHILD_REQUEST__KIND__START ||
+                  command->kind == BROOD__CHILD_REQUEST__KIND__RESTART;
+    if (starts && next->is_worker && !child_is_asleep(next) && !child_serves(next)) {
+        worker_await_start(state, next);
+        if (event == NULL) event = "start";
+    }
     if (command->discard_state) {
         handoff_discard(state, next);
         event = "restart";
@@ -321,9 +328,7 @@ bool child_request_apply(struct state *state, const struct child_record *old,
         child_unref(next);
         return false;
     }
-    if (command->kind == BROOD__CHILD_REQUEST__KIND__START ||
-        command->kind == BROOD__CHILD_REQUEST__KIND__RESTART)
-        run_begin_after_stop(state, next);
+    if (starts) run_begin_after_stop(state, next);
     child_store(state, next, event);
     return true;
 }

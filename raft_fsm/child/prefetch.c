@@ -1,6 +1,8 @@
 #include "raft_fsm/child/prefetch.h"
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/artifact.h"
+#include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
@@ -102,7 +104,9 @@ void child_keep_folder(struct child_record *next, const Brood__ChildSpec *before
     bool ran_well = next->has_run && next->failure == BROOD__CHILD_STATUS__FAILURE__NONE &&
                     (next->node == NULL || next->ready);
     if (!ran_well || before->n_artifacts == 0) return;
-    g_autofree char *folder = folder_of(before);
+    message_autofree Brood__ChildSpec *bound = message_copy(&before->base);
+    parameters_bind_artifacts(bound, PARAMETERS_OF(next->rare));
+    g_autofree char *folder = folder_of(bound);
     char *kept[LIMIT_KEPT_FOLDERS] = {folder};
     size_t count = 1;
     for (size_t i = 0; i < next->rare->n_kept_folders && count < LIMIT_KEPT_FOLDERS; i++)

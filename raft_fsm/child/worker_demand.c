@@ -1,5 +1,6 @@
 #include "raft_fsm/child/worker_demand.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/spec_checks.h"
 #include "lib/model/stored_state.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/restarts.h"
@@ -45,7 +46,16 @@ static uint64_t demand_ms(const struct child_record *worker)
 static void extend_demand(const struct state *state, struct child_record *next)
 {
     uint64_t duration_ms = demand_ms(next);
-    next->rare->wanted_until_ms = state->steady_ms + duration_ms + duration_ms / 3;
+    uint64_t until_ms = state->steady_ms + duration_ms + duration_ms / 3;
+    next->rare->wanted_until_ms = MAX(next->rare->wanted_until_ms, until_ms);
+}
+
+void worker_await_start(const struct state *state, struct child_record *next)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
+    uint64_t until_ms = state->steady_ms + demand_ms(next);
+    if (next->spec->has_readiness) until_ms += (uint64_t)spec_ready_timeout_ms(spec);
+    next->rare->wanted_until_ms = MAX(next->rare->wanted_until_ms, until_ms);
 }
 
 static bool waits_too_long(const struct child_record *worker, uint64_t now_ms)

@@ -17,6 +17,9 @@
 bool worker_needs_request(const struct child_record *worker, uint64_t now_ms);
 /* Records a request for a worker that is awake. One that has failed gets another attempt. */
 void worker_record_request(struct state *state, struct child_record *next);
+/* Keeps the worker wanted for as long as its start may take. An operator's request needs this,
+ * because it is not renewed while the operator waits. */
+void worker_await_start(const struct state *state, struct child_record *next);
 /* If the last attempt of a pending worker failed, makes it wait for up to four seconds from
  * `failed_ms`, so that requests cannot restart it in a tight loop. */
 void worker_delay_retry(const struct state *state, struct child_record *next, uint64_t failed_ms);

@@ -97,6 +97,33 @@ void worker_start(struct state *state, const char *name, const struct spec *spec
     child_store(state, next, only_renews ? NULL : "start");
 }
 
+bool worker_parameters_differ(const struct state *state, const char *name, struct parameters given)
+{
+    if (given.count == 0) return false;
+    g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);
+    if (worker == NULL || !worker->is_worker || worker->removing) return false;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(state_service_of(state, worker)->spec);
+    return parameters_differ(spec, PARAMETERS_OF(worker->rare), given);
+}
+
+void worker_change_parameters(struct state *state, const char *name, const Brood__ChildSpec *spec,
+                              struct parameters given)
+{
+    const struct child_record *worker = sleeper_load(state, name);
+    struct child_record *next = child_copy(worker);
+    PARAMETERS_MERGE(next->rare, spec, given);
+    next->rare->parameters_index = state->index;
+    /* The failures of one build say nothing about the next. */
+    string_set(&next->rare->worker_failure, NULL);
+    next->rare->worker_retries = 0;
+    next->rare->falls_asleep = next->rare->exits_at_once = next->has_run = false;
+    child_reset_restarts(state, next);
+    if (worker->node != NULL)
+        child_plan_stop(state, next, STOP_FOR(RELEASE), "its parameters were changed");
+    else if (!child_is_asleep(worker)) child_make_pending(state, next);
+    child_store(state, next, "updated");
+}
+
 void worker_update_record(struct state *state, struct child_record *next)
 {
     if (child_is_asleep(next)) next->since_ms = state->steady_ms; /* becomes the key's used_ms */

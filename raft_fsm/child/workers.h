@@ -5,6 +5,7 @@
 #ifndef BROOD_RAFT_FSM_CHILD_WORKERS_H
 #define BROOD_RAFT_FSM_CHILD_WORKERS_H
 
+#include "lib/model/spec/parameters.h"
 #include "raft_fsm/store/services.h"
 
 /* The numeric `on_demand` settings of the service's newest revision, or their defaults. */
@@ -24,6 +25,12 @@ void worker_put_to_sleep(struct state *state, const struct child_record *worker,
  */
 void worker_start(struct state *state, const char *name, const struct spec *spec,
                   uint64_t revision);
+/* Whether the key exists, and one of the given values is not its own. */
+bool worker_parameters_differ(const struct state *state, const char *name, struct parameters given);
+/* Gives an existing worker new values for some of the parameters that `spec` declares, and replaces
+ * its process, if it has one. A sleeper stays asleep. */
+void worker_change_parameters(struct state *state, const char *name, const Brood__ChildSpec *spec,
+                              struct parameters given);
 /* The part of child_store that applies only to workers. */
 void worker_update_record(struct state *state, struct child_record *next);
 

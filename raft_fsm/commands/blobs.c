@@ -46,10 +46,11 @@ bool check_delete_blob(const struct state *state, const Brood__DeleteBlob *comma
                          command->sha256);
     if (!check_condition(command->condition, blob->modify_index, &result->fault)) return false;
     if (!state_uses_blob(state, blob->sha256)) return true;
-    return fault_set(&result->fault, FAULT_CONFLICT, "",
-                     "blob %.12s is in use by a running child's spec, or by a spec that is kept "
-                     "for rollback",
-                     blob->sha256);
+    return fault_set(
+        &result->fault, FAULT_CONFLICT, "",
+        "blob %.12s is in use by a running child's spec, by a key, or by a spec that is kept "
+        "for rollback",
+        blob->sha256);
 }
 
 void apply_delete_blob(struct state *state, const Brood__DeleteBlob *command,

@@ -238,9 +238,62 @@ static bool check_replace_state(const struct state *state, const struct child_re
     return check_restart(state, child, fault);
 }
 
+/* These requests for a worker are about its key, which the first two create if necessary. Returns
+ * the equivalent request, for message_free; or NULL for any other name or kind. */
+static Brood__WorkerRequest *request_for_key(const Brood__ChildRequest *command)
+{
+    Brood__WorkerRequest request = BROOD__WORKER_REQUEST__INIT;
+    switch (command->kind) {
+    case BROOD__CHILD_REQUEST__KIND__START: request.kind = BROOD__WORKER_REQUEST__KIND__WAKE; break;
+    case BROOD__CHILD_REQUEST__KIND__REPLACE_STATE:
+        request.kind = BROOD__WORKER_REQUEST__KIND__REPLACE_STATE;
+        break;
+    case BROOD__CHILD_REQUEST__KIND__REMOVE:
+        request.kind = BROOD__WORKER_REQUEST__KIND__REMOVE;
+        break;
+    default: return NULL;
+    }
+    g_autofree char *service = worker_name_service(command->name);
+    if (service == NULL) return NULL;
+    request.service = service;
+    request.key = (char *)worker_name_key(command->name);
+    request.state = command->state;
+    request.condition = command->condition;
+    MESSAGE_BORROW(&request, parameters, command);
+    return message_copy(&request.base);
+}
+
+static bool check_key_request(const struct state *state, const Brood__ChildRequest *command,
+                              const Brood__WorkerRequest *request, struct apply_result *result)
+{
+    if (!check_worker_request(state, request, result)) return false;
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REPLACE_STATE) return true;
+    g_autoptr(child_scope) worker = state_child_or_sleeper(state, command->name);
+    if (worker == NULL || worker->removing)
+        return check_condition(command->condition, 0, &result->fault);
+    result->child = child_ref(worker);
+    if (!check_condition(command->condition, worker->modify_index, &result->fault)) return false;
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE) return true;
+    return child_request_check(state, worker, command, &result->fault);
+}
+
+static void apply_key_request(struct state *state, const Brood__ChildRequest *command,
+                              const Brood__WorkerRequest *request, struct apply_result *result)
+{
+    apply_worker_request(state, request, result);
+    if (command->kind != BROOD__CHILD_REQUEST__KIND__START) return;
+    /* Unlike a visitor, an operator also ends a restart delay, or a stop by the supervisor. */
+    result->changed |= child_request_apply(state, state_child(state, command->name), command);
+}
+
 bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result)
 {
+    message_autofree Brood__WorkerRequest *for_key = request_for_key(command);
+    if (for_key != NULL) return check_key_request(state, command, for_key, result);
+    if (command->n_parameters > 0)
+        return fault_set(&result->fault, FAULT_INVALID, "/parameters",
+                         "only a worker, which is named SERVICE/KEY, has parameters");
     g_autoptr(child_scope) child = state_child_or_sleeper(state, command->name);
     if (child == NULL || state_supervisor(state, child->spec->supervisor) == NULL)
         return state_no_child(state, command->name, "", &result->fault);
@@ -271,8 +324,11 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
     if (command->kind == BROOD__CHILD_REQUEST__KIND__STOP)
         rollouts_record_stop(state, command->name);
     struct workload workload;
-    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE &&
-        state_workload(state, command->name, &workload) && workload.child != NULL) {
+    message_autofree Brood__WorkerRequest *for_key = request_for_key(command);
+    if (for_key != NULL) {
+        apply_key_request(state, command, for_key, result);
+    } else if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE &&
+               state_workload(state, command->name, &workload) && workload.child != NULL) {
         result->rollout = workload_remove(state, command->name);
         result->changed = true;
     } else {

@@ -1,6 +1,5 @@
 #include "raft_fsm/commands/exec_target.h"
 #include "lib/model/advice.h"
-#include "lib/model/manifest/worker_key.h"
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/era.h"
@@ -17,9 +16,10 @@ static bool has_process(const struct child_record *child)
 
 static bool check_process(const struct child_record *child, struct fault *fault)
 {
-    if (child_is_asleep(child))
-        return fault_set(fault, FAULT_CONFLICT, "", "worker '%s' is asleep: wake it first",
-                         child->name);
+    if (child_is_asleep(child)) {
+        fault_set(fault, FAULT_CONFLICT, "", "the worker '%s' is asleep", child->name);
+        return fault_advise(fault, ADVICE_START_FIRST, child->name, NULL);
+    }
     if (child_runs_lost_spec(child))
         return fault_set(fault, FAULT_CONFLICT, "",
                          "the spec of '%s' was lost in a recovery: apply it again first",
@@ -32,15 +32,12 @@ static bool check_process(const struct child_record *child, struct fault *fault)
 
 /* Returns the name of one of the service's children, for g_free, or NULL with a fault. */
 static char *choose_child(const struct state *state, const struct service_record *service,
-                          const char *key, struct fault *fault)
+                          struct fault *fault)
 {
-    if (key != NULL) {
-        if (!worker_key_check(key, fault)) return NULL;
-        return worker_name(service->name, key);
-    }
     if (service->count == COUNT_ON_DEMAND) {
-        fault_set(fault, FAULT_INVALID, "key", "'%s' is an on-demand service: specify a key",
-                  service->name);
+        fault_set(fault, FAULT_INVALID, "/name",
+                  "'%s' is an on-demand service: name one of its workers, as in '%s/KEY'",
+                  service->name, service->name);
         return NULL;
     }
     const char *unready = NULL;
@@ -56,16 +53,12 @@ static char *choose_child(const struct state *state, const struct service_record
 }
 
 const struct child_record *exec_target_find(const struct state *state, const Brood__Token *token,
-                                            const char *name, const char *key, struct fault *fault)
+                                            const char *name, struct fault *fault)
 {
     if (!access_name(state, token, BROOD__RULE__RIGHT__DEPLOY, name, fault)) return NULL;
     const struct service_record *service = state_service(state, name);
-    if (key != NULL && (service == NULL || service->count != COUNT_ON_DEMAND)) {
-        fault_set(fault, FAULT_NOT_FOUND, "", "on-demand service '%s' not found", name);
-        return NULL;
-    }
     g_autofree char *chosen = NULL;
-    if (service != NULL) chosen = choose_child(state, service, key, fault);
+    if (service != NULL) chosen = choose_child(state, service, fault);
     else chosen = g_strdup(name);
     if (chosen == NULL) return NULL;
 

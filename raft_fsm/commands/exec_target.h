@@ -4,13 +4,13 @@
 
 #include "raft_fsm/store/state.h"
 
-/* `name` is a child or a service. For a service, the result is the worker of `key` or, if `key` is
- * NULL, a replica, preferably a ready one. A NULL `token` is unrestricted.
+/* `name` is a child or a service. For a service, the result is a replica, preferably a ready one.
+ * A NULL `token` is unrestricted.
  *
  * The result is borrowed from the state, and has a node. The permission holds only for its epoch.
  * Returns NULL with the fault `invalid`, `not_found`, `forbidden`, or `conflict` if no process is
  * running. */
 const struct child_record *exec_target_find(const struct state *state, const Brood__Token *token,
-                                            const char *name, const char *key, struct fault *fault);
+                                            const char *name, struct fault *fault);
 
 #endif

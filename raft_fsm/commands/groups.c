@@ -4,16 +4,18 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/keys_internal.h"
 
 bool check_put_member(const struct state *state, const Brood__PutMember *command,
                       struct apply_result *result)
 {
-    const struct child_record *child = state_child(state, command->name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, command->name);
     if (!name_is_valid(command->group)) {
         return fault_set(&result->fault, FAULT_INVALID, "/group", "invalid group name '%.64s'",
                          command->group);
     }
-    if (child == NULL) return state_no_child(state, command->name, "/name", &result->fault);
+    if (child == NULL || state_supervisor(state, child->spec->supervisor) == NULL)
+        return state_no_child(state, command->name, "/name", &result->fault);
     result->child = child_ref(child);
     if (child->removing) {
         return fault_set(&result->fault, FAULT_CONFLICT, "", "the child '%s' is being removed",
@@ -47,7 +49,7 @@ void apply_put_member(struct state *state, const Brood__PutMember *command,
     if (!check_put_member(state, command, result)) return;
     result->changed = command->leave || result->created;
     if (!result->changed) return;
-    struct child_record *next = child_copy(result->child);
+    struct child_record *next = child_copy(sleeper_load(state, command->name));
     if (command->leave) child_leave(next, command->group);
     else child_join(next, command->group);
     child_store(state, next, command->leave ? "group_left" : "group_joined");

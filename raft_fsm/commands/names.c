@@ -5,6 +5,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/store/keys.h"
 
 static uint64_t modify_index(const struct name_record *record)
 {
@@ -63,7 +64,7 @@ bool check_delete_name(const struct state *state, const Brood__DeleteName *comma
                        struct apply_result *result)
 {
     const struct name_record *old = state_name(state, command->name);
-    const struct child_record *child = state_child(state, command->name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, command->name);
     if (child != NULL) {
         result->child = child_ref(child);
         return fault_set(&result->fault, FAULT_CONFLICT, "",

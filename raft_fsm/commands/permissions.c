@@ -13,9 +13,11 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_privilege.h"
+#include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/rollouts.h"
@@ -784,21 +786,46 @@ static bool may_put_child(struct auth_context *auth, const Brood__Command *comma
     return may_put(auth, job) && may_inherit_secrets(auth, job, put->like);
 }
 
+/* Whoever chooses an artifact runs a program with the service's user and secrets. Any other new
+ * value restarts the worker. Neither applies to values that the key already has. */
+static bool may_give_parameters(struct auth_context *auth, const char *name,
+                                struct parameters given)
+{
+    if (given.count == 0) return true;
+    g_autofree char *service = worker_name_service(name);
+    const struct service_record *record =
+        service != NULL ? state_service(auth->state, service) : NULL;
+    if (record == NULL) return true; /* the command will fail */
+    bool exists = worker_exists(auth->state, name);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(record->spec);
+    for (size_t i = 0; i < given.count; i++) {
+        struct parameters one = {given.entries + i, 1};
+        if (exists && !worker_parameters_differ(auth->state, name, one)) continue;
+        if (exists && !access_name(auth->state, auth->token, OPERATE, name, auth->fault))
+            return refuse_field(auth, "/parameters");
+        if (parameter_names_blob(spec, given.entries[i]->key) && !may_alter(auth, service))
+            return refuse_field(auth, "/parameters");
+    }
+    return true;
+}
+
 static bool may_request_child(struct auth_context *auth, const Brood__Command *command)
 {
     const Brood__ChildRequest *request = command->child_request;
-    bool deploys = request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE || request->rebind;
-    return deploys ? may_alter(auth, request->name)
-                   : access_name(auth->state, auth->token, OPERATE, request->name, auth->fault);
+    if (request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE || request->rebind)
+        return may_alter(auth, request->name);
+    if (!access_name(auth->state, auth->token, OPERATE, request->name, auth->fault)) return false;
+    return may_give_parameters(auth, request->name, PARAMETERS_OF(request));
 }
 
 static bool may_request_worker(struct auth_context *auth, const Brood__Command *command)
 {
     const Brood__WorkerRequest *request = command->worker_request;
-    return access_name(
-        auth->state, auth->token,
-        request->kind != BROOD__WORKER_REQUEST__KIND__WAKE ? OPERATE : BROOD__RULE__RIGHT__CALL,
-        request->service, auth->fault);
+    Brood__Rule__Right right =
+        request->kind != BROOD__WORKER_REQUEST__KIND__WAKE ? OPERATE : BROOD__RULE__RIGHT__CALL;
+    if (!access_name(auth->state, auth->token, right, request->service, auth->fault)) return false;
+    g_autofree char *name = worker_name(request->service, request->key);
+    return may_give_parameters(auth, name, PARAMETERS_OF(request));
 }
 
 static bool may_put_supervisor(struct auth_context *auth, const Brood__Command *command)

@@ -1,6 +1,7 @@
 /* workers.c — requests for one key of an on-demand service. */
 #include "raft_fsm/child/workers.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
@@ -9,6 +10,7 @@
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
+#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/workload.h"
@@ -32,18 +34,33 @@ static bool check_creation(const struct service_record *service,
     return parameters_check_new(spec, PARAMETERS_OF(command), fault);
 }
 
-/* Checks that the key exists with the command's parameters, or may be created with them. */
+static bool check_blobs(const struct state *state, const Brood__ChildSpec *spec,
+                        const Brood__WorkerRequest *command, struct fault *fault)
+{
+    EACH_REPEATED (const Brood__StringEntry, entry, command, parameters) {
+        if (!parameter_names_blob(spec, entry->key) || state_blob(state, entry->value) != NULL)
+            continue;
+        g_autofree char *field = g_strconcat("/parameters/", entry->key, NULL);
+        fault_set(fault, FAULT_NOT_FOUND, field,
+                  "the parameter '%s' refers to blob %s, which was not found", entry->key,
+                  entry->value);
+        return fault_advise(fault, ADVICE_PUSH_ARTIFACT, NULL, NULL);
+    }
+    return true;
+}
+
+/* Checks that the key exists or may be created, and may have the command's parameters. */
 static bool check_key(const struct state *state, const Brood__WorkerRequest *command,
                       const char *name, struct fault *fault)
 {
     const struct service_record *service = state_service(state, command->service);
     if (command->visitor && command->n_parameters > 0)
         return fault_set(fault, FAULT_INVALID, "/parameters", "a visitor cannot give parameters");
-    if (!worker_exists(state, name)) return check_creation(service, command, fault);
+    if (!worker_exists(state, name) && !check_creation(service, command, fault)) return false;
     if (command->n_parameters == 0) return true;
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
-    g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);
-    return parameters_check_same(spec, PARAMETERS_OF(worker->rare), PARAMETERS_OF(command), fault);
+    if (!parameters_check_given(spec, PARAMETERS_OF(command), fault)) return false;
+    return check_blobs(state, spec, command, fault);
 }
 
 static bool check_wake(const struct state *state, const Brood__WorkerRequest *command,
@@ -56,7 +73,8 @@ static bool check_wake(const struct state *state, const Brood__WorkerRequest *co
     result->created = !worker_exists(state, name);
     result->changed = child == NULL || child->rare->falls_asleep ||
                       child->desired == BROOD__DESIRED__DESIRED_STOPPED ||
-                      worker_needs_request(child, state->steady_ms);
+                      worker_needs_request(child, state->steady_ms) ||
+                      worker_parameters_differ(state, name, PARAMETERS_OF(command));
     return true;
 }
 
@@ -108,6 +126,11 @@ bool check_worker_request(const struct state *state, const Brood__WorkerRequest 
 
 static void apply_wake(struct state *state, const Brood__WorkerRequest *command, const char *name)
 {
+    if (worker_parameters_differ(state, name, PARAMETERS_OF(command))) {
+        const struct service_record *service = state_service(state, command->service);
+        message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+        worker_change_parameters(state, name, spec, PARAMETERS_OF(command));
+    }
     worker_wake(state, command->service, command->key, PARAMETERS_OF(command));
     if (!command->undelivered || state_child(state, name)->rare->worker_failure != NULL) return;
     struct child_record *next = child_copy(state_child(state, name));

@@ -1,7 +1,9 @@
 #include "raft_fsm/store/blobs.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/artifact.h"
 #include "raft_fsm/store/applications.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/state_internal.h"
 
 const Brood__Blob *state_blob(const struct state *state, const char *sum)
@@ -17,7 +19,7 @@ const Brood__Blob *state_next_blob(const struct state *state, const char *after)
 
 bool state_uses_blob(const struct state *state, const char *sum)
 {
-    return g_hash_table_contains(state->blobs->uses, sum);
+    return g_hash_table_contains(state->blobs->uses, sum) || sleepers_use_blob(state, sum);
 }
 
 uint64_t state_blob_removed_index(const struct state *state)
@@ -46,18 +48,26 @@ void blobs_insert(struct blobs *blobs, const Brood__Blob *blob)
     g_tree_replace(blobs->records, copy->sha256, copy);
 }
 
-static void count_sum(struct blobs *blobs, const char *sum, int change)
+static void count_sum(GHashTable *uses, const char *sum, int change)
 {
-    int count = GPOINTER_TO_INT(g_hash_table_lookup(blobs->uses, sum)) + change;
+    int count = GPOINTER_TO_INT(g_hash_table_lookup(uses, sum)) + change;
     g_assert(count >= 0);
-    if (count == 0) g_hash_table_remove(blobs->uses, sum);
-    else g_hash_table_insert(blobs->uses, g_strdup(sum), GINT_TO_POINTER(count));
+    if (count == 0) g_hash_table_remove(uses, sum);
+    else g_hash_table_insert(uses, g_strdup(sum), GINT_TO_POINTER(count));
+}
+
+void blobs_count_parameters(GHashTable *uses, struct parameters parameters, int change)
+{
+    for (size_t i = 0; i < parameters.count; i++) {
+        const char *value = parameters.entries[i]->value;
+        if (sha256_is_valid(value)) count_sum(uses, value, change);
+    }
 }
 
 void blobs_count_spec(struct blobs *blobs, const struct spec *spec, int change)
 {
     for (char **sum = spec != NULL ? spec->blobs : NULL; sum != NULL && *sum != NULL; sum++)
-        count_sum(blobs, *sum, change);
+        count_sum(blobs->uses, *sum, change);
 }
 
 static void count_child(struct blobs *blobs, const struct child_record *child, int change)
@@ -65,6 +75,7 @@ static void count_child(struct blobs *blobs, const struct child_record *child, i
     if (child == NULL) return;
     blobs_count_spec(blobs, child->spec, change);
     blobs_count_spec(blobs, child_assigned_spec(child), change);
+    blobs_count_parameters(blobs->uses, PARAMETERS_OF(child->rare), change);
 }
 
 void blobs_count_service(struct blobs *blobs, const struct service_record *service, int change)
@@ -77,7 +88,8 @@ void blobs_record_child(struct blobs *blobs, const struct child_record *old,
                         const struct child_record *next)
 {
     if (old != NULL && next != NULL && old->spec == next->spec &&
-        child_assigned_spec(old) == child_assigned_spec(next))
+        child_assigned_spec(old) == child_assigned_spec(next) &&
+        old->rare->n_parameters + next->rare->n_parameters == 0)
         return;
     count_child(blobs, next, 1);
     count_child(blobs, old, -1);

@@ -3,13 +3,15 @@
 #ifndef BROOD_RAFT_FSM_STORE_BLOBS_H
 #define BROOD_RAFT_FSM_STORE_BLOBS_H
 
+#include "lib/model/spec/parameters.h"
 #include "raft_fsm/store/rollouts.h"
 
 /* Borrowed until the state changes; NULL: there is none. */
 const Brood__Blob *state_blob(const struct state *state, const char *sum);
 /* The first blob whose sum sorts after `after` (NULL: the first of all). Also borrowed. */
 const Brood__Blob *state_next_blob(const struct state *state, const char *after);
-/* Whether a workload, a kept release or an active rollout refers to the blob. */
+/* Whether a workload, a key, a kept release or an active rollout refers to the blob. Cost:
+ * O(on-demand services) if only sleepers do, or nothing does. */
 bool state_uses_blob(const struct state *state, const char *sum);
 /* The index at which a blob was last removed; 0: never. */
 uint64_t state_blob_removed_index(const struct state *state);
@@ -32,6 +34,9 @@ void blobs_record_child(struct blobs *blobs, const struct child_record *old,
 void blobs_count_service(struct blobs *blobs, const struct service_record *service, int change);
 /* The same for one spec. */
 void blobs_count_spec(struct blobs *blobs, const struct spec *spec, int change);
+/* The same for a key's parameters, in a table like `blobs.uses`. Every value that has the form of a
+ * checksum counts, because any revision of the service may use it as one. */
+void blobs_count_parameters(GHashTable *uses, struct parameters parameters, int change);
 /* The same for what an active rollout may yet give to its children. */
 void blobs_count_rollout(struct blobs *blobs, const struct rollout *rollout, int change);
 /* Counts all uses again. NULL, or the invariant that does not hold. */

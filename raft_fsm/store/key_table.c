@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "lib/model/manifest/replica.h"
+#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/data_claims.h"
 #include <string.h>
 
@@ -126,6 +127,8 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
     }
     size_t size = stored_state_size(key_table_stored(table, key));
     table->state_bytes = one_more ? table->state_bytes + size : table->state_bytes - size;
+    if (key->rare != NULL)
+        blobs_count_parameters(table->blobs, PARAMETERS_OF(key->rare), one_more ? 1 : -1);
     claims_count(table->claims, key->name, NULL, key->data, one_more);
     if (key->data != NULL && !key->data->rebind) count_at_home(table, key, one_more);
     if (key->data != NULL) count_on_node(table, key->data->node, one_more);
@@ -154,6 +157,7 @@ struct key_table *key_table_new(const Brood__KeyTable *head)
             name_set_new_ordered(index == KEYS_WITH_ALARM ? compare_alarms : compare_uses);
     table->claims = claims_new();
     table->by_home = g_tree_new_full(compare_keys, NULL, g_free, (GDestroyNotify)name_set_free);
+    table->blobs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     table->by_node = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     return table;
 }
@@ -162,6 +166,7 @@ void key_table_free(struct key_table *table)
 {
     g_hash_table_unref(table->by_node);
     g_tree_unref(table->by_home);
+    g_hash_table_unref(table->blobs);
     g_tree_unref(table->claims);
     for (enum key_index index = 0; index < KEY_INDEXES; index++)
         name_set_free(table->indexes[index]);

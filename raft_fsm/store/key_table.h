@@ -30,6 +30,7 @@ struct key_table {
     GTree *claims;        /* of the keys' data locations: see claims_new */
     GHashTable *by_node;  /* see state_sleepers_on; its iteration order is never used */
     GTree *by_home;       /* a name_set for each node and agent id to which keys are bound */
+    GHashTable *blobs;    /* see blobs_count_parameters */
     uint64_t state_bytes; /* of the keys */
 
     /* Only while its service exists: */

@@ -391,6 +391,15 @@ uint32_t state_sleepers_on(const struct state *state, const char *service, const
     return table != NULL ? GPOINTER_TO_UINT(g_hash_table_lookup(table->by_node, node)) : 0;
 }
 
+bool sleepers_use_blob(const struct state *state, const char *sum)
+{
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->tables)
+        if (g_hash_table_contains(table->blobs, sum)) return true;
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->removed)
+        if (g_hash_table_contains(table->blobs, sum)) return true;
+    return false;
+}
+
 /* --------------------------------------------------------------- invariants */
 
 static const char *check_table(const struct state *state, const struct key_table *table)

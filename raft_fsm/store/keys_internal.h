@@ -17,6 +17,8 @@ void keys_free(struct keys *keys);
 /* The tables that commands have deleted, or NULL. Unreffing the array frees them, which can take
  * long and may be done by any thread. */
 GPtrArray *keys_take_dropped(struct state *state);
+/* Whether a parameter of a sleeper, or of a key whose removal can be undone, names the blob. */
+bool sleepers_use_blob(const struct state *state, const char *sum);
 /* NULL, or the first invariant that does not hold. */
 const char *keys_check_invariants(const struct state *state);
 

@@ -611,6 +611,5 @@ bool state_no_child(const struct state *state, const char *name, const char *fie
     const char *hint = "";
     if (state_service(state, name) != NULL) hint = ": it is the name of a service";
     else if (state_node(state, name) != NULL) hint = ": it is the name of a node";
-    else if (state_sleeper(state, name) != NULL) hint = ": it is a worker that is asleep";
     return fault_set(fault, FAULT_NOT_FOUND, field, "child '%s' not found%s", name, hint);
 }

@@ -4,6 +4,7 @@
 #include "lib/model/arena.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/lease_parameters.h"
+#include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include "raft_fsm/store/records.h"
@@ -48,9 +49,10 @@ static void spec_copy_secrets(struct spec *spec, const Brood__ChildSpec *message
 static void spec_copy_blobs(struct spec *spec, const Brood__ChildSpec *message)
 {
     for (size_t i = 0, count = 0; i < message->n_artifacts; i++) {
-        if (message->artifacts[i]->blob == NULL) continue;
+        const char *sum = parameters_blob(message, message->artifacts[i], PARAMETERS_NONE);
+        if (sum == NULL) continue;
         if (spec->blobs == NULL) spec->blobs = g_new0(char *, message->n_artifacts + 1);
-        spec->blobs[count++] = g_strdup(message->artifacts[i]->blob);
+        spec->blobs[count++] = g_strdup(sum);
     }
 }
 

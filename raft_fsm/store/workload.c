@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/services_internal.h"
 
@@ -61,7 +62,7 @@ uint64_t workload_revision_for(const struct state *state, const char *name, cons
 
 bool state_no_workload(const struct state *state, const char *name, struct fault *fault)
 {
-    const struct child_record *child = state_child(state, name);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
     if (child == NULL || child->removing || child->spec->service == NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "", "service or child '%s' not found", name);
     return fault_set(fault, FAULT_NOT_FOUND, "", "'%s' is a replica; specify its service '%s'",

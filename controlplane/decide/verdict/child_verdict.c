@@ -84,11 +84,21 @@ static bool evaluate_worker_start(struct evaluation *evaluation, const struct ch
     return true;
 }
 
+/* Whether the request was to start this worker, and not its service. */
+static bool is_started_worker(const struct evaluation *evaluation, const struct child_record *child,
+                              enum goal goal)
+{
+    return goal == GOAL_RUNNING && child->is_worker &&
+           g_strcmp0(evaluation->expected->name, child->name) == 0;
+}
+
 /* For a child that is meant to run, and does not. */
 static void evaluate_absent(struct evaluation *evaluation, const struct child_record *child,
                             enum goal goal)
 {
-    if (goal == GOAL_READY && child->is_worker && evaluate_worker_start(evaluation, child)) return;
+    bool awaits_worker =
+        (goal == GOAL_READY && child->is_worker) || is_started_worker(evaluation, child, goal);
+    if (awaits_worker && evaluate_worker_start(evaluation, child)) return;
     /* It has used up its restart limit, or can start nowhere. A look-up or a move did not cause
      * that, and waits for the next attempt. */
     bool gives_up = child->state == CHILD_STATE(BACKOFF) && child->rare->exhausted > 0 &&
@@ -154,9 +164,15 @@ static bool owes_reload(const struct evaluation *evaluation, const struct child_
 static void evaluate_running(struct evaluation *evaluation, const struct child_record *child,
                              enum goal goal)
 {
-    if (child_is_asleep(child)) {
+    bool is_started = is_started_worker(evaluation, child, goal);
+    uint64_t since = evaluation->expected->since;
+    if (is_started && child->rare->parameters_index > since) {
+        evaluation_find(evaluation, OUTCOME(SUPERSEDED), 0,
+                        "another request changed the parameters of %s while this one was waiting",
+                        child->name);
+    } else if (child_is_asleep(child)) {
         bool has_failed = child->rare->worker_failure != NULL;
-        if (goal == GOAL_READY)
+        if (goal == GOAL_READY || (is_started && has_failed && child->modify_index > since))
             find(evaluation, child, has_failed ? OUTCOME(FAILED) : OUTCOME(CONFLICT));
     } else if (stays_down(child) && goal == GOAL_MOVED && child_binding(child) != NULL) {
         evaluate_stopped(evaluation,
@@ -184,7 +200,8 @@ static void evaluate_running(struct evaluation *evaluation, const struct child_r
         evaluate_surge_wait(evaluation, child, false);
     } else if (goal == GOAL_MOVED && child->assigned->move_waits) {
         find(evaluation, child, OUTCOME(PENDING));
-    } else if (!child->spec->has_readiness && !child->is_worker && !goal_is_of_rollout(goal)) {
+    } else if (!child->spec->has_readiness && (!child->is_worker || is_started) &&
+               !goal_is_of_rollout(goal)) {
         evaluation->processes += child_fencing_token(child);
         evaluation->started_steady_ms =
             MAX(evaluation->started_steady_ms, child->started_steady_ms);

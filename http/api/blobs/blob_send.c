@@ -5,6 +5,8 @@
 #include "http/http_thread.h"
 #include "http/request_input.h"
 #include "http/response.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/parameters.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -137,9 +139,15 @@ void blobs_content(struct request *request)
     send_blob(request, request->arguments[0]);
 }
 
-static bool names_blob(const struct spec *spec, const char *sum)
+static bool names_blob(const struct child_record *child, const struct spec *stored, const char *sum)
 {
-    return spec->blobs != NULL && g_strv_contains((const char *const *)spec->blobs, sum);
+    if (child->rare->n_parameters == 0)
+        return stored->blobs != NULL && g_strv_contains((const char *const *)stored->blobs, sum);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(stored);
+    EACH_REPEATED (const Brood__Artifact, artifact, spec, artifacts)
+        if (g_strcmp0(parameters_blob(spec, artifact, PARAMETERS_OF(child->rare)), sum) == 0)
+            return true;
+    return false;
 }
 
 /* A node's stolen credentials must not expose the programs of other nodes. */
@@ -149,7 +157,9 @@ void agents_blob(struct request *request)
     g_autoptr(GPtrArray) children = state_assigned(request_read_lock(request), node, 0);
     request_read_unlock(request);
     EACH_POINTER (const struct child_record, child, children) {
-        if (!names_blob(child->spec, sum) && !names_blob(child_assigned_spec(child), sum)) continue;
+        if (!names_blob(child, child->spec, sum) &&
+            !names_blob(child, child_assigned_spec(child), sum))
+            continue;
         send_blob(request, sum);
         return;
     }

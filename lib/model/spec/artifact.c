@@ -1,6 +1,7 @@
 #include "lib/model/spec/artifact.h"
 #include "lib/base/hex.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/parameters.h"
 #include <glib.h>
 #include <string.h>
 
@@ -64,10 +65,25 @@ static bool check_text(const Brood__Artifact *artifact, const struct json_path *
     return true;
 }
 
+static bool check_blob(const Brood__ChildSpec *spec, const Brood__Artifact *artifact,
+                       const struct json_path *at, struct fault *fault)
+{
+    const Brood__KeyParameter *declared = parameter_of_artifact(spec, artifact);
+    if (declared != NULL) {
+        if (declared->default_ == NULL || sha256_is_valid(declared->default_)) return true;
+        return json_path_refuse_key(at, "blob", fault, "the default of '%.64s' must be a checksum",
+                                    artifact->blob);
+    }
+    if (artifact->blob != NULL && g_str_has_prefix(artifact->blob, "${BROOD_PARAM_"))
+        return json_path_refuse_key(at, "blob", fault,
+                                    "'%.64s' is not a parameter in 'on_demand.parameters'",
+                                    artifact->blob);
+    return check_sum(artifact->blob, json_path_key(at, "blob"), fault);
+}
+
 static bool check_source(const Brood__Artifact *artifact, const struct json_path *at,
                          struct fault *fault)
 {
-    if (!check_sum(artifact->blob, json_path_key(at, "blob"), fault)) return false;
     if (!check_sum(artifact->sha256, json_path_key(at, "sha256"), fault)) return false;
     if ((artifact->url != NULL) + (artifact->blob != NULL) + (artifact->text != NULL) != 1)
         return json_path_refuse(at, fault,
@@ -136,6 +152,7 @@ bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, s
     struct json_path list = json_path_key(at, "artifacts");
     for (size_t i = 0; i < spec->n_artifacts; i++) {
         struct json_path item = json_path_index(&list, i);
+        if (!check_blob(spec, spec->artifacts[i], &item, fault)) return false;
         if (!check_source(spec->artifacts[i], &item, fault)) return false;
         if (!check_target(spec->artifacts, i, &item, fault)) return false;
     }

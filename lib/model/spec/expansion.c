@@ -30,6 +30,8 @@ static const struct {
     {&brood__child_spec__descriptor, "meta", EXPANDS_FREE_TEXT},
     {&brood__child_spec__descriptor, "secrets", EXPANDS_FREE_TEXT},
     {&brood__reload__descriptor, "config_version", EXPANDS_FREE_TEXT},
+    {&brood__artifact__descriptor, "blob",
+     EXPANDS_ALL}, /* artifacts_check allows only a parameter */
     {&brood__artifact__descriptor, "text", EXPANDS_FOREIGN}, /* children share the file */
 };
 

@@ -1,6 +1,7 @@
 #include "lib/model/spec/parameters.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/artifact.h"
 #include "lib/model/spec/pattern.h"
 #include "lib/model/spec/spec_helpers.h"
 #include <string.h>
@@ -30,11 +31,17 @@ char *parameter_variable(const Brood__KeyParameter *declared)
     return g_ascii_strup(name, -1);
 }
 
+static const Brood__StringEntry *find_entry(struct parameters values, const char *name)
+{
+    for (size_t i = 0; i < values.count; i++)
+        if (g_strcmp0(values.entries[i]->key, name) == 0) return values.entries[i];
+    return NULL;
+}
+
 const char *parameter_value(const Brood__KeyParameter *declared, struct parameters given)
 {
-    for (size_t i = 0; i < given.count; i++)
-        if (g_strcmp0(given.entries[i]->key, declared->name) == 0) return given.entries[i]->value;
-    return declared->default_;
+    const Brood__StringEntry *entry = find_entry(given, declared->name);
+    return entry != NULL ? entry->value : declared->default_;
 }
 
 const char *parameters_find_missing(const Brood__ChildSpec *spec, struct parameters given)
@@ -84,17 +91,54 @@ bool parameters_check_declared(const Brood__OnDemand *on_demand, const struct js
     return true;
 }
 
+/* ---------------------------------------------------------------- artifacts */
+
+const Brood__KeyParameter *parameter_of_artifact(const Brood__ChildSpec *spec,
+                                                 const Brood__Artifact *artifact)
+{
+    if (artifact->blob == NULL || artifact->blob[0] != '$') return NULL;
+    EACH_REPEATED (const Brood__KeyParameter, declared, spec_on_demand(spec), parameters) {
+        g_autofree char *variable = parameter_variable(declared);
+        g_autofree char *reference = g_strconcat("${", variable, "}", NULL);
+        if (strcmp(reference, artifact->blob) == 0) return declared;
+    }
+    return NULL;
+}
+
+bool parameter_names_blob(const Brood__ChildSpec *spec, const char *name)
+{
+    EACH_REPEATED (const Brood__Artifact, artifact, spec, artifacts) {
+        const Brood__KeyParameter *declared = parameter_of_artifact(spec, artifact);
+        if (declared != NULL && g_strcmp0(declared->name, name) == 0) return true;
+    }
+    return false;
+}
+
+const char *parameters_blob(const Brood__ChildSpec *spec, const Brood__Artifact *artifact,
+                            struct parameters given)
+{
+    const Brood__KeyParameter *declared = parameter_of_artifact(spec, artifact);
+    if (declared == NULL) return artifact->blob;
+    const char *value = parameter_value(declared, given);
+    return value != NULL && sha256_is_valid(value) ? value : NULL;
+}
+
+void parameters_bind_artifacts(Brood__ChildSpec *spec, struct parameters given)
+{
+    EACH_REPEATED (Brood__Artifact, artifact, spec, artifacts) {
+        const char *sum = parameters_blob(spec, artifact, given);
+        if (sum == NULL || sum == artifact->blob) continue;
+        g_free(artifact->blob);
+        artifact->blob = g_strdup(sum);
+    }
+}
+
 /* ---------------------------------------------------------------- values */
 
 static bool refuse(const char *name, const char *problem, struct fault *fault)
 {
     struct json_path at = json_path_start("/parameters");
     return json_path_refuse_key(&at, name, fault, "the parameter '%.64s' %s", name, problem);
-}
-
-static bool refuse_undeclared(const char *name, struct fault *fault)
-{
-    return refuse(name, "is not declared in the service's on_demand.parameters", fault);
 }
 
 static bool check_value(const Brood__KeyParameter *declared, const char *value, struct fault *fault)
@@ -114,35 +158,67 @@ static bool check_value(const Brood__KeyParameter *declared, const char *value, 
     return refuse(declared->name, problem, fault);
 }
 
-bool parameters_check_new(const Brood__ChildSpec *spec, struct parameters given,
-                          struct fault *fault)
+bool parameters_check_given(const Brood__ChildSpec *spec, struct parameters given,
+                            struct fault *fault)
 {
     for (size_t i = 0; i < given.count; i++) {
         const Brood__StringEntry *entry = given.entries[i];
         const Brood__KeyParameter *declared = find_declared(spec_on_demand(spec), entry->key);
-        if (declared == NULL) return refuse_undeclared(entry->key, fault);
+        if (declared == NULL)
+            return refuse(entry->key, "is not declared in the service's on_demand.parameters",
+                          fault);
         if (parameter_value(declared, given) != entry->value)
             return refuse(entry->key, "is given twice", fault);
+        if (parameter_names_blob(spec, entry->key) && !sha256_is_valid(entry->value))
+            return refuse(entry->key,
+                          "names an artifact, so it must be a SHA-256 checksum of 64 lower-case "
+                          "hexadecimal digits",
+                          fault);
         if (!check_value(declared, entry->value, fault)) return false;
     }
+    return true;
+}
+
+bool parameters_check_new(const Brood__ChildSpec *spec, struct parameters given,
+                          struct fault *fault)
+{
+    if (!parameters_check_given(spec, given, fault)) return false;
     const char *missing = parameters_find_missing(spec, given);
     if (missing != NULL) return refuse(missing, "is required for a new key", fault);
     return true;
 }
 
-bool parameters_check_same(const Brood__ChildSpec *spec, struct parameters stored,
-                           struct parameters given, struct fault *fault)
+/* ---------------------------------------------------------------- changes */
+
+bool parameters_differ(const Brood__ChildSpec *spec, struct parameters stored,
+                       struct parameters given)
 {
     for (size_t i = 0; i < given.count; i++) {
         const Brood__StringEntry *entry = given.entries[i];
         const Brood__KeyParameter *declared = find_declared(spec_on_demand(spec), entry->key);
-        if (declared == NULL) return refuse_undeclared(entry->key, fault);
-        if (g_strcmp0(parameter_value(declared, stored), entry->value) == 0) continue;
-        g_autofree char *field = g_strconcat("/parameters/", entry->key, NULL);
-        return fault_set(fault, FAULT_CONFLICT, field,
-                         "the key already exists with another value of the parameter '%s'; delete "
-                         "the key first, or use another key",
-                         entry->key);
+        if (declared == NULL || g_strcmp0(parameter_value(declared, stored), entry->value) != 0)
+            return true;
     }
-    return true;
+    return false;
+}
+
+static int compare_entries(const void *a, const void *b)
+{
+    const Brood__StringEntry *const *left = a, *const *right = b;
+    return strcmp((*left)->key, (*right)->key);
+}
+
+void parameters_merge(Brood__StringEntry ***entries, size_t *count, const Brood__ChildSpec *spec,
+                      struct parameters given)
+{
+    struct parameters stored = {*entries, *count};
+    const Brood__OnDemand *on_demand = spec_on_demand(spec);
+    g_autoptr(GPtrArray) merged = g_ptr_array_new_with_free_func(message_free);
+    EACH_REPEATED (const Brood__KeyParameter, declared, on_demand, parameters) {
+        const Brood__StringEntry *entry = find_entry(given, declared->name);
+        if (entry == NULL) entry = find_entry(stored, declared->name);
+        if (entry != NULL) g_ptr_array_add(merged, message_copy(&entry->base));
+    }
+    g_ptr_array_sort(merged, compare_entries);
+    parameters_set(entries, count, (struct parameters){(void *)merged->pdata, merged->len});
 }

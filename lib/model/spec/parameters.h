@@ -1,5 +1,4 @@
-/* parameters.h — the values that are given when a key of an on-demand service is created. Pure; any
- * thread.
+/* parameters.h — the values that each key of an on-demand service can set. Pure; any thread.
  *
  * A key stores only the given values, so a release can change the defaults. Each check returns
  * false with a fault that names the parameter. */
@@ -37,9 +36,31 @@ bool parameters_check_declared(const Brood__OnDemand *on_demand, const struct js
 /* Checks that a key may be created with these values. Fails with FAULT_INVALID. */
 bool parameters_check_new(const Brood__ChildSpec *spec, struct parameters given,
                           struct fault *fault);
-/* Checks that a key with the `stored` values has all `given` ones. Fails with FAULT_CONFLICT, or
- * with FAULT_INVALID for a parameter that is not declared. */
-bool parameters_check_same(const Brood__ChildSpec *spec, struct parameters stored,
-                           struct parameters given, struct fault *fault);
+/* The same for the new values of a key that exists, which need not be complete. */
+bool parameters_check_given(const Brood__ChildSpec *spec, struct parameters given,
+                            struct fault *fault);
+
+/* Whether a `given` value differs from that of a key with the `stored` ones. */
+bool parameters_differ(const Brood__ChildSpec *spec, struct parameters stored,
+                       struct parameters given);
+/* Replaces the values in the field `parameters`, which the message owns, with copies of the given
+ * ones. Keeps the others, if the spec declares them. The result is sorted by name. */
+#define PARAMETERS_MERGE(message, spec, given)                                                     \
+    parameters_merge(&(message)->parameters, &(message)->n_parameters, (spec), (given))
+void parameters_merge(Brood__StringEntry ***entries, size_t *count, const Brood__ChildSpec *spec,
+                      struct parameters given);
+
+/* Returns the parameter that the artifact's `blob` refers to, or NULL. Borrowed. */
+const Brood__KeyParameter *parameter_of_artifact(const Brood__ChildSpec *spec,
+                                                 const Brood__Artifact *artifact);
+/* Whether an artifact's `blob` refers to the parameter of this name. */
+bool parameter_names_blob(const Brood__ChildSpec *spec, const char *name);
+/* Returns the checksum of the artifact's blob for a key with these values, borrowed. Returns NULL
+ * if the artifact has another source, or if its parameter does not hold a checksum. */
+const char *parameters_blob(const Brood__ChildSpec *spec, const Brood__Artifact *artifact,
+                            struct parameters given);
+/* Writes those checksums into the artifacts of `spec`, which must not be in an arena. A reference
+ * without a checksum remains, and cannot be fetched. */
+void parameters_bind_artifacts(Brood__ChildSpec *spec, struct parameters given);
 
 #endif

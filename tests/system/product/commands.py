@@ -3,8 +3,8 @@ command of brood to be declared by an operation, so that a new feature cannot be
 
 EXCUSES = {
     "it changes nothing": """
-        agent status, artifact ls, artifact show, child state show, child worker ls,
-        child worker show, cluster show, cluster snapshot show, complete, context ls, context show,
+        agent status, artifact ls, artifact show, child state show,
+        cluster show, cluster snapshot show, complete, context ls, context show,
         diff, events, export, history, job ls, job next, job runs, logs, ls, ls supervisors,
         machine ls, machine show, name group ls, name group show, name ls, name show, node data ls,
         node ls, node show, ps, rollout ls, rollout show, rollout watch, secret ls, server check,

@@ -374,9 +374,6 @@ class Driver:
 
     # ------------------------------------------------------------ keys
 
-    def child_of(self, target):
-        return f"{target.service}/{target.key}"
-
     def stranded_keys(self):
         """The keys whose files are on a machine that is no longer a member."""
         notes = [key for key in self.model.keys if key.service == NOTES]
@@ -386,21 +383,21 @@ class Driver:
         """Lets each stranded key start again without its files."""
         for target in self.stranded_keys():
             if deletes:
-                self.admin.brood("child", "worker", "rm", *target)
+                self.admin.brood("rm", str(target))
             else:
-                self.admin.brood("child", "move", self.child_of(target), "--rebind", "--no-wait")
+                self.admin.brood("child", "move", str(target), "--rebind", "--no-wait")
             self.users.discard([str(target)])
 
     def set_count(self, target, count):
         """None deletes the stored state."""
-        words = ["rm", COUNTER] if count is None else ["set", COUNTER, str(count)]
-        reply = self.cli(["child", "state", *words, "--worker", target.key])
+        words = ["rm", str(target)] if count is None else ["set", str(target), str(count)]
+        reply = self.cli(["child", "state", *words])
         self.users.histories.pop(target, None)
         self.users.counts[target] = count or 0
         return reply
 
     def remind(self, count):
-        arguments = ["child", "call", COUNTER, "--worker", TIMER.key, f'"remind-{count}"']
+        arguments = ["call", str(TIMER), f'"remind-{count}"']
         self.users.read()
         reply = self.cli([*arguments, f"--idempotency-key={uuid.uuid4()}"])
         self.users.reminders, self.users.reminders_due = count, time.monotonic() + REMINDER_S
@@ -410,10 +407,7 @@ class Driver:
         self.pause(max(0, self.users.reminders_due - time.monotonic()))
 
     def send_message(self):
-        """To a worker, which is woken first."""
-        target = Target(COUNTER, "busy")
-        self.admin.brood("child", "worker", "start", *target)
-        return self.cli(["child", "send", self.child_of(target), '"read"'])
+        return self.cli(["child", "send", f"{COUNTER}/busy", '"read"', "--timeout=60s"])
 
     def visit_crowd(self, targets, avoiding=None):
         """Each of these users comes once, after the previous one has left."""
@@ -426,7 +420,7 @@ class Driver:
     def delete_crowd(self, targets):
         existing = {each["key"] for each in self.items(f"services/{NOTES}/workers").values()}
         keys = [target.key for target in targets if target.key in existing]
-        return self.cli(["child", "worker", "rm", NOTES, *keys])
+        return self.cli(["rm", *(f"{NOTES}/{key}" for key in keys)])
 
     def delete_unused_data(self):
         for node in self.model.nodes:

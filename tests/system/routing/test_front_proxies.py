@@ -138,7 +138,7 @@ def test_each_user_has_a_web_application_in_chromium(cluster, front, pytestconfi
     with Browser(flags=["--ignore-certificate-errors"]) as browser:
         for user in users:
             browser.open(f"https://{user}.notes.{DOMAIN}/setup_config")
-            output = cluster.run("logs", "notes", "--worker", user).stdout
+            output = cluster.run("logs", f"notes/{user}").stdout
             browser.type("input[name=u]", re.search(r"admin-user: (\S+)", output)[1])
             browser.type("input[name=p]", re.search(r'password is "(\w+)"', output)[1])
             browser.click("input[name=in]")

@@ -476,6 +476,15 @@ static Brood__Command *request_with_build(const char *key, const char *build)
     return command;
 }
 
+/* Borrowed until the next call. */
+static const char *build_of(const char *key)
+{
+    static char build[LIMIT_PARAMETER_BYTES + 1];
+    g_autoptr(child_scope) worker = state_child_or_sleeper(state, name_of(key));
+    g_strlcpy(build, worker->rare->parameters[0]->value, sizeof build);
+    return build;
+}
+
 START_TEST(parameters_last_as_long_as_their_key)
 {
     deploy(web_with(1, ON_DEMAND ",'on_demand':{'parameters':[{'name':'build'}]}"));
@@ -487,13 +496,62 @@ START_TEST(parameters_last_as_long_as_their_key)
     finish_stops();
     DO(rollback_request("web", 0));
     settle();
-    REFUSED(request_with_build("a", "two"), CONFLICT);
+    ck_assert_str_eq(build_of("a"), "one");
     DO(request_with_build("a", "one"));
     bring_up(name_of("a"));
 
     DO(worker_request("a", true));
     DO(request_with_build("a", "two"));
-    REFUSED(request_with_build("a", "one"), CONFLICT);
+    ck_assert_str_eq(build_of("a"), "two");
+}
+END_TEST
+
+START_TEST(a_new_parameter_replaces_the_process_and_keeps_the_state)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'parameters':[{'name':'build'}]}"));
+    DO(request_with_build("a", "one"));
+    DO(replace_state("a", "7"));
+    bring_up(name_of("a"));
+    uint64_t epoch = state_child(state, name_of("a"))->epoch;
+    DO(request_with_build("a", "one"));
+    ck_assert(child_serves(state_child(state, name_of("a"))));
+
+    if (_i == 1) complete(name_of("a"));
+    DO(request_with_build("a", "two"));
+    ck_assert(!child_serves(state_child(state, name_of("a"))));
+    finish_stops();
+    bring_up(name_of("a"));
+    const struct child_record *worker = state_child(state, name_of("a"));
+    ck_assert_uint_gt(worker->epoch, epoch);
+    ck_assert_str_eq(stored_state_text(worker->stored), "7");
+    ck_assert_str_eq(build_of("a"), "two");
+}
+END_TEST
+
+START_TEST(a_key_keeps_its_blob_while_it_sleeps_and_while_its_removal_can_be_undone)
+{
+    g_autofree char *first = g_strnfill(64, 'a'), *second = g_strnfill(64, 'b');
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'parameters':[{'name':'build'}]},"
+                                 "'artifacts':[{'blob':'${BROOD_PARAM_BUILD}','to':'app'}]"));
+    REFUSED(request_with_build("a", "latest"), INVALID);
+    REFUSED(request_with_build("a", first), NOT_FOUND);
+    DO(put_blob(first, state_index(state)));
+    DO(put_blob(second, state_index(state)));
+    DO(request_with_build("a", first));
+    REFUSED(delete_blob(first), CONFLICT);
+    bring_up(name_of("a"));
+    complete(name_of("a"));
+    REFUSED(delete_blob(first), CONFLICT);
+
+    DO(request_with_build("a", second));
+    DO(delete_blob(first));
+    DO(WEB("'remove'"));
+    finish_stops();
+    REFUSED(delete_blob(second), CONFLICT);
+    DO(rollback_request("web", 0));
+    settle();
+    DO(worker_request("a", true));
+    DO(delete_blob(second));
 }
 END_TEST
 
@@ -601,6 +659,8 @@ Suite *suite_keys(void)
     tcase_add_loop_test(tests, random_removals_rollbacks_and_timers_keep_the_keys_consistent, 0,
                         seed_count(10));
     tcase_add_loop_test(tests, parameters_last_as_long_as_their_key, 0, 2);
+    tcase_add_loop_test(tests, a_new_parameter_replaces_the_process_and_keeps_the_state, 0, 2);
+    tcase_add_test(tests, a_key_keeps_its_blob_while_it_sleeps_and_while_its_removal_can_be_undone);
     tcase_add_test(tests,
                    workers_do_not_change_the_routes_and_a_release_keeps_the_route_while_it_is_used);
     tcase_add_test(tests, a_reseal_resends_exposed_assignments_and_keeps_dynamic_users);

@@ -375,11 +375,11 @@ static void start_on_node(const char *name)
     DO(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
 }
 
-static enum fault_code exec_code(const char *token_id, const char *name, const char *key)
+static enum fault_code exec_code(const char *token_id, const char *name)
 {
     g_autoptr(token_scope) record = state_caller_token(state, token_id);
     struct fault fault = {0};
-    const struct child_record *child = exec_target_find(state, record->token, name, key, &fault);
+    const struct child_record *child = exec_target_find(state, record->token, name, &fault);
     ck_assert((child != NULL) == (fault.code == FAULT_NONE));
     return fault.code;
 }
@@ -388,7 +388,7 @@ START_TEST(exec_requires_the_rights_of_the_childs_own_token)
 {
     DO(put_with("web", delegations[_i].fields));
     start_on_node("web");
-    ck_assert_int_eq(exec_code(ci, "web", NULL), delegations[_i].code);
+    ck_assert_int_eq(exec_code(ci, "web"), delegations[_i].code);
 }
 END_TEST
 
@@ -398,33 +398,33 @@ START_TEST(exec_requires_the_right_to_deploy_as_the_user_of_the_running_process)
         made(create_token("{'name':'ops','rules':[{'right':'operate','scope':'all'}]}"));
     DO(put_with("web", "'user':'www'"));
     start_on_node("web");
-    ck_assert_int_eq(exec_code(ci, "web", NULL), FAULT_NONE);
-    ck_assert_int_eq(exec_code(operator_id, "web", NULL), FAULT_FORBIDDEN);
+    ck_assert_int_eq(exec_code(ci, "web"), FAULT_NONE);
+    ck_assert_int_eq(exec_code(operator_id, "web"), FAULT_FORBIDDEN);
 
     DO(put_with("db", "'user':'root'"));
     start_on_node("db");
-    ck_assert_int_eq(exec_code(ci, "db", NULL), FAULT_FORBIDDEN);
+    ck_assert_int_eq(exec_code(ci, "db"), FAULT_FORBIDDEN);
     /* The root process keeps running while the artifact is fetched. */
     g_autofree char *sum = g_strnfill(64, 'a');
     DO(put_blob(sum, state_index(state)));
     DO(with_blob(put_with("db", "'user':'www'"), sum));
     ck_assert_ptr_nonnull(state_child(state, "db")->prefetch);
-    ck_assert_int_eq(exec_code(ci, "db", NULL), FAULT_FORBIDDEN);
+    ck_assert_int_eq(exec_code(ci, "db"), FAULT_FORBIDDEN);
     DO(put_with("db", "'user':'www'"));
-    ck_assert_int_eq(exec_code(ci, "db", NULL), FAULT_CONFLICT);
+    ck_assert_int_eq(exec_code(ci, "db"), FAULT_CONFLICT);
 }
 END_TEST
 
 START_TEST(exec_chooses_a_replica_that_runs)
 {
-    ck_assert_int_eq(exec_code(ci, "web", NULL), FAULT_NOT_FOUND);
+    ck_assert_int_eq(exec_code(ci, "web"), FAULT_NOT_FOUND);
     DO(apply_manifest(WEB_MANIFEST, WWW "'count':2,'update':{'max_parallel':0}"));
-    ck_assert_int_eq(exec_code(ci, "web", NULL), FAULT_CONFLICT);
+    ck_assert_int_eq(exec_code(ci, "web"), FAULT_CONFLICT);
     start_on_node("web-1");
-    ck_assert_ptr_eq(exec_target_find(state, NULL, "web", NULL, &(struct fault){0}),
+    ck_assert_ptr_eq(exec_target_find(state, NULL, "web", &(struct fault){0}),
                      state_child(state, "web-1"));
-    ck_assert_int_eq(exec_code(ci, "web-0", NULL), FAULT_CONFLICT);
-    ck_assert_int_eq(exec_code(ci, "web", "key"), FAULT_NOT_FOUND);
+    ck_assert_int_eq(exec_code(ci, "web-0"), FAULT_CONFLICT);
+    ck_assert_int_eq(exec_code(ci, "web/key"), FAULT_NOT_FOUND);
 }
 END_TEST
 
@@ -441,10 +441,10 @@ START_TEST(sharing_a_dynamic_user_requires_the_right_to_deploy_its_workload)
                      FAULT_FORBIDDEN);
     DO(by_token(ci, put_with("job", sharing)));
     start_on_node("job");
-    ck_assert_int_eq(exec_code(narrow, "job", NULL), FAULT_FORBIDDEN);
-    ck_assert_int_eq(exec_code(ci, "job", NULL), FAULT_NONE);
+    ck_assert_int_eq(exec_code(narrow, "job"), FAULT_FORBIDDEN);
+    ck_assert_int_eq(exec_code(ci, "job"), FAULT_NONE);
     DO(put_with("web", "'dynamic_user':true,'api':{'read':'all'}"));
-    ck_assert_int_eq(exec_code(ci, "job", NULL), FAULT_FORBIDDEN);
+    ck_assert_int_eq(exec_code(ci, "job"), FAULT_FORBIDDEN);
 }
 END_TEST
 
@@ -452,7 +452,7 @@ START_TEST(running_beside_a_child_requires_the_right_to_make_its_calls)
 {
     DO(put_with("teller", "'dynamic_user':true,'channel':true,'may_call':['bank/ledger']"));
     start_on_node("teller");
-    ck_assert_int_eq(exec_code(ci, "teller", NULL), FAULT_FORBIDDEN);
+    ck_assert_int_eq(exec_code(ci, "teller"), FAULT_FORBIDDEN);
     FORBIDDEN(by_token(ci, put_with("job", "'dynamic_user':true,'dynamic_user_of':'teller'")));
 
     /* Calls among a service's own replicas need no right. */
@@ -461,7 +461,7 @@ START_TEST(running_beside_a_child_requires_the_right_to_make_its_calls)
     DO(apply_manifest(WEB_MANIFEST,
                       WWW "'count':1,'groups':['own'],'channel':true,'may_call':['web']"));
     start_on_node("web-0");
-    ck_assert_int_eq(exec_code(narrow, "web-0", NULL), FAULT_NONE);
+    ck_assert_int_eq(exec_code(narrow, "web-0"), FAULT_NONE);
 }
 END_TEST
 

@@ -422,16 +422,16 @@ def test_the_command_line_calls_and_sends(cluster):
     assert (done.returncode, json.loads(done.stdout)["body"]) == (
         0,
         {"a": 1},
-    ), f"brood child call: {done.stderr}"
+    ), f"brood call: {done.stderr}"
     done = cluster.run("call", "web", "-", stdin='"from stdin"', server=2)
-    assert json.loads(done.stdout)["body"] == "from stdin", "brood child call -"
+    assert json.loads(done.stdout)["body"] == "from stdin", "brood call -"
     done = cluster.run("call", "--group", "team", '"all"', server=3)
     assert (
         done.returncode == 1
         and "web" in done.stdout
         and "plain" in done.stdout
         and "no channel" in done.stdout
-    ), f"brood child call --group: {done}"
+    ), f"brood call --group: {done}"
     done = cluster.run("-o", "json", "call", "-g", "team", '"all"')
     assert [reply["status"] for reply in json.loads(done.stdout)["replies"]] == [
         "error",

@@ -265,5 +265,5 @@ def test_an_imported_state_survives_a_bad_release_and_a_mistaken_option(cluster)
     broken = spec(cluster, count="on_demand", command=["/bin/false"])
     cluster.request("PUT", "/v1/services/counter?wait", broken, timeout=60)
     assert cluster.api("GET", "/v1/services/counter")["spec"]["command"] != broken["command"]
-    assert "--worker" in cluster.run("rm", "counter", "--key", "b").stderr
+    assert "SERVICE/KEY" in cluster.run("rm", "counter", "--key", "b").stderr
     assert call(cluster, to="services/counter/workers/a") == 7

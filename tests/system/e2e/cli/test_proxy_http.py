@@ -372,7 +372,7 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
         assert ask(host) == 404, host
     assert proxy.stop() == 0
     assert "a.other.apps.test / 404 14B" in proxy.log_text()
-    assert "lower case" in cluster.run("child", "worker", "start", "notes", "PR-7").stderr
+    assert "lower case" in cluster.run("start", "notes/PR-7").stderr
 
     any_case = {"key_pattern": "[A-Za-z@.]+"}
     deploy(cluster, "users", "on_demand", sys.executable, "-Sc", SHOW_KEY, on_demand=any_case)

@@ -74,6 +74,6 @@ def test_commands_repeat_refused_requests_and_report_truthfully_when_they_give_u
     stop = ("stop", "web", "--timeout", "1s")
     done = run_behind_relay(cluster, lambda line: "/outcome" in line, *stop)
     assert done.returncode == 7 and "accepted" in done.stderr
-    call = ("child", "call", "web", "1", "--timeout", "1s")
+    call = ("call", "web", "1", "--timeout", "1s")
     done = run_behind_relay(cluster, lambda line: "POST" in line, *call)
     assert done.returncode == 8 and "overloaded" in done.stderr

@@ -137,7 +137,10 @@ def test_pages_list_each_key_once_and_wake_none(cluster):
         listed += [worker["key"] for worker in page["items"]]
         cursor = page["next_cursor"]
     assert sorted(listed) == sorted(keys)
-    assert output(cluster, "child worker ls room -o name").split() == listed
+    assert output(cluster, "ps room -o name").split() == [f"room/{key}" for key in listed]
+    assert output(cluster, "complete show room/k20").split() == [
+        f"room/{key}" for key in listed if key.startswith("k20")
+    ]
     assert [cluster.api("GET", path(key))["asleep"] for key in ("k7", "k8")] == [False, True]
     cluster.api("GET", path("unknown"), status=404)
     assert cluster.api("GET", "/v1/services/room")["sleeping"] == 209
@@ -146,30 +149,30 @@ def test_pages_list_each_key_once_and_wake_none(cluster):
 def test_commands_take_the_key_of_a_sleeping_worker(cluster):
     deploy(cluster, idle_ms=200)
     for line in ("1 --idempotency-key once", "2", "1 --idempotency-key once"):
-        output(cluster, "child call room --worker ann -t 30s " + line)
+        output(cluster, "call room/ann -t 30s " + line)
     wait_asleep(cluster, 1)
-    assert output(cluster, "child state show room --worker ann") == "2\n"
-    output(cluster, "child state set room --worker ann -", stdin=PRECISE)
-    assert output(cluster, "child state show room --worker ann -o yaml") == PRECISE + "\n"
-    for line in ("logs room --worker ann", "logs service/room --worker ann --previous"):
+    assert output(cluster, "child state show room/ann") == "2\n"
+    output(cluster, "child state set room/ann -", stdin=PRECISE)
+    assert output(cluster, "child state show room/ann -o yaml") == PRECISE + "\n"
+    for line in ("logs room/ann", "logs child/room/ann --previous"):
         assert "started ann" in output(cluster, line)
-    for line in ("show room --worker ann", "child worker show room ann", "workers room"):
+    for line in ("show room/ann", "ps room/ann", "ps room"):
         assert "asleep" in output(cluster, line)
     for key in ("..", ".", ""):
-        assert cluster.run("rm", "room", "--worker", key).returncode == 2
+        assert cluster.run("rm", f"room/{key}").returncode == 2
 
-    follow = [cluster.brood, "--server", cluster.url(1), *"logs room --worker ann -fn1".split()]
+    follow = [cluster.brood, "--server", cluster.url(1), *"logs room/ann -fn1".split()]
     with subprocess.Popen(follow, stdout=subprocess.PIPE, text=True) as follower:
         assert "started ann" in follower.stdout.readline()
         epoch = cluster.api("PUT", path("ann"))["epoch"]
         assert follower.stdout.readline() == f"started ann {epoch}\n"
         wait_asleep(cluster, 1)
-        output(cluster, "rm room --worker ann")
+        output(cluster, "rm room/ann")
     assert follower.returncode == 0
     cluster.api("GET", path("ann"), status=404)
     epoch = cluster.api("PUT", path("ann"))["epoch"]
     wait_asleep(cluster, 1)
-    assert output(cluster, "logs room --worker ann") == f"started ann {epoch}\n"
+    assert output(cluster, "logs room/ann") == f"started ann {epoch}\n"
 
 
 def test_a_near_limit_is_a_warning_and_refusals_are_an_error_until_there_is_room(cluster):
@@ -189,7 +192,7 @@ def test_a_near_limit_is_a_warning_and_refusals_are_an_error_until_there_is_room
     metrics = cluster.get("/metrics").text
     for name, value in (("workers", 5), ("max_workers", 5), ("running", 0), ("refusals_total", 1)):
         assert f'brood_service_{name}{{name="room",supervisor="default"}} {value}\n' in metrics
-    output(cluster, "child worker rm room d e")
+    output(cluster, "rm room/d room/e")
     assert codes() == set()
 
     call(cluster, "a", 429, ["x" * 2000])

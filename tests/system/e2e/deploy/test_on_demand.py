@@ -70,7 +70,7 @@ def test_a_worker_sleeps_and_wakes_with_its_state_in_the_current_release(cluster
     assert call(cluster, key, **caller) == [key, "2", 2]
     cluster.api("DELETE", path(key), status=403, **caller)
     cluster.api("DELETE", path(key) + "?wait")
-    assert cluster.run("call", "room", "--worker", key, "1").stdout.strip().endswith("1]")
+    assert cluster.run("call", f"room/{key}", "1").stdout.strip().endswith("1]")
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -118,12 +118,14 @@ def test_the_parameters_of_a_key_are_checked_and_reach_each_of_its_processes(clu
     for value in ("a/../b", "a\nb", "a" * 257):
         assert put(400, build="usr", branch=value)["field"] == "/parameters/branch"
 
-    output(cluster, "child worker start room a --param build=usr")
+    output(cluster, "start room/a --param build=usr")
     wait_asleep(cluster, 1)
     assert cluster.api("GET", path("a"))["parameters"] == {"build": "usr"}
-    assert "build=usr" in output(cluster, "child worker show room a")
-    assert put(409, build="etc")["field"] == "/parameters/build"
-    put(200, build="usr", branch="main")
+    assert "build=usr" in output(cluster, "show room/a")
+    put(200, build="etc")
+    assert call(cluster, "a") == ["etc", "/etc", "main"]
+    put(200, build="usr")
+    put(200, branch="main")
     assert call(cluster, "a") == ["usr", "/usr", "main"]
 
     release(build, branch | {"default": "trunk"})

@@ -141,15 +141,15 @@ def remove_and_restore_the_counters(model, dice):
 def delete(model, targets):
     """Returns the step that deletes these keys of one service."""
     model.keys = [key for key in model.keys if key not in targets]
-    command = brood("child worker rm", targets[0].service, *(target.key for target in targets))
+    command = brood("rm", *map(str, targets))
     return Step(command, discards=list(map(str, targets)))
 
 
-@operation(Kind.KEYS, "child worker start", "child worker rm", "node data rm")
+@operation(Kind.KEYS, "start", "rm", "node data rm")
 def create_and_delete_a_key(model, dice):
     target = Target(NOTES, model.unique(dice.choice(("sleeper", "user"))))
     model.keys.append(target)
-    yield Step(brood("child worker start", *target))
+    yield Step(brood("start", str(target)))
     yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.5)
     yield delete(model, [target])
     yield Step(call("delete_unused_data"), None)
@@ -190,7 +190,7 @@ def remind(model, dice, count):
     yield Step(call("await_reminders"), None)
 
 
-@operation(Kind.KEYS | Kind.ALARMS, "child call")
+@operation(Kind.KEYS | Kind.ALARMS, "call")
 def one_reminder(model, dice):
     yield from remind(model, dice, 1)
 
