@@ -286,9 +286,21 @@ static bool has_calls(const char *name, void *data)
     return channel_has_calls(agent->channels, name);
 }
 
-static void record_use(const char *name, void *agent)
+static void record_use(const char *name, void *data)
 {
+    struct agent *agent = data;
     agent_record_use(agent, name);
+    eviction_record_request(agent->eviction, name);
+}
+
+static uint64_t unused_since_ms(const char *name, void *agent)
+{
+    return agent_unused_since_ms(agent, name);
+}
+
+static bool begin_sleep(const char *name, void *agent)
+{
+    return agent_begin_sleep(agent, name);
 }
 
 static bool has_ended(const char *name, uint64_t epoch, void *data)
@@ -309,6 +321,7 @@ static void on_measured(uv_work_t *work, int status)
     struct agent *agent = work->data;
     if (status != 0 || agent->link == NULL) return; /* the agent is exiting */
     renewer_set_resources(session_renewer(agent->session), &agent->measurement.result);
+    eviction_review_memory(agent->eviction);
     /* An avoided node may never have another download that would make room. */
     Brood__Machine__Condition condition =
         machine_condition(&agent->measurement.result, MACHINE(NONE));
@@ -466,6 +479,8 @@ static void open_channels(struct agent *agent)
         .data = agent, .report = report_states, .date_ms = cluster_date_ms, .feed = feed_event};
     agent->channels = channels_open(&agent->loop);
     agent->states = states_open(&agent->loop, agent->channels, agent->manager, &hooks);
+    agent->eviction = eviction_open(&agent->loop, agent->manager, agent->states,
+                                    &(struct eviction_hooks){agent, unused_since_ms, begin_sleep});
     agent->exposure =
         exposure_open(&agent->loop, agent->options->name, agent->manager, record_use, agent);
     agent->handoffs =
@@ -612,6 +627,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     open_cleanups(agent);
     http_hooks.channels = agent->channels;
     http_hooks.states = agent->states;
+    http_hooks.eviction = agent->eviction;
     http_hooks.exposure = agent->exposure;
     http_hooks.instance = store_identity(agent->store)->instance;
     http_hooks.execs = agent->execs;
@@ -655,6 +671,7 @@ void agent_close(struct agent *agent)
     states_close(agent->states);
     channels_close(agent->channels);
     exposure_close(agent->exposure);
+    eviction_close(agent->eviction);
     deadline_close(&agent->timer);
     deadline_close(&agent->leave_limit);
     deadline_close(&agent->exit_soon);

@@ -449,6 +449,7 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
     http->links = (struct server_links){.loop = loop,
                                         .channels = hooks->channels,
                                         .states = hooks->states,
+                                        .eviction = hooks->eviction,
                                         .data = http,
                                         .runs = runs,
                                         .keep_awake = keep_awake,

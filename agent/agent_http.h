@@ -20,6 +20,7 @@
 #define BROOD_AGENT_AGENT_HTTP_H
 
 #include "agent/child_files.h"
+#include "agent/eviction.h"
 #include "agent/exec/exec_session.h"
 #include "agent/exposure.h"
 #include "agent/logs/logs.h"
@@ -35,12 +36,13 @@ struct agent_http_hooks {
     bool (*knows)(const char *name, void *data); /* does the child exist here? */
     /* Does this epoch of the name run here? */
     bool (*runs)(const char *name, uint64_t epoch, void *data);
-    /* Grants a worker a lease for its idle_ms. False if that epoch does not serve here now. */
+    /* Counts a PUT as use of a worker. False if that epoch does not serve here now. */
     bool (*keep_awake)(const char *name, uint64_t epoch, void *data);
     /* Have this epoch and all earlier ones ended on this node? */
     bool (*ended)(const char *name, uint64_t epoch, void *data);
     struct channels *channels;
     struct states *states;
+    struct eviction *eviction;
     struct exposed_ports *exposure;
     struct exec_sessions *execs;
     const struct usage *usage;

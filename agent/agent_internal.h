@@ -64,6 +64,7 @@ struct agent {
     struct channels *channels;
     struct states *states;
     struct exposed_ports *exposure;
+    struct eviction *eviction;
     struct handoffs *handoffs;
     struct agent_http *http;
     struct status_socket *status; /* NULL if it could not be created */
@@ -141,6 +142,10 @@ void agent_sweep_idle(void *agent);
 /* Records that a worker is being used, which keeps it awake for its idle_ms unless the agent has
  * already agreed to stop it. Ignores any other name. */
 void agent_record_use(struct agent *agent, const char *name);
+/* Since when the worker has been unused (clock_boot_ms); UINT64_MAX if it cannot sleep now. */
+uint64_t agent_unused_since_ms(struct agent *agent, const char *name);
+/* Begins an idle stop now, regardless of idle_ms. Returns false if it has not begun. */
+bool agent_begin_sleep(struct agent *agent, const char *name);
 /* agent_http_hooks.keep_awake. */
 bool agent_keep_awake(const char *name, uint64_t epoch, void *agent);
 /* Suspends the idle reports of a worker whose process has left a hand-off unanswered. */

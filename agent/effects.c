@@ -107,6 +107,7 @@ static void carry_out_save(struct agent *agent, const char *name, enum manager_e
 static void carry_out_forget(struct agent *agent, const char *name, uint64_t epoch)
 {
     states_forget(agent->states, name, epoch);
+    eviction_forget(agent->eviction, name);
     launch_return_ports(agent->launch, name);
     g_hash_table_remove(agent->worker_uses, name);
     api_files_forget(agent->api_files, name);
@@ -120,6 +121,7 @@ static void carry_out_report(struct agent *agent, const char *name)
 {
     const Brood__Assignment *assignment = manager_assignment(agent->manager, name);
     if (assignment != NULL && assignment->key != NULL) agent_watch_idle(agent);
+    if (assignment != NULL && assignment->key != NULL) eviction_review_memory(agent->eviction);
     agent_report(agent, name);
 }
 

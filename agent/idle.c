@@ -96,6 +96,30 @@ bool agent_declines_sleep(const char *name, void *data)
     return use->used_ms != 0 && use->used_ms >= use->reported_ms;
 }
 
+uint64_t agent_unused_since_ms(struct agent *agent, const char *name)
+{
+    struct worker_use *use = use_of(agent, name);
+    const Brood__ChildStatus *status = manager_status(agent->manager, name);
+    uint64_t now_ms = clock_boot_ms();
+    if (use == NULL || status == NULL || status->state != BROOD__CHILD_STATE__RUNNING ||
+        !manager_admits_calls(agent->manager, name) || is_in_use_now(agent, name) ||
+        now_ms < use->retry_ms)
+        return UINT64_MAX;
+    g_autoptr(GHashTable) silences = NULL;
+    record_connections(agent, status, use, &silences);
+    uint64_t since_ms = MAX(channel_used_ms(agent->channels, name), use->used_ms);
+    if (since_ms > now_ms) return UINT64_MAX;
+    return since_ms != 0 ? since_ms : use->serves_ms;
+}
+
+bool agent_begin_sleep(struct agent *agent, const char *name)
+{
+    if (agent_unused_since_ms(agent, name) == UINT64_MAX) return false;
+    use_of(agent, name)->reported_ms = clock_boot_ms();
+    agent_report_idle(agent, manager_status(agent->manager, name));
+    return true;
+}
+
 /* A report is repeated after each further idle_ms. */
 static bool is_report_due(struct agent *agent, const struct manager_child_view *view,
                           const struct worker_use *use, uint64_t now_ms)

@@ -11,6 +11,7 @@ agent_libagent_a_SOURCES = \
 	agent/child_reports.c \
 	agent/effects.c \
 	agent/starts.c agent/starts.h \
+	agent/eviction.c agent/eviction.h \
 	agent/idle.c \
 	agent/leave.c \
 	agent/loop_thread.c agent/loop_thread.h \

@@ -68,6 +68,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/verdict/evaluation.h \
 	controlplane/decide/verdict/stop_verdict.c \
 	controlplane/decide/verdict/verdict.c controlplane/decide/verdict/verdict.h \
+	controlplane/decide/evictions.c controlplane/decide/evictions.h \
 	controlplane/decide/fair_share.c controlplane/decide/fair_share.h \
 	controlplane/decide/waiters.c controlplane/decide/waiters.h \
 	controlplane/decide/witness_reports.c controlplane/decide/witness_reports.h \

@@ -1962,7 +1962,7 @@ paths:
       operationId: wakeWorker
       tags: ["services"]
       summary: "Create or wake a worker, and return its address"
-      description: "For a service with `count: on_demand`. Waits until the worker is ready, and its agent has agreed to keep it awake for `on_demand.idle_ms`. 503 if it cannot start; the next request tries again. 429 if a limit of `on_demand` is reached."
+      description: "For a service with `count: on_demand`. Waits until the worker is ready, and its agent has counted the request as use. 503 if it cannot start; the next request tries again. 429 if a limit of `on_demand` is reached."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
@@ -6171,7 +6171,7 @@ components:
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker sleeps after this time without use. 0 disables this."}
         wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "x-default": 0, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
-        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake."}
+        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "x-default": 100000, "description": "The limit on keys, awake or asleep."}
         max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, including the replies to idempotent calls, new keys and larger states are refused."}
     Outcome:
@@ -7068,7 +7068,7 @@ components:
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "A worker sleeps after this time without use. 0 disables this."}
         wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
-        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake."}
+        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "description": "The limit on keys, awake or asleep."}
         max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, including the replies to idempotent calls, new keys and larger states are refused."}
     StoredPace:

@@ -3,6 +3,7 @@
 #include "lib/base/lock_scope.h"
 
 #include "http/agent_links.h"
+#include "http/evictor.h"
 #include "http/forward.h"
 #include "http/reading.h"
 #include "http/request_wait.h"
@@ -187,6 +188,7 @@ static void catch_up(struct http_thread *thread)
     if (!changed) return;
     thread->status_known = false;
     notify_waiters(thread);
+    if (thread->evictor != NULL) evictor_notify(thread->evictor);
 }
 
 static void finish_operations(struct pending_operation *first)
@@ -209,9 +211,9 @@ static void on_async(uv_async_t *async)
     bool close_requested = thread->close_requested;
     g_mutex_unlock(&thread->mutex);
 
-    /* Without requests nobody needs to be notified. `state_changed` then stays set until the next
-     * run, so that further changes do not wake this thread. */
-    if (thread->requests != NULL) catch_up(thread);
+    /* Without requests only the evictor needs to be notified. `state_changed` then stays set until
+     * the next run, so that further changes do not wake this thread. */
+    if (thread->requests != NULL || thread->evictor != NULL) catch_up(thread);
     finish_operations(first);
     if (thread->closing) return;
     if (close_requested) close_thread(thread);
@@ -296,6 +298,7 @@ static void *thread_main(void *data)
 {
     struct http_thread *thread = data;
     thread->links = agent_links_open(&thread->loop, thread->server->options.tls);
+    if (thread->number == 0) thread->evictor = evictor_open(thread);
     thread->backlogs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     thread->newest_batches = g_hash_table_new(g_str_hash, g_str_equal);
     admission_open(thread);
@@ -353,6 +356,7 @@ static void continue_closing(uv_timer_t *timer)
 static void close_thread(struct http_thread *thread)
 {
     thread->closing = true;
+    g_clear_pointer(&thread->evictor, evictor_close);
     g_mutex_lock(&thread->mutex);
     thread->closed = true; /* operations that finish from now on are discarded */
     g_mutex_unlock(&thread->mutex);

@@ -48,6 +48,7 @@ struct http_thread {
     struct http_driver *driver; /* NULL: it has been closed */
     struct client *client;
     struct agent_links *links;
+    struct evictor *evictor;    /* NULL, except in the first thread */
     GHashTable *newest_batches; /* see batch_sender.c */
     unsigned connections_max;
     struct admission admission;

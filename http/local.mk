@@ -6,6 +6,7 @@ http_libhttp_a_SOURCES = \
 	http/batch_format.c http/batch_format.h \
 	http/batch_sender.c http/batch_sender.h \
 	http/call_retry.c http/call_retry.h \
+	http/evictor.c http/evictor.h \
 	http/exec_relay.c http/exec_relay.h \
 	http/forward.c http/forward.h \
 	http/http_server.c http/http_server.h \

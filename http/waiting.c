@@ -168,6 +168,8 @@ static enum fault_code fault_code_of(const struct request *request, Brood__Verdi
     bool cannot_start = outcome == OUTCOME(FAILED) || outcome == OUTCOME(UNPLACED);
     if (cannot_start && request->route->handle == workers_put)
         return FAULT_UNAVAILABLE; /* the next request tries again */
+    if (outcome == OUTCOME(BLOCKED) && request->route->handle == workers_put)
+        return FAULT_THROTTLED;
     bool may_repeat = !goal_is_of_rollout(goal) && goal != GOAL_COMPLETED;
     return outcome == OUTCOME(TIMED_OUT) && may_repeat ? FAULT_TIMEOUT : FAULT_CONFLICT;
 }

@@ -27,6 +27,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/transitions.c raft_fsm/child/transitions.h \
 	raft_fsm/child/sleep_wait.c raft_fsm/child/sleep_wait.h \
 	raft_fsm/child/worker_demand.c raft_fsm/child/worker_demand.h \
+	raft_fsm/child/worker_queue.c raft_fsm/child/worker_queue.h \
 	raft_fsm/child/workers.c raft_fsm/child/workers.h \
 	raft_fsm/commands/aborts.c \
 	raft_fsm/commands/assignments.c \
@@ -147,5 +148,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/waiting_moves.c raft_fsm/store/waiting_moves.h \
 	raft_fsm/store/walk.h \
 	raft_fsm/store/worker_health.c raft_fsm/store/worker_health.h \
+	raft_fsm/store/worker_places.c raft_fsm/store/worker_places.h \
 	raft_fsm/store/workload.c raft_fsm/store/workload.h
 RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(RAFT_LIBS) $(GNUTLS_LIBS)

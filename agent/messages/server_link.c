@@ -107,6 +107,7 @@ static void send_to_child(struct message *message, const struct link_frame *fram
         message->call = channel_send(links->channels, &request, &refusal);
     else message->call = channel_call(links->channels, &request, &refusal);
     if (message->call != NULL) {
+        eviction_record_request(links->eviction, frame->name);
         if (receipt_id != NULL)
             states_begin_call(links->states, &request, message->call, receipt_id);
         return;
@@ -148,7 +149,23 @@ static void deliver(struct server_link *link, const struct link_frame *frame)
 static void grant_lease(struct server_link *link, const struct link_frame *frame)
 {
     bool is_granted = link->links->keep_awake(frame->name, frame->epoch, link->links->data);
+    if (is_granted) eviction_record_lease(link->links->eviction, frame->name);
     struct link_frame result = {.kind = is_granted ? FRAME_DONE : FRAME_NOT_READY, .id = frame->id};
+    call_link_send(link->link, &result);
+}
+
+static void list_unused(struct server_link *link, const struct link_frame *frame)
+{
+    g_autofree char *list = eviction_list_unused(link->links->eviction, frame->body);
+    struct link_frame result = {.kind = FRAME_DONE, .id = frame->id, .body = {list, strlen(list)}};
+    call_link_send(link->link, &result);
+}
+
+static void evict(struct server_link *link, const struct link_frame *frame)
+{
+    bool has_begun =
+        !link->links->refusing && eviction_evict(link->links->eviction, frame->name, frame->epoch);
+    struct link_frame result = {.kind = has_begun ? FRAME_DONE : FRAME_NOT_READY, .id = frame->id};
     call_link_send(link->link, &result);
 }
 
@@ -167,6 +184,8 @@ static void on_received(const struct link_frame *frame, void *data)
     bool is_message = frame->kind < FRAME_GOODBYE && frame->kind != FRAME_CANCEL &&
                       frame->epoch != 0 && frame->body.size > 0;
     if (frame->kind == FRAME_KEEP_AWAKE && is_still_trusted(link)) grant_lease(link, frame);
+    else if (frame->kind == FRAME_LIST_UNUSED && is_still_trusted(link)) list_unused(link, frame);
+    else if (frame->kind == FRAME_EVICT && is_still_trusted(link)) evict(link, frame);
     else if (is_message && known == NULL && is_still_trusted(link)) deliver(link, frame);
     else if (frame->kind != FRAME_CANCEL) server_link_end(link);
     else if (known != NULL) abandon(known);

@@ -3,6 +3,7 @@
 #ifndef BROOD_AGENT_MESSAGES_SERVER_LINK_H
 #define BROOD_AGENT_MESSAGES_SERVER_LINK_H
 
+#include "agent/eviction.h"
 #include "agent/messages/states.h"
 #include "lib/httpd/call_link.h"
 #include <microhttpd.h>
@@ -12,11 +13,12 @@ struct server_links {
     uv_loop_t *loop;
     struct channels *channels;
     struct states *states;
+    struct eviction *eviction;
     bool refusing; /* new messages must wait for the next agent */
     void *data;
     /* Does this epoch of the name run here? */
     bool (*runs)(const char *name, uint64_t epoch, void *data);
-    /* Grants a worker a lease for its idle_ms. False if that epoch does not serve here now. */
+    /* Counts a PUT as use of a worker. False if that epoch does not serve here now. */
     bool (*keep_awake)(const char *name, uint64_t epoch, void *data);
     /* A connection has been resumed. */
     void (*wake)(void *data);

@@ -31,6 +31,7 @@ struct entry {
     struct state_writer *writer;
     GList unsent; /* its link in states->unsent, if `data` is set */
     bool is_in_flight;
+    bool has_handled_alarm;
     uint64_t retry_ms; /* when a refused request is repeated; UINT64_MAX: none waits */
     GQueue waits;      /* struct commit_wait, by position */
     struct deadline timer;
@@ -132,6 +133,7 @@ static void on_alarm_done(enum channel_outcome outcome, const struct channel_lin
     (void)line;
     if (outcome == CHANNEL_TIMEOUT)
         g_warning("the child has not replied to its alarm, which is repeated name=%s", entry->name);
+    if (outcome == CHANNEL_DONE) entry->has_handled_alarm = true;
     entry->alarm = NULL;
     update(entry);
 }
@@ -333,6 +335,15 @@ bool states_owes_state(const struct states *states, const char *name)
 {
     const struct entry *entry = g_hash_table_lookup(states->entries, name);
     return entry != NULL && state_writer_mark(entry->writer) == MARK_NEW;
+}
+
+enum alarm_progress states_alarm_progress(const struct states *states, const char *name)
+{
+    const struct entry *entry = g_hash_table_lookup(states->entries, name);
+    if (entry == NULL) return ALARM_NONE;
+    uint64_t at_ms = state_writer_alarm_at_ms(entry->writer);
+    if (at_ms != 0 && at_ms <= states->hooks.date_ms(states->hooks.data)) return ALARM_DUE;
+    return entry->has_handled_alarm ? ALARM_HANDLED : ALARM_NONE;
 }
 
 static bool has_pending_changes(const struct entry *entry)

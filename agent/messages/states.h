@@ -35,6 +35,13 @@ bool states_owes_state(const struct states *states, const char *name);
 /* Whether any change is uncommitted, or any wait has yet to be called back. Cost: O(children). */
 bool states_are_busy(const struct states *states);
 
+enum alarm_progress {
+    ALARM_NONE,   /* none has been due in this epoch */
+    ALARM_DUE,    /* the child has yet to reply to it */
+    ALARM_HANDLED /* it has replied to one, and no other is due */
+};
+enum alarm_progress states_alarm_progress(const struct states *states, const char *name);
+
 /* ---- calls */
 
 /* See state_writer_admit. */

@@ -31,7 +31,7 @@ ROW(WORKERS_DOWN, ERROR, SERVICE, "Every key of an on-demand service has failed"
 ROW(CHILD_DOWN, ERROR, CHILD, "A child is down", "brood show {}")
 ROW(SERVICE_INCOMPLETE, ERROR, SERVICE, "A service lacks replicas", "brood show {}; brood nodes")
 ROW(WORKERS_REFUSED, ERROR, SERVICE, "An on-demand service refuses requests at a limit",
-    "raise the limit, delete keys, or shorten on_demand.idle or on_demand.expire")
+    "raise the limit, delete keys, or shorten on_demand.expire")
 ROW(CHILD_STUCK, ERROR, CHILD, "A child has not stopped in time",
     "brood show {}; check its node's disk and its agent's log")
 ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
@@ -60,7 +60,9 @@ ROW(NOTIFIER_FAILING, ERROR, NAME, "A notifier cannot deliver messages",
     "exists, run "
     "'brood name rm {}'")
 ROW(WORKER_LIMIT_NEAR, WARNING, SERVICE, "A limit of an on-demand service is at least 80 % used",
-    "raise the limit, delete keys, or shorten on_demand.idle or on_demand.expire")
+    "raise the limit, delete keys, or shorten on_demand.expire")
+ROW(ALARMS_OVERDUE, WARNING, SERVICE, "Alarms of an on-demand service are over ten seconds late",
+    "raise on_demand.max_running")
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
 ROW(CHILD_INCIDENT, WARNING, CHILD,
     "A child has recently lost its state or a message, or failed to sleep or stop", "brood logs {}")

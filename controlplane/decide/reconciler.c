@@ -14,6 +14,7 @@
 /* Up to this many unplaced children are retried whenever room may have appeared. If there are more,
  * they are retried once a second. */
 #define RETRIED_AT_ONCE 64
+#define RETRIED_FOR_WORKER 1024 /* the same if a worker has given way: requests wait for those */
 #define RETRY_MS 1000
 #define ROUND_ITEMS_MAX 500 /* every server applies a command in one turn */
 #define LISTED_MAX                                                                                 \
@@ -132,7 +133,7 @@ static void set_due(struct reconciler *reconciler, const char *name, uint64_t at
 
 static bool wants_placement(const struct child_record *child)
 {
-    if (child->rare->suspended) return false;
+    if (child->rare->suspended || child->rare->awaits_place) return false;
     return child->node == NULL && child_wants_to_run(child) && child->rare->turn != TURN(WAITS);
 }
 
@@ -187,6 +188,14 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
     continue_scan(reconciler, state);
 }
 
+/* Workers come after other children, in the order in which they were woken. */
+static int compare_wakes(const void *a, const void *b)
+{
+    uint64_t left = ((const struct child_record *)a)->rare->woken_index;
+    uint64_t right = ((const struct child_record *)b)->rare->woken_index;
+    return (left > right) - (left < right);
+}
+
 static void list_unplaced(struct reconciler *reconciler)
 {
     if (reconciler->unplaced_listed) return;
@@ -195,7 +204,9 @@ static void list_unplaced(struct reconciler *reconciler)
         return;
     }
     reconciler->unplaced_listed = true;
-    EACH_HASH_KEY (const struct child_record, child, reconciler->unplaced)
+    g_autoptr(GList) children = g_hash_table_get_keys(reconciler->unplaced);
+    children = g_list_sort(children, compare_wakes);
+    EACH_LINKED (const struct child_record, child, children)
         list_child(reconciler, child->name);
 }
 
@@ -221,7 +232,8 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
             list_child(reconciler, child->name);
         guint waiting = g_hash_table_size(reconciler->unplaced);
         if (waiting == 0 || !may_free_a_place(event)) return;
-        if (waiting <= RETRIED_AT_ONCE) list_unplaced(reconciler);
+        if (waiting <= (event->of_worker ? RETRIED_FOR_WORKER : RETRIED_AT_ONCE))
+            list_unplaced(reconciler);
         else reconciler->freed = true;
     } else if (event->topic == BROOD__EVENT__TOPIC__NODE ||
                event->topic == BROOD__EVENT__TOPIC__CLUSTER) {

@@ -1,14 +1,29 @@
 #include "controlplane/decide/worker_problems.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/worker_places.h"
 #include <inttypes.h>
 
 #define NEAR_PERCENT 80
+#define ALARM_OVERDUE_MS 10000
+
+static void find_overdue_alarm(struct problem_list *list, const struct state *state,
+                               const struct service_record *service, uint64_t now_ms)
+{
+    if (service->stopped || !service->spec->channel) return;
+    uint64_t due_ms = service_first_alarm_at_ms(state, service->name);
+    if (due_ms == 0 || due_ms + ALARM_OVERDUE_MS > state_date_of(state, now_ms)) return;
+    problem_raise(list, PROBLEM_ALARMS_OVERDUE, service->name,
+                  "alarms are overdue, because their workers wait for others to give way "
+                  "(on_demand.max_running is %u)",
+                  worker_limits(service).max_running);
+}
 
 void worker_problems_find(struct problem_list *list, const struct state *state,
                           const struct service_record *service, struct worker_refusals refusals,
                           uint64_t now_ms)
 {
+    find_overdue_alarm(list, state, service, now_ms);
     Brood__OnDemand limits = worker_limits(service);
     struct key_totals totals = state_key_totals(state, service->name);
     bool is_recent =
@@ -18,7 +33,6 @@ void worker_problems_find(struct problem_list *list, const struct state *state,
         uint64_t used, limit;
     } uses[] = {
         {"max_workers", "keys exist", totals.awake + totals.asleep, limits.max_workers},
-        {"max_running", "workers are awake", totals.awake, limits.max_running},
         {"max_state_bytes", "bytes are stored", totals.state_bytes, limits.max_state_bytes},
     };
     g_autoptr(GString) near = g_string_new(NULL);
@@ -28,10 +42,14 @@ void worker_problems_find(struct problem_list *list, const struct state *state,
         g_string_append_printf(near, "%" PRIu64 " of %" PRIu64 " %s (on_demand.%s)", uses[i].used,
                                uses[i].limit, uses[i].what, uses[i].field);
     }
+    bool is_saturated = service_is_saturated(state, service->name);
+    if (is_saturated)
+        g_string_append_printf(near, "%sall %u workers are in use (on_demand.max_running)",
+                               near->len > 0 ? ", and " : "", limits.max_running);
     if (near->len == 0 && is_recent && refusals.is_write)
         g_string_append(near, "a state would have exceeded on_demand.max_state_bytes");
     if (near->len == 0) return;
-    if (is_recent)
+    if (is_recent || is_saturated)
         problem_raise(list, PROBLEM_WORKERS_REFUSED, service->name, "requests were refused: %s",
                       near->str);
     else problem_raise(list, PROBLEM_WORKER_LIMIT_NEAR, service->name, "%s", near->str);

@@ -16,10 +16,11 @@ struct worker_refusals {
     bool is_write;     /* the last one concerned a worker's own state */
 };
 
-/* Adds a warning if a limit of the on-demand service is at least 80 % used, or an error if its
- * present revision has also refused a request recently. A refused write is an error at any level of
- * use. `now_ms` is the steady time. The caller checks that the list's token and selection include
- * the service. */
+/* Adds a warning if max_workers or max_state_bytes is at least 80 % used, or an error if the
+ * service's present revision has also refused a request recently. A refused write is an error at
+ * any level of use, and so is a service whose workers are all in use. Also reports overdue alarms.
+ * `now_ms` is the steady time. The caller checks that the list's token and selection include the
+ * service. */
 void worker_problems_find(struct problem_list *list, const struct state *state,
                           const struct service_record *service, struct worker_refusals refusals,
                           uint64_t now_ms);

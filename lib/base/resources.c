@@ -79,3 +79,12 @@ struct resources resources_measure(const char *data_dir)
     measure_pids(&resources.pids);
     return resources;
 }
+
+struct supply resources_measure_memory(void)
+{
+    struct supply memory;
+    if (!proc_read_memory("MemTotal:", &memory.total) ||
+        !proc_read_memory("MemAvailable:", &memory.free))
+        return (struct supply){0};
+    return memory;
+}

@@ -19,5 +19,8 @@ struct resources {
 /* Measures the file system of a server's or an agent's data directory, and the calling process's
  * tightest limit on pids. */
 struct resources resources_measure(const char *data_dir);
+/* The machine's memory, of which the part is free that it can provide without swapping. Does not
+ * block. */
+struct supply resources_measure_memory(void);
 
 #endif

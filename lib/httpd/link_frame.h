@@ -20,9 +20,11 @@ enum frame_kind {
     /* From the server. */
     FRAME_CALL,
     FRAME_SEND,
-    FRAME_CANCEL,     /* the result is no longer wanted */
-    FRAME_CHILD_CALL, /* a call that another child has made */
-    FRAME_KEEP_AWAKE, /* a lease for a worker; the result is FRAME_DONE or FRAME_NOT_READY */
+    FRAME_CANCEL,      /* the result is no longer wanted */
+    FRAME_CHILD_CALL,  /* a call that another child has made */
+    FRAME_KEEP_AWAKE,  /* a lease for a worker; the result is FRAME_DONE or FRAME_NOT_READY */
+    FRAME_LIST_UNUSED, /* the body is an UnusedQuery, and that of FRAME_DONE an UnusedWorkers */
+    FRAME_EVICT,       /* puts a worker to sleep; the result is FRAME_NOT_READY if it is in use */
     /* The only kind between a proxy and an agent: see route_message.h. */
     FRAME_ROUTE,
     /* From the agent, as its last frame: the messages that have no result were not delivered. */

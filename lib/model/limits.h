@@ -88,9 +88,11 @@
 #define LIMIT_SERVICES 10000           /* an apply that may prune looks at each */
 #define LIMIT_RETAINED_LOCATIONS 10000 /* removed children of which the data location is kept */
 #define LIMIT_DATA_MARK_SIZE 48
-#define LIMIT_CHILDREN 200000    /* on the whole cluster: memory of a server */
-#define LIMIT_NODE_CHILDREN 4000 /* the warden's table */
-#define LIMIT_PROPOSALS 4096     /* waiting in a server's queue; more get 503 */
+#define LIMIT_CHILDREN 200000      /* on the whole cluster: memory of a server */
+#define LIMIT_WAITING_WORKERS 5000 /* requested workers of one service that wait for a place */
+#define LIMIT_UNUSED_WORKERS 100   /* in one response of an agent, which must fit into a frame */
+#define LIMIT_NODE_CHILDREN 4000   /* the warden's table */
+#define LIMIT_PROPOSALS 4096       /* waiting in a server's queue; more get 503 */
 #define LIMIT_MERGED_LOGS 256 /* replicas in one response; each needs a connection to its agent */
 #define LIMIT_IDEMPOTENCY_KEYS 10000
 #define LIMIT_IDEMPOTENCY_KEY_BYTES 128

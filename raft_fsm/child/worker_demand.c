@@ -27,8 +27,8 @@
 #define START_ATTEMPTS 3
 /* A worker may exit just as its alarm becomes due. */
 #define ALARM_OVERDUE_MS 5000
-/* Workers that do not count for max_running may exceed it by its own value, or by this many. */
-#define UNCOUNTED_MIN 8u
+/* A worker leaves the queue for a place after this time without a request. */
+#define QUEUED_DEMAND_MS 30000
 
 /* ----------------------------------------------------------------- requests */
 
@@ -36,6 +36,7 @@
 static uint64_t demand_ms(const struct child_record *worker)
 {
     static const Brood__OnDemand defaults = BROOD__ON_DEMAND__INIT;
+    if (worker->rare->awaits_place) return QUEUED_DEMAND_MS;
     message_autofree Brood__ChildSpec *spec = spec_unpack(worker->spec);
     bool has_idle = spec->on_demand != NULL && spec->on_demand->idle_ms > 0;
     int64_t idle_ms = has_idle ? spec->on_demand->idle_ms : defaults.idle_ms;
@@ -68,6 +69,7 @@ bool worker_needs_request(const struct child_record *worker, uint64_t now_ms)
 {
     if (worker->rare->stopped_by_supervisor) return false;
     if (worker->rare->woken_for_trial || worker->state == CHILD(FAILED)) return true;
+    if (worker->rare->woken_for_alarm && worker->rare->awaits_place) return true;
     if (worker_is_sound(worker, now_ms)) return false;
     /* It cannot retire in this state, and is assumed to be wanted when it leaves it. */
     if (worker->state == CHILD(UNKNOWN)) return false;
@@ -91,6 +93,9 @@ void worker_record_request(struct state *state, struct child_record *next)
 {
     extend_demand(state, next);
     next->rare->woken_for_trial = false;
+    if (next->rare->woken_for_alarm && next->rare->awaits_place)
+        next->rare->woken_index = state->index; /* it joins the end of the other queue */
+    next->rare->woken_for_alarm = false;
     if (next->state == CHILD(FAILED) && !next->rare->stopped_by_supervisor) {
         uint64_t failed_ms = next->rare->ended_at_ms;
         string_set(&next->rare->worker_failure, next->reason);
@@ -132,6 +137,7 @@ static bool is_assumed_wanted(const struct child_record *old, const struct child
 {
     if (old == NULL || child_is_asleep(old) || old->generation != next->generation) return true;
     if (old->state == CHILD(UNKNOWN) || old->want_down) return true;
+    if (old->rare->awaits_place != next->rare->awaits_place) return true;
     if (child_new_failures(old, next) > 0)
         return old->rare->failed_ms == 0 || old->rare->failed_ms + RECENT_MS < now_ms;
     return worker_is_sound(old, now_ms) && !child_serves(next);
@@ -244,6 +250,7 @@ uint64_t worker_unwanted_at_ms(const struct child_record *child)
         if (child_drift(child) == DRIFT_FAILING) return child->since_ms;
     }
     if (child->state == CHILD(STOPPING)) return 0;
+    if (child->rare->awaits_place && child->rare->woken_for_alarm) return 0;
     /* Nothing renews the demand of an alarm. The readiness timeout limits this first attempt. */
     bool has_alarm = child->stored != NULL && child->stored->alarm_at_ms != 0;
     if (has_alarm && child->state == CHILD(STARTING) && child->rare->streak == 0 &&
@@ -268,6 +275,10 @@ bool worker_is_kept_by_rollout(const struct state *state, const struct child_rec
 
 void worker_retire(struct state *state, const struct child_record *worker)
 {
+    if (worker->rare->awaits_place && worker->node == NULL) { /* it has not been tried */
+        worker_put_to_sleep(state, worker, worker->rare->worker_failure);
+        return;
+    }
     bool works = child_serves(worker) && !worker_is_failing(worker, state->steady_ms);
     g_autofree char *failure = works ? NULL : g_strdup(worker_failure_text(worker));
     if (worker->node == NULL) {
@@ -290,65 +301,12 @@ void worker_retire(struct state *state, const struct child_record *worker)
     child_store(state, next, "idle");
 }
 
-/* -------------------------------------------------------------- max_running */
+bool worker_may_be_displaced(const struct state *state, const struct child_record *worker)
+{
+    return can_retire(worker) && !decides_release(state_step(state, worker->name));
+}
 
 bool worker_has_given_way(const struct child_record *worker)
 {
     return worker->rare->falls_asleep && worker->rare->worker_failure != NULL;
-}
-
-/* Prefers a worker without a process, and then the one that was requested longest ago. */
-static bool gives_way_before(const struct child_record *worker, const struct child_record *other)
-{
-    if (other == NULL) return true;
-    if ((worker->node == NULL) != (other->node == NULL)) return worker->node == NULL;
-    return worker->rare->wanted_until_ms < other->rare->wanted_until_ms;
-}
-
-/* Sets `*displaced` to the worker that must give way, or to NULL. */
-static bool find_capacity(const struct state *state, const struct service_record *service,
-                          const struct child_record **displaced)
-{
-    uint32_t limit = state_key_table(state, service->name)->max_running;
-    uint32_t awake = state_key_totals(state, service->name).awake;
-    *displaced = NULL;
-    if (awake < limit) return true;
-
-    uint32_t uncounted = 0;
-    const struct child_record *failing = NULL;
-    g_autofree char *prefix = worker_name(service->name, "");
-    EACH_CHILD (worker, walk_unconverged(state, prefix)) {
-        if (!g_str_has_prefix(worker->name, prefix)) break;
-        /* The index also has children that have recovered, but not the same on every server. */
-        if (worker->removing || g_strcmp0(worker->spec->service, service->name) != 0 ||
-            !child_is_unconverged(worker, state->steady_ms))
-            continue;
-        bool is_lost = worker->node != NULL && node_is_gone(state_node(state, worker->node));
-        if (is_lost || worker_has_given_way(worker)) {
-            uncounted += 1;
-        } else if (can_retire(worker) && worker_is_failing(worker, state->steady_ms) &&
-                   !decides_release(state_step(state, worker->name)) &&
-                   gives_way_before(worker, failing)) {
-            failing = worker;
-        }
-    }
-    /* Processes that are slow to stop must not pile up without a bound. */
-    bool may_add_record = awake < limit + MAX(limit, UNCOUNTED_MIN);
-    if (awake - uncounted < limit && may_add_record) return true;
-    if (awake - uncounted <= limit && failing != NULL && (may_add_record || failing->node == NULL))
-        *displaced = failing;
-    return *displaced != NULL;
-}
-
-bool service_has_capacity_to_wake(const struct state *state, const struct service_record *service)
-{
-    const struct child_record *displaced;
-    return find_capacity(state, service, &displaced);
-}
-
-void service_free_capacity(struct state *state, const struct service_record *service)
-{
-    const struct child_record *displaced;
-    find_capacity(state, service, &displaced);
-    if (displaced != NULL) worker_retire(state, displaced);
 }

@@ -40,12 +40,9 @@ bool worker_is_kept_by_rollout(const struct state *state, const struct child_rec
  * Invalidates `worker`. */
 void worker_retire(struct state *state, const struct child_record *worker);
 
-/* Whether the worker is being stopped after a failure, and no longer counts for max_running. */
+/* Whether a failing worker may be retired early, because its place is needed. */
+bool worker_may_be_displaced(const struct state *state, const struct child_record *worker);
+/* Whether the worker is being stopped after a failure. */
 bool worker_has_given_way(const struct child_record *worker);
-/* Whether max_running allows one more worker, if necessary in the place of a failing one. Cost:
- * O(1) below the limit, else O(unconverged workers of the service). */
-bool service_has_capacity_to_wake(const struct state *state, const struct service_record *service);
-/* Retires that failing worker, if there is one and its place is needed. */
-void service_free_capacity(struct state *state, const struct service_record *service);
 
 #endif

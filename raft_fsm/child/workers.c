@@ -5,6 +5,7 @@
 #include "raft_fsm/child/sleep_wait.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/child/worker_queue.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts.h"
@@ -128,6 +129,7 @@ void worker_update_record(struct state *state, struct child_record *next)
 {
     if (child_is_asleep(next)) next->since_ms = state->steady_ms; /* becomes the key's used_ms */
     const struct child_record *old = state_child(state, next->name);
+    worker_queue_track(state, old, next);
     worker_track(state, old, next);
     sleep_wait_track(state, old, next);
     bool is_stopped = old != NULL && old->desired == BROOD__DESIRED__DESIRED_RUNNING &&

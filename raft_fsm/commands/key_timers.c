@@ -1,6 +1,5 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -15,7 +14,7 @@ static const struct key_record *due_alarm(const struct state *state, const struc
     if (key == NULL || key->wake_at_ms > date_ms) return NULL;
     const struct service_record *service = state_service(state, table->head->workload);
     bool must_wait = service->stopped || !service->spec->channel ||
-                     !service_has_capacity_to_wake(state, service);
+                     !worker_queue_takes_alarm(state, service->name);
     return must_wait ? NULL : key;
 }
 
@@ -46,7 +45,8 @@ GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_
     GPtrArray *services = g_ptr_array_new();
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
         if (table->head->sweep_after != NULL || due_alarm(state, table, date_ms) != NULL ||
-            due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL)
+            due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL ||
+            worker_queue_is_due(state, table->head->workload, steady_ms))
             g_ptr_array_add(services, table->head->workload);
     }
     return services;
@@ -63,13 +63,18 @@ static bool wake_for_alarm(struct state *state, struct key_table *table)
     struct fault fault;
     if (stored != NULL &&
         worker_check_wake(state, state_service(state, service), key_text(key), &fault)) {
-        worker_wake(state, service, key_text(key), PARAMETERS_NONE);
+        worker_wake(state, service, key_text(key), PARAMETERS_NONE, WAKE_FOR_ALARM);
         return true;
     }
     struct key_record *next = key_copy(key);
     next->wake_at_ms = sleeper_wake_at_ms(state, stored);
     key_table_put(table, next);
     return true;
+}
+
+static bool advance_queue(struct state *state, struct key_table *table)
+{
+    return worker_queue_run_timer(state, table->head->workload);
 }
 
 static bool expire_key(struct state *state, struct key_table *table)
@@ -110,7 +115,7 @@ void apply_advance_keys(struct state *state, const Brood__AdvanceKeys *command,
                         struct apply_result *result)
 {
     typedef bool (*key_timer)(struct state *state, struct key_table *table);
-    static const key_timer timers[] = {wake_for_alarm, expire_key, drop_receipts,
+    static const key_timer timers[] = {wake_for_alarm, advance_queue, expire_key, drop_receipts,
                                        free_discarded_state};
     struct key_table *table = state_key_table(state, command->service);
     if (table == NULL) return; /* it has been removed since */

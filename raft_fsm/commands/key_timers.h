@@ -1,5 +1,6 @@
 /* key_timers.h — what happens to sleeping workers as time passes: alarms wake them, unused keys
- * expire, and old receipts and discarded states are freed. Pure.
+ * expire, and old receipts and discarded states are freed. The queues for places have timers too.
+ * Pure.
  *
  * The command AdvanceKeys does a bounded amount of the work that is due at its own time. The leader
  * only decides when to propose it. */

@@ -69,6 +69,7 @@ static bool check_wake(const struct state *state, const Brood__WorkerRequest *co
     const struct service_record *service = state_service(state, command->service);
     if (!check_key(state, command, name, &result->fault)) return false;
     if (!worker_check_wake(state, service, command->key, &result->fault)) return false;
+    if (!worker_queue_check(state, service->name, name, &result->fault)) return false;
     const struct child_record *child = state_child(state, name);
     result->created = !worker_exists(state, name);
     result->changed = child == NULL || child->rare->falls_asleep ||
@@ -131,7 +132,7 @@ static void apply_wake(struct state *state, const Brood__WorkerRequest *command,
         message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
         worker_change_parameters(state, name, spec, PARAMETERS_OF(command));
     }
-    worker_wake(state, command->service, command->key, PARAMETERS_OF(command));
+    worker_wake(state, command->service, command->key, PARAMETERS_OF(command), WAKE_FOR_REQUEST);
     if (!command->undelivered || state_child(state, name)->rare->worker_failure != NULL) return;
     struct child_record *next = child_copy(state_child(state, name));
     child_record_incident(state, next, "it keeps exiting before it reads its message");

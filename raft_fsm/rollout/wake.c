@@ -3,7 +3,6 @@
 #include "lib/model/manifest/worker_key.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/child_specs.h"
-#include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -70,11 +69,6 @@ bool worker_check_record(const struct state *state, const struct service_record 
     return true;
 }
 
-static bool counts_as_running(const struct state *state, const char *name)
-{
-    return is_awake(state, name) && !worker_has_given_way(state_child(state, name));
-}
-
 bool worker_check_wake(const struct state *state, const struct service_record *service,
                        const char *key, struct fault *fault)
 {
@@ -82,9 +76,6 @@ bool worker_check_wake(const struct state *state, const struct service_record *s
         return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is stopped", service->name);
     if (!worker_check_record(state, service, key, fault)) return false;
     g_autofree char *name = worker_name(service->name, key);
-    if (counts_as_running(state, name)) return true;
-    if (!service_has_capacity_to_wake(state, service))
-        return refuse_at_limit(service, "max_running", worker_limits(service).max_running, fault);
     if (is_awake(state, name)) return true;
     struct capacity_request room = {service->spec->supervisor, .joining = 1, .field = ""};
     return check_supervisor_capacity(state, &room, fault) &&
@@ -94,11 +85,11 @@ bool worker_check_wake(const struct state *state, const struct service_record *s
 /* While a release is held back, only workers that it has already reached start with it. The others
  * join the rollout, so that they are updated when it continues. */
 void worker_wake(struct state *state, const char *service, const char *key,
-                 struct parameters parameters)
+                 struct parameters parameters, enum wake_cause cause)
 {
     g_autofree char *name = worker_name(service, key);
-    if (!counts_as_running(state, name))
-        service_free_capacity(state, state_service(state, service));
+    bool lacks_place = worker_lacks_place(state, name);
+    bool must_wait = lacks_place && worker_queue_must_wait(state, service, cause);
     struct workload workload = service_workload(state_service(state, service));
     const struct step *step = state_step(state, name);
     uint64_t revision = workload.newest.number;
@@ -110,6 +101,7 @@ void worker_wake(struct state *state, const char *service, const char *key,
     else
         child_create(state, name, spec_ref(spec),
                      &(struct child_origin){.parameters = parameters, .revision = revision});
+    if (lacks_place) worker_queue_add(state, name, cause, must_wait);
     if (!joins) return;
     struct change *change = change_edit(state, state_change(state, service));
     change_amend(state, change, change->target, change->count);

@@ -4,6 +4,7 @@
 #define BROOD_RAFT_FSM_ROLLOUT_WAKE_H
 
 #include "lib/model/spec/parameters.h"
+#include "raft_fsm/child/worker_queue.h"
 #include "raft_fsm/store/keys.h"
 
 /* Whether there is a sleeper with this worker name, or a child that is not being removed. */
@@ -15,8 +16,9 @@ bool worker_check_record(const struct state *state, const struct service_record 
 /* The same, and the worker must also be allowed to run. */
 bool worker_check_wake(const struct state *state, const struct service_record *service,
                        const char *key, struct fault *fault);
-/* Requires that worker_check_wake has passed. A new key gets a copy of `parameters`. */
+/* Requires that worker_check_wake has passed. A new key gets a copy of `parameters`. The worker may
+ * then have to wait for a place. */
 void worker_wake(struct state *state, const char *service, const char *key,
-                 struct parameters parameters);
+                 struct parameters parameters, enum wake_cause cause);
 
 #endif

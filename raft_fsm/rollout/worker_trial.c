@@ -216,13 +216,12 @@ void worker_trial_review(struct state *state, struct change *change)
 
 /* -------------------------------------------------------------------- steps */
 
-/* The trial takes place even if no worker can give way, and then exceeds max_running by one. */
+/* The trial does not wait for a place. It exceeds max_running until another worker gives way. */
 static void wake_sleeper(struct state *state, struct step *step)
 {
     struct change *change = step->change;
     const struct service_record *service = state_service(state, change->name);
     uint64_t revision = service->revision;
-    service_free_capacity(state, service);
     worker_start(state, step->name, change->target, revision);
     struct child_record *next = child_copy(state_child(state, step->name));
     next->rare->woken_for_trial = true;
@@ -264,6 +263,7 @@ bool worker_step_is_futile(const struct state *state, const struct step *step,
         return worker->rare->worker_failure != NULL || revision == 0 ||
                worker->rare->worked_revision != revision;
     }
+    if (worker->rare->awaits_place) return true;
     bool can_fail = step->counts && !step->compares;
     return !can_fail &&
            (child_is_unplaced(worker) || !is_awake(worker) || worker_has_given_way(worker));

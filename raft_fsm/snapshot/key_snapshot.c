@@ -79,6 +79,7 @@ const char *key_table_restore(struct state *state, const Brood__KeyTable *head)
     const struct service_record *service = state_service(state, head->workload);
     if (service == NULL || !head->on_demand) return "there are keys without an on-demand service";
     struct key_table *table = key_table_new(head);
+    g_tree_remove(state->keys->crowded, head->workload); /* a damaged snapshot may repeat it */
     g_tree_replace(state->keys->tables, table->head->workload, table);
     keys_follow_service(state, service);
     return NULL;

@@ -21,7 +21,7 @@ enum drift child_drift(const struct child_record *child)
         return child->assigned->awaits_dependents ? DRIFT_QUEUED : DRIFT_STOPPING;
     if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
         return child_is_member(child) ? DRIFT_ABSENT : DRIFT_NONE;
-    if (rare->turn == TURN(WAITS) || rare->suspended) return DRIFT_QUEUED;
+    if (rare->turn == TURN(WAITS) || rare->suspended || rare->awaits_place) return DRIFT_QUEUED;
     if (child_is_unplaced(child)) return DRIFT_UNPLACED;
     switch (child->state) {
     case CHILD(COMPLETED):

@@ -6,6 +6,7 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/worker_places.h"
 #include <string.h>
 
 #define DAY_MS (UINT64_C(24) * 60 * 60 * 1000)
@@ -92,6 +93,10 @@ static bool may_have_run(const struct child_record *child)
 bool state_may_place(const struct state *state, const struct child_record *child, char *reason,
                      size_t reason_size)
 {
+    if (child->rare->awaits_place) {
+        g_snprintf(reason, reason_size, REASON_AWAITS_PLACE);
+        return false;
+    }
     if (state->era.number == 1) return true;
     if (state->era.settling) {
         g_snprintf(reason, reason_size,

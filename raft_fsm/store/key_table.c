@@ -158,6 +158,7 @@ struct key_table *key_table_new(const Brood__KeyTable *head)
     table->claims = claims_new();
     table->by_home = g_tree_new_full(compare_keys, NULL, g_free, (GDestroyNotify)name_set_free);
     table->blobs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    worker_places_init(&table->places);
     table->by_node = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     return table;
 }
@@ -168,6 +169,7 @@ void key_table_free(struct key_table *table)
     g_tree_unref(table->by_home);
     g_hash_table_unref(table->blobs);
     g_tree_unref(table->claims);
+    worker_places_clear(&table->places);
     for (enum key_index index = 0; index < KEY_INDEXES; index++)
         name_set_free(table->indexes[index]);
     name_set_free(table->keys);

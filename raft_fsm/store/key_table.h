@@ -4,6 +4,7 @@
 #define BROOD_RAFT_FSM_STORE_KEY_TABLE_H
 
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/worker_places.h"
 
 /* A record with all other fields zero. It may be edited until it is put into a table. */
 struct key_record *key_record_new(const char *name);
@@ -35,7 +36,8 @@ struct key_table {
 
     /* Only while its service exists: */
     struct key_totals children; /* of the workers that have child records */
-    uint64_t expire_ms;         /* these two are from the newest spec */
+    struct worker_places places;
+    uint64_t expire_ms; /* these two are from the newest spec */
     uint32_t max_running;
 };
 /* Copies `head`. */

@@ -26,6 +26,7 @@ struct keys *keys_new(void)
     keys->tables = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)key_table_free);
     keys->removed = g_tree_new_full(compare_heads, NULL, NULL, (GDestroyNotify)key_table_free);
     keys->asleep = g_tree_new_with_data(compare_keys, NULL);
+    keys->crowded = g_tree_new_with_data(compare_keys, NULL);
     keys->dropped = g_ptr_array_new_with_free_func((GDestroyNotify)key_table_free);
     return keys;
 }
@@ -34,6 +35,7 @@ void keys_free(struct keys *keys)
 {
     g_ptr_array_unref(keys->dropped);
     g_tree_unref(keys->asleep);
+    g_tree_unref(keys->crowded);
     g_tree_unref(keys->removed);
     g_tree_unref(keys->tables);
     g_free(keys);
@@ -75,6 +77,7 @@ void keys_follow_service(struct state *state, const struct service_record *servi
     const Brood__OnDemand *limits = spec->on_demand != NULL ? spec->on_demand : &defaults;
     table->expire_ms = (uint64_t)limits->expire_ms;
     table->max_running = limits->max_running;
+    keys_index_crowded(state, table);
 }
 
 void keys_count_child(struct state *state, const struct child_record *child, bool one_more)
@@ -88,6 +91,8 @@ void keys_count_child(struct state *state, const struct child_record *child, boo
     totals->state_bytes = one_more ? totals->state_bytes + size : totals->state_bytes - size;
     if (!child_is_asleep(child)) {
         totals->awake += step;
+        worker_places_count(&table->places, child, one_more);
+        keys_index_crowded(state, table);
         return;
     }
     totals->asleep += step;
@@ -408,10 +413,12 @@ static const char *check_table(const struct state *state, const struct key_table
     if (service == NULL || service->count != COUNT_ON_DEMAND)
         return "there are keys without an on-demand service";
     struct key_totals counted = {0};
+    uint32_t holders = 0;
     EACH_CHILD (worker, walk_service_children(state, service->name, NULL)) {
         if (!worker->is_worker || worker->removing) continue;
         if (key_table_get(table, worker->name) != NULL) return "a key is both awake and asleep";
         counted.awake += 1;
+        if (worker_holds_place(worker)) holders += 1;
         counted.state_bytes += stored_state_size(worker->stored);
     }
     EACH_KEY (key, walk_sleepers(state, service->name, NULL)) {
@@ -424,7 +431,7 @@ static const char *check_table(const struct state *state, const struct key_table
     }
     struct key_totals totals = state_key_totals(state, service->name);
     if (totals.awake != counted.awake || totals.asleep != counted.asleep ||
-        totals.state_bytes != counted.state_bytes)
+        totals.state_bytes != counted.state_bytes || table->places.holders != holders)
         return "the totals of a service's keys are wrong";
     return NULL;
 }

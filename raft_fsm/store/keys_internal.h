@@ -10,6 +10,7 @@ struct keys {
     GTree *tables;      /* name of an on-demand service → its key_table */
     GTree *removed;     /* Brood__KeyTable → key_table, by workload and then by removed_by */
     GTree *asleep;      /* name → child record that is asleep; empty between two commands */
+    GTree *crowded;     /* a part of `tables`: see state_crowded_services */
     GPtrArray *dropped; /* tables that wait to be freed; not replicated */
 };
 struct keys *keys_new(void);
@@ -30,6 +31,9 @@ struct key_table *state_key_table(const struct state *state, const char *service
 void keys_follow_service(struct state *state, const struct service_record *service);
 /* Adds a child to the totals or takes it out, if it is a worker. */
 void keys_count_child(struct state *state, const struct child_record *child, bool one_more);
+
+/* Call when the table's places or its max_running have changed (worker_places.c). */
+void keys_index_crowded(struct state *state, struct key_table *table);
 
 /* Turns the sleeper of this name into a stopped child for the rest of the command, without an
  * event. Does nothing if there is no such sleeper, if a child has the name, or if the service's

@@ -37,6 +37,7 @@ void removed_states_keep_keys(struct state *state, const char *service, uint64_t
 {
     struct key_table *table = state_key_table(state, service);
     if (table == NULL) return;
+    g_tree_remove(state->keys->crowded, service);
     g_tree_steal(state->keys->tables, service);
     table->head->removed_by = rollout;
     table->expire_ms = 0;

@@ -2,6 +2,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/worker_places.h"
 
 /* How long a worker that kept crashing must run to count as recovered. */
 #define RECOVERY_MS 10000
@@ -73,6 +74,9 @@ static bool has_no_place(const struct state *state, const struct child_record *w
     if (!worker->no_node_fits) return false;
     if (expects_its_node(state, worker) && now_ms < worker->since_ms + OUTCOME_GRACE_MS)
         return false;
+    /* The leader has other workers give way, unless they are in use. */
+    if (now_ms < worker->since_ms + WORKER_STALL_MS && worker_awaits_memory(state, worker))
+        return false;
     /* The record is outdated from the moment that a place appears until the leader assigns it. */
     g_auto(fit_scope) fit = fit_open(state, worker, worker);
     return fit_find(&fit, NULL, NULL) == NULL;
@@ -84,6 +88,9 @@ Brood__Verdict__Outcome worker_start_outcome(const struct state *state,
 {
     if (child_serves(worker) || worker->desired != BROOD__DESIRED__DESIRED_RUNNING)
         return OUTCOME(PENDING);
+    if (worker->rare->awaits_place &&
+        !service_check_saturation(state, worker->spec->service, fault))
+        return OUTCOME(BLOCKED);
     if (has_no_place(state, worker, now_ms)) {
         fault_set(fault, FAULT_UNAVAILABLE, "", "the worker cannot start: %s", worker->reason);
         return OUTCOME(UNPLACED);

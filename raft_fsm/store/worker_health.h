@@ -28,9 +28,10 @@ bool worker_is_healthy(const struct child_record *worker, uint64_t now_ms);
 /* What is wrong with a worker that does not work. Borrowed. */
 const char *worker_failure_text(const struct child_record *worker);
 /* Whether a request should go on waiting for an awake worker (docs/design/workers.md#waking).
- * Returns PENDING if so, or if the worker serves. Otherwise returns FAILED or UNPLACED, and sets
- * `fault` to the cause. A request gets one new start: only failures after the index `since`, at
- * which it began to wait, count. Cost: O(nodes) if no node fits, else O(1). */
+ * Returns PENDING if so, or if the worker serves. Otherwise returns FAILED, UNPLACED or BLOCKED (by
+ * max_running), and sets `fault` to the cause. A request gets one new start: only failures after
+ * the index `since`, at which it began to wait, count. Cost: O(nodes) if no node fits, else O(1).
+ */
 Brood__Verdict__Outcome worker_start_outcome(const struct state *state,
                                              const struct child_record *worker, uint64_t since,
                                              uint64_t now_ms, struct fault *fault);

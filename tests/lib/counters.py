@@ -67,9 +67,10 @@ def linearizability_violation(history, count=0):
 
 
 class Counters:
-    def __init__(self, cluster, count, idle_ms, durable=slice(0)):
-        """`durable` selects the durable counters among the keys."""
+    def __init__(self, cluster, count, idle_ms, durable=slice(0), max_running=None):
+        """`durable` selects the durable counters among the keys. By default, all can be awake."""
         self.cluster, self.idle_ms = cluster, idle_ms
+        self.max_running = max_running or count
         self.keys = [f"user{number}" for number in range(count)]
         self.histories = {key: [] for key in self.keys[durable]}  # of Operation
         self._unfinished = {key: [] for key in self.histories}  # the oldest first
@@ -85,7 +86,7 @@ class Counters:
         return {
             "name": SERVICE,
             "count": "on_demand",
-            "on_demand": {"max_running": len(self.keys), "idle_ms": self.idle_ms},
+            "on_demand": {"max_running": self.max_running, "idle_ms": self.idle_ms},
             "command": [program, str(self._journal)],
             "env": {"VERSION": version},
             "channel": True,
@@ -120,6 +121,11 @@ class Counters:
     def call(self, connection, key, seconds=DEADLINE_S):
         """Sends one call to a counter that is not durable. Returns whether it succeeded."""
         return self._send(connection, key, str(next(self._ids)), seconds).delivered == "yes"
+
+    def send(self, key, body, server=1):
+        """Sends one call with the default timeout on a new connection, and returns the Call."""
+        with self.connect(server) as connection:
+            return self._send(connection, key, f'"{body}"', 5)
 
     def _begin(self, key, kind):
         with self._lock:

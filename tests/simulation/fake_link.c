@@ -110,6 +110,7 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
                                         .states = hooks->states,
                                         .data = hooks->data,
                                         .runs = runs,
+                                        .eviction = hooks->eviction,
                                         .keep_awake = hooks->keep_awake,
                                         .wake = wake};
     http->link = server_link_open(&http->links, NULL);

@@ -58,6 +58,11 @@ struct resources resources_measure(const char *data_dir)
     return (struct resources){.read_only = node_of_process(world_current())->disk.read_only};
 }
 
+struct supply resources_measure_memory(void)
+{
+    return (struct supply){0};
+}
+
 static bool is_writable(const struct store *store, GError **error)
 {
     return !disk_of(store)->read_only || error_set(error, ERROR_FAILED, "the disk is read-only");

@@ -4,8 +4,9 @@
  *
  * The message "add" increments the count and stores it with the reply, and "read" only returns it.
  * "sleep" stores it and exits. "remind-N" sets it to N reminders that are due at the same time, and
- * each alarm takes one off. Any other message is a number that identifies the call; its increment
- * is stored only by a hand-off. Some values of $VERSION make the program crash.
+ * each alarm takes one off. "alarm-MS" sets one reminder for that date. Any other message is a
+ * number that identifies the call; its increment is stored only by a hand-off. Some values of
+ * $VERSION make the program crash.
  *
  * All counters append lines "EVENT KEY PID NODE COUNT DETAIL" to JOURNAL. Each holds a lock on
  * JOURNAL.KEY while it lives, and records "overlap" if another process holds it.
@@ -86,6 +87,9 @@ static void handle_call(int channel, const char *line)
         exit(0);
     } else if (sscanf(body, "remind-%lld", &count) == 1) {
         alarm_at_ms = (time(NULL) + REMINDER_S) * 1000LL;
+        reply_and_store(channel, line);
+    } else if (sscanf(body, "alarm-%lld", &alarm_at_ms) == 1) {
+        count = 1;
         reply_and_store(channel, line);
     } else {
         count++;

@@ -30,3 +30,29 @@ def test_no_call_is_repeated_after_kills_or_lost_replies(cluster):
     remark(counters.summary())
     counters.check_safety()
     counters.check_histories()
+
+
+@pytest.mark.timeout(240)
+def test_durable_counters_stay_exact_under_faults_while_workers_constantly_give_way(cluster):
+    counters = Counters(cluster, 12, idle_ms=300_000, durable=slice(None), max_running=3)
+    counters.release("v0")
+
+    def await_evictions():
+        wanted = len(counters.records("start")) + 2 * len(counters.keys)
+        wait_until("workers give way", lambda: len(counters.records("start")) >= wanted, 60, 0.1)
+        return counters.records("start")[-1]
+
+    with counters.steady_calls(callers=6, pause_s=0.02, seconds=20):
+        kill_all([int(await_evictions().pid)])
+        cluster.crash(f"agent-{await_evictions().node}")
+        await_evictions()
+        cluster.crash(f"server-{cluster.wait_leader()}")
+        node = await_evictions().node
+        cluster.wires.sever([(node, None)])
+        wait_until(f"{node} is lost", lambda: cluster.node(node)["state"] == "lost", every=0.1)
+        await_evictions()
+        cluster.wires.mend()
+        await_evictions()
+    remark(counters.summary())
+    counters.check_safety()
+    counters.check_histories()

@@ -137,14 +137,3 @@ def an_alarm_that_is_set_to_the_same_time_is_lost(violation, seen):
     """brood takes the time in the reply to an alarm for unchanged, and clears the alarm."""
     is_second = violation.text.startswith("1 ") and violation.target == TIMER
     return is_second and "reminders_for_the_same_time" in seen.after.situations
-
-
-@known_fault(
-    *(REQUESTS, "an_ordinary_operation_raises_no_problem"),
-    example="crowd_of_users",
-    lingering=("workers_refused", "worker_limit_near"),
-)
-def idle_workers_lock_out_other_keys(violation, seen):
-    """At `max_running`, a new key gets 429 although no other worker is in use."""
-    is_refusal = ": 429 " in violation.text or violation.text.startswith("workers_refused")
-    return is_in(seen, "crowd_of_users") and is_refusal

@@ -21,6 +21,11 @@ tests_unit_controlplane_test_decisions_SOURCES = \
 tests_unit_controlplane_test_decisions_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=g_strcmp0
 tests_unit_controlplane_test_decisions_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/controlplane/test_evictions
+tests_unit_controlplane_test_evictions_SOURCES = tests/unit/controlplane/test_evictions.c \
+	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/rollout_rig.c tests/unit/raft_fsm/service_rig.c
+tests_unit_controlplane_test_evictions_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/controlplane/test_verdict
 tests_unit_controlplane_test_verdict_SOURCES = tests/unit/controlplane/test_verdict.c \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/rollout_rig.c tests/unit/raft_fsm/service_rig.c

@@ -105,6 +105,7 @@ RULES = {
         "for (const void *item; (item = key_of_name(name_cursor_next(&at))) != NULL;)",
         "key_record",
     ),
+    "keys.crowded": TREE_INDEX,
     "keys.removed": tree("key_table"),
     "keys.tables": tree("key_table"),
     "node_slot.assigned": TREE_INDEX,
@@ -113,6 +114,10 @@ RULES = {
     "retained_locations.order": queue("message"),
     "services.all": tree("service_record"),
     "services.per_node": TREE_INDEX,
+    "worker_places.alarms": TREE_INDEX,
+    "worker_places.failing": TREE_INDEX,
+    "worker_places.requested": TREE_INDEX,
+    "worker_places.unplaced": TREE_INDEX,
     "spec.packed": "BYTES($, it->size);",
     "state.child_events": each(
         "EACH_TREE_VALUE (const GPtrArray, kept, $) EACH_POINTER (const void, item, kept)", "event"

@@ -275,16 +275,21 @@ START_TEST(unplaced_and_crashing_workers_give_way_at_max_running)
     deploy(web_with(1, ON_DEMAND ",'on_demand':{'max_running':2}"));
     DO(request('x'));
     DO(request('y'));
-    REFUSED(request('a'), THROTTLED);
+    DO(request('a'));
+    ck_assert(worker('a')->rare->awaits_place);
     DO(assign(state, name_of('x'), NULL));
     advance('y');
     crash(name_of('y'));
     crash(name_of('y'));
-    wake('a');
+    wait_ms(1000);
+    DO(advance_keys("web"));
+    run('a');
     wake('b');
     ck_assert(worker('x') == NULL && worker('y')->want_down);
-    REFUSED(request('x'), THROTTLED);
-    REFUSED(request('y'), THROTTLED);
+    ck_assert(child_serves(worker('a')) && child_serves(worker('b')));
+    DO(request('x'));
+    DO(request('y'));
+    ck_assert(worker('x')->rare->awaits_place && worker('y')->rare->awaits_place);
 }
 END_TEST
 

@@ -154,15 +154,17 @@ END_TEST
 START_TEST(a_broken_worker_gives_its_place_to_another_key)
 {
     deploy(web_with(1, ON_DEMAND ",'on_demand':{'max_running':2}"));
-    REFUSED(worker_request("c", false), THROTTLED);
     DO(report(state, name_of("a"), BROOD__CHILD_STATE__FAILED, true));
     Brood__Command *crashes = report(state, name_of("b"), BROOD__CHILD_STATE__BACKOFF, true);
     MESSAGE_SET(crashes->report->report->children[0], limit_reached, true);
     DO(crashes);
+    Brood__Command *later = sweep_command();
+    later->at_ms = state_steady_ms(state) + 1000;
+    DO(later);
     wake("c");
     wake("d");
     ck_assert(child_is_asleep(worker("a")) && child_is_asleep(worker("b")));
-    REFUSED(worker_request("a", false), THROTTLED);
+    ck_assert(child_serves(worker("c")) && child_serves(worker("d")));
 }
 END_TEST
 

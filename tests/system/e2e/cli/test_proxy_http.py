@@ -399,7 +399,10 @@ def test_the_proxy_reports_limits_and_failures_without_details(cluster):
     deploy(cluster, "broken", "on_demand", "/bin/false", supervisor="strict")
     start_proxy(cluster)
     assert ask("alice.notes") == (200, b"alice")
-    assert ask("bob.notes") == (429, b"429 Too Many Requests\n")
+    assert ask("bob.notes") == (200, b"bob")
+    deploy(cluster, "rooms", "on_demand", *command, on_demand={"max_running": 1, "idle_ms": 0})
+    assert ask("alice.rooms") == (200, b"alice")
+    assert ask("bob.rooms") == (429, b"429 Too Many Requests\n")
     unavailable = b"503 Service Unavailable\n"
     assert ask("alice.broken") == (503, unavailable + b"The program has failed to start.\n")
     assert cluster.run("stop", "notes").returncode == 0

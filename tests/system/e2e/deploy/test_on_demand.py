@@ -79,10 +79,9 @@ def test_each_limit_of_an_on_demand_service_is_named_in_its_refusal(cluster):
         problem = call(cluster, "c", 429)
         assert limit in problem["detail"] and problem["delivered"] == "no"
 
-    deploy(cluster, on_demand={"max_running": 2})
+    deploy(cluster)
     for key in "ab":
         call(cluster, key)
-    expect_refusal("max_running")
     deploy(cluster, on_demand={"max_workers": 2, "idle_ms": 200}, update={"stable_ms": 0})
     wait_asleep(cluster, 2)
     expect_refusal("max_workers")

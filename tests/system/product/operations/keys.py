@@ -178,7 +178,7 @@ def crash_of_workers(model, dice):
 def crowd_of_users(model, dice):
     targets = [Target(NOTES, model.unique("guest")) for _ in range(CROWD)]
     action = call("in_turn", call("visit_crowd", targets), call("delete_crowd", targets))
-    yield Step(action, discards=list(map(str, targets)), reports=["worker_limit_near"])
+    yield Step(action, discards=list(map(str, targets)))
 
 
 # ---------------------------------------------------------------- alarms

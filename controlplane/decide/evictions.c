@@ -1,0 +1,291 @@
+#include "controlplane/decide/evictions.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/worker_places.h"
+#include <string.h>
+
+/* Nodes list more workers than are needed, because they do not know which ones a rollout keeps. */
+#define SPARE_CANDIDATES 16
+#define UNPLACED_AT_ONCE 64 /* the workers of one service for which a round frees memory */
+
+struct candidate {
+    char *name, *node;
+    uint64_t epoch, unused_ms;
+    bool only_alarm;
+};
+
+struct request {
+    uint64_t epoch, asked_ms;
+};
+
+struct evictions {
+    GArray *candidates; /* of the present round */
+    GHashTable *asked;  /* name of a worker → struct request */
+};
+
+static void candidate_clear(void *data)
+{
+    struct candidate *candidate = data;
+    g_free(candidate->name);
+    g_free(candidate->node);
+}
+
+struct evictions *evictions_new(void)
+{
+    struct evictions *evictions = g_new(struct evictions, 1);
+    evictions->candidates = g_array_new(FALSE, FALSE, sizeof(struct candidate));
+    g_array_set_clear_func(evictions->candidates, candidate_clear);
+    evictions->asked = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    return evictions;
+}
+
+void evictions_free(struct evictions *evictions)
+{
+    g_array_unref(evictions->candidates);
+    g_hash_table_unref(evictions->asked);
+    g_free(evictions);
+}
+
+/* ------------------------------------------------------- stops in progress */
+
+/* Forgets the requests that the state shows to have succeeded, and those that take too long. */
+static void prune_requests(struct evictions *evictions, const struct state *state, uint64_t now_ms)
+{
+    GHashTableIter each;
+    g_hash_table_iter_init(&each, evictions->asked);
+    for (void *name, *value; g_hash_table_iter_next(&each, &name, &value);) {
+        const struct request *request = value;
+        const struct child_record *worker = state_child(state, name);
+        if (worker == NULL || worker->node == NULL || worker->epoch != request->epoch ||
+            !worker_holds_place(worker) || request->asked_ms + EVICTION_PATIENCE_MS <= now_ms)
+            g_hash_table_iter_remove(&each);
+    }
+}
+
+void evictions_record_refusal(struct evictions *evictions, const char *name)
+{
+    g_hash_table_remove(evictions->asked, name);
+}
+
+/* How many more workers of the service have to be asked. */
+static uint32_t count_missing(const struct evictions *evictions, const struct state *state,
+                              const char *service)
+{
+    uint32_t missing = service_place_shortage(state, service);
+    EACH_HASH_KEY (const char, name, evictions->asked)
+        if (missing > 0 && strcmp(state_child(state, name)->spec->service, service) == 0)
+            missing -= 1;
+    return missing;
+}
+
+/* ---------------------------------------------------------------- questions */
+
+static bool can_respond(const struct node_record *node)
+{
+    return node->state == BROOD__NODE_STATE__NODE_READY;
+}
+
+static void ask_for_places(const struct state *state, const char *service, uint32_t missing,
+                           GArray *queries)
+{
+    const char *supervisor = state_service(state, service)->spec->supervisor;
+    GHashTable *used = state_supervisor_counts(state, supervisor).by_node;
+    EACH_NODE (node, state, NULL) {
+        if (!can_respond(node) || !g_hash_table_contains(used, node->name)) continue;
+        struct unused_query query = {node, service,
+                                     MIN(missing + SPARE_CANDIDATES, LIMIT_UNUSED_WORKERS)};
+        g_array_append_val(queries, query);
+    }
+}
+
+/* The first workers of each service for which no node fits. The caller unrefs the array. */
+static GPtrArray *collect_unplaced(const struct state *state, const GPtrArray *services)
+{
+    GPtrArray *workers = g_ptr_array_new();
+    EACH_POINTER (const char, service, services) {
+        guint end = workers->len + UNPLACED_AT_ONCE;
+        EACH_TREE_KEY (const struct child_record, worker,
+                       service_places(state, service)->unplaced) {
+            if (workers->len == end) break;
+            g_ptr_array_add(workers, (void *)worker);
+        }
+    }
+    return workers;
+}
+
+static void ask_for_memory(const struct state *state, const GPtrArray *unplaced, GArray *queries)
+{
+    if (unplaced->len == 0) return;
+    EACH_NODE (node, state, NULL) {
+        EACH_POINTER (const struct child_record, worker, unplaced) {
+            if (!worker_needs_memory_on(state, worker, node)) continue;
+            struct unused_query query = {node, NULL, LIMIT_UNUSED_WORKERS};
+            g_array_append_val(queries, query);
+            break;
+        }
+    }
+}
+
+GArray *evictions_begin(struct evictions *evictions, const struct state *state, uint64_t now_ms)
+{
+    GArray *queries = g_array_new(FALSE, FALSE, sizeof(struct unused_query));
+    g_array_set_size(evictions->candidates, 0);
+    prune_requests(evictions, state, now_ms);
+    g_autoptr(GPtrArray) services = state_crowded_services(state);
+    EACH_POINTER (const char, service, services) {
+        uint32_t missing = count_missing(evictions, state, service);
+        if (missing > 0) ask_for_places(state, service, missing, queries);
+    }
+    g_autoptr(GPtrArray) unplaced = collect_unplaced(state, services);
+    ask_for_memory(state, unplaced, queries);
+    return queries;
+}
+
+void evictions_add_response(struct evictions *evictions, const char *node,
+                            const Brood__UnusedWorkers *response)
+{
+    for (size_t i = 0; i < MIN(response->n_workers, LIMIT_UNUSED_WORKERS); i++) {
+        const Brood__UnusedWorkers__Worker *worker = response->workers[i];
+        if (worker->name == NULL) continue;
+        struct candidate candidate = {g_strdup(worker->name), g_strdup(node), worker->epoch,
+                                      worker->unused_ms, worker->only_alarm};
+        g_array_append_val(evictions->candidates, candidate);
+    }
+}
+
+bool evictions_has_candidates(const struct evictions *evictions)
+{
+    return evictions->candidates->len > 0;
+}
+
+/* ------------------------------------------------------------------ choices */
+
+struct round {
+    struct evictions *evictions;
+    const struct state *state;
+    uint64_t now_ms;
+    GPtrArray *unused; /* child records that may give way, in the order in which they do */
+    GPtrArray *chosen;
+    GHashTable *loads; /* as they will be after the stops in progress; see node_loads_new */
+};
+
+static int compare_candidates(const void *a, const void *b)
+{
+    const struct candidate *left = a, *right = b;
+    if (left->only_alarm != right->only_alarm) return left->only_alarm ? -1 : 1;
+    if (left->unused_ms != right->unused_ms) return left->unused_ms > right->unused_ms ? -1 : 1;
+    return strcmp(left->name, right->name);
+}
+
+static void rank_candidates(struct round *round)
+{
+    GArray *candidates = round->evictions->candidates;
+    g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
+    g_array_sort(candidates, compare_candidates);
+    EACH_ELEMENT (const struct candidate, candidate, candidates) {
+        const struct child_record *worker = state_child(round->state, candidate->name);
+        if (worker == NULL || !worker->is_worker || !child_serves(worker) ||
+            worker->epoch != candidate->epoch || strcmp(worker->node, candidate->node) != 0 ||
+            worker_is_kept_by_rollout(round->state, worker))
+            continue;
+        if (g_hash_table_add(seen, (void *)worker)) g_ptr_array_add(round->unused, (void *)worker);
+    }
+}
+
+static bool is_asked(const struct round *round, const struct child_record *worker)
+{
+    return g_hash_table_contains(round->evictions->asked, worker->name);
+}
+
+static void choose(struct round *round, const struct child_record *worker)
+{
+    struct request request = {worker->epoch, round->now_ms};
+    g_hash_table_insert(round->evictions->asked, g_strdup(worker->name),
+                        g_memdup2(&request, sizeof request));
+    g_ptr_array_add(round->chosen, (void *)worker);
+}
+
+static void free_places(struct round *round, const char *service)
+{
+    uint32_t missing = count_missing(round->evictions, round->state, service);
+    EACH_POINTER (const struct child_record, worker, round->unused) {
+        if (missing == 0) return;
+        if (strcmp(worker->spec->service, service) != 0 || is_asked(round, worker)) continue;
+        choose(round, worker);
+        missing -= 1;
+    }
+}
+
+/* The node's load without the workers that are about to be gone. */
+static struct node_load *expected_load(struct round *round, const struct node_record *node)
+{
+    bool is_new = !g_hash_table_contains(round->loads, node);
+    struct node_load *load = node_loads_get(round->loads, round->state, node);
+    if (!is_new) return load;
+    struct node_memory *memory = node_load_memory(round->state, load);
+    EACH_CHILD (child, walk_assigned(round->state, node->name, 0))
+        if (child->is_worker && (worker_is_leaving(child) || is_asked(round, child)))
+            memory->assigned -= child->memory_bytes;
+    return load;
+}
+
+/* The node on which enough memory is freed first if workers give way in their order, or NULL. */
+static struct node_load *find_cheapest_node(struct round *round, const struct fit *fit)
+{
+    /* Node load → the bytes that its candidates so far would free. */
+    g_autoptr(GHashTable) sums = g_hash_table_new_full(NULL, NULL, NULL, g_free);
+    EACH_POINTER (const struct child_record, worker, round->unused) {
+        struct node_load *load = expected_load(round, state_node(round->state, worker->node));
+        if (is_asked(round, worker) || !fit_refusal(fit, load).lacks_memory) continue;
+        if (!g_hash_table_contains(sums, load))
+            g_hash_table_insert(sums, load, g_new0(uint64_t, 1));
+        uint64_t *freed_bytes = g_hash_table_lookup(sums, load);
+        *freed_bytes += worker->memory_bytes;
+        struct node_memory memory = load->memory;
+        memory.assigned -= *freed_bytes;
+        if (fit->memory_bytes <= memory_free_for(memory, fit->stored, fit->memory_bytes))
+            return load;
+    }
+    return NULL;
+}
+
+static void free_memory(struct round *round, const struct child_record *waiting)
+{
+    g_auto(fit_scope) fit = fit_open(round->state, waiting, waiting);
+    const struct node_record *node = fit_find(&fit, NULL, round->loads);
+    struct node_load *load =
+        node != NULL ? expected_load(round, node) : find_cheapest_node(round, &fit);
+    if (load == NULL) return;
+    EACH_POINTER (const struct child_record, worker, round->unused) {
+        if (!fit_refusal(&fit, load).lacks_memory) break;
+        if (strcmp(worker->node, load->node->name) != 0 || worker->memory_bytes == 0 ||
+            is_asked(round, worker))
+            continue;
+        choose(round, worker);
+        load->memory.assigned -= worker->memory_bytes;
+    }
+    fit_plan(&fit, load);
+}
+
+GPtrArray *evictions_choose(struct evictions *evictions, const struct state *state, uint64_t now_ms)
+{
+    g_autoptr(GPtrArray) unused = g_ptr_array_new();
+    g_autoptr(GHashTable) loads = node_loads_new();
+    struct round round = {evictions, state, now_ms, unused, g_ptr_array_new(), loads};
+    prune_requests(evictions, state, now_ms);
+    rank_candidates(&round);
+    g_array_set_size(evictions->candidates, 0);
+    g_autoptr(GPtrArray) services = state_crowded_services(state);
+    EACH_POINTER (const char, service, services)
+        free_places(&round, service);
+
+    g_autoptr(GPtrArray) unplaced = collect_unplaced(state, services);
+    if (unplaced->len == 0) return round.chosen;
+    /* fit_find must see the expected load of every node on which a worker may be chosen. */
+    EACH_POINTER (const struct child_record, worker, unused)
+        expected_load(&round, state_node(state, worker->node));
+    EACH_POINTER (const struct child_record, waiting, unplaced)
+        free_memory(&round, waiting);
+    return round.chosen;
+}

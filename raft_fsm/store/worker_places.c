@@ -1,0 +1,193 @@
+#include "raft_fsm/store/worker_places.h"
+#include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/worker_health.h"
+#include <string.h>
+
+/* Workers that hold no place may exceed max_running by its own value, or by this many. */
+#define LEAVERS_MIN 8u
+
+/* ------------------------------------------------------------------ indexes */
+
+static int compare_arrivals(const void *a, const void *b)
+{
+    const struct child_record *left = a, *right = b;
+    if (left->rare->woken_index != right->rare->woken_index)
+        return left->rare->woken_index < right->rare->woken_index ? -1 : 1;
+    return strcmp(left->name, right->name);
+}
+
+void worker_places_init(struct worker_places *places)
+{
+    *places = (struct worker_places){.requested = g_tree_new(compare_arrivals),
+                                     .alarms = g_tree_new(compare_arrivals),
+                                     .failing = g_tree_new(compare_arrivals),
+                                     .unplaced = g_tree_new(compare_arrivals)};
+}
+
+void worker_places_clear(struct worker_places *places)
+{
+    g_tree_unref(places->requested);
+    g_tree_unref(places->alarms);
+    g_tree_unref(places->failing);
+    g_tree_unref(places->unplaced);
+}
+
+bool worker_is_leaving(const struct child_record *worker)
+{
+    if (worker->desired == BROOD__DESIRED__DESIRED_STOPPED) return true;
+    return worker->rare->falls_asleep && worker->want_down;
+}
+
+bool worker_holds_place(const struct child_record *worker)
+{
+    return !worker->rare->awaits_place && !worker_is_leaving(worker) &&
+           worker->state != BROOD__CHILD_STATE__UNKNOWN;
+}
+
+static void index_worker(GTree *index, const struct child_record *worker, bool one_more)
+{
+    if (one_more) g_tree_insert(index, (void *)worker, NULL);
+    else g_tree_remove(index, worker);
+}
+
+void worker_places_count(struct worker_places *places, const struct child_record *worker,
+                         bool one_more)
+{
+    uint32_t step = one_more ? 1 : (uint32_t)-1;
+    bool is_alarm = worker->rare->woken_for_alarm;
+    if (worker->rare->awaits_place) {
+        index_worker(is_alarm ? places->alarms : places->requested, worker, one_more);
+        if (is_alarm) places->starting_alarms += step;
+        return;
+    }
+    if (!worker_holds_place(worker)) {
+        places->leavers += step;
+        return;
+    }
+    places->holders += step;
+    /* Time only ends a failure, so the time 0 gives a superset that depends on the record alone. */
+    bool is_failing = worker_is_failing(worker, 0);
+    if (is_failing) index_worker(places->failing, worker, one_more);
+    else if (is_alarm && !child_serves(worker)) places->starting_alarms += step;
+    if (worker->no_node_fits && worker->spec->memory_bytes > 0)
+        index_worker(places->unplaced, worker, one_more);
+}
+
+static uint32_t count_waiting(const struct worker_places *places)
+{
+    return (uint32_t)(g_tree_nnodes(places->requested) + g_tree_nnodes(places->alarms));
+}
+
+void keys_index_crowded(struct state *state, struct key_table *table)
+{
+    const struct worker_places *places = &table->places;
+    bool is_crowded = count_waiting(places) > 0 || places->holders > table->max_running ||
+                      g_tree_nnodes(places->unplaced) > 0;
+    if (is_crowded) g_tree_insert(state->keys->crowded, table->head->workload, table);
+    else g_tree_remove(state->keys->crowded, table->head->workload);
+}
+
+GPtrArray *state_crowded_services(const struct state *state)
+{
+    GPtrArray *services = g_ptr_array_new();
+    EACH_TREE_KEY (const char, service, state->keys->crowded)
+        g_ptr_array_add(services, (char *)service);
+    return services;
+}
+
+bool state_has_crowded_service(const struct state *state)
+{
+    return g_tree_nnodes(state->keys->crowded) > 0;
+}
+
+const struct worker_places *service_places(const struct state *state, const char *service)
+{
+    return &state_key_table(state, service)->places;
+}
+
+/* -------------------------------------------------------------- max_running */
+
+/* Processes that are slow to stop must not pile up without a bound. */
+static bool has_too_many_workers(const struct key_table *table)
+{
+    uint32_t limit = table->max_running;
+    return table->places.holders + table->places.leavers >= limit + MAX(limit, LEAVERS_MIN);
+}
+
+bool service_has_free_place(const struct state *state, const char *service)
+{
+    const struct key_table *table = state_key_table(state, service);
+    return table->places.holders < table->max_running && !has_too_many_workers(table);
+}
+
+uint32_t service_place_shortage(const struct state *state, const char *service)
+{
+    const struct key_table *table = state_key_table(state, service);
+    uint32_t wanted = table->places.holders;
+    if (!has_too_many_workers(table)) wanted += count_waiting(&table->places);
+    return wanted - MIN(wanted, table->max_running);
+}
+
+const struct child_record *worker_places_first(GTree *index)
+{
+    GTreeNode *first = g_tree_node_first(index);
+    return first != NULL ? g_tree_node_key(first) : NULL;
+}
+
+bool service_is_saturated(const struct state *state, const char *service)
+{
+    const struct key_table *table = state_key_table(state, service);
+    const struct child_record *first =
+        table != NULL ? worker_places_first(table->places.requested) : NULL;
+    return first != NULL && first->rare->woken_index <= table->head->stalled_index;
+}
+
+bool service_check_saturation(const struct state *state, const char *service, struct fault *fault)
+{
+    if (!service_is_saturated(state, service)) return true;
+    return fault_set(fault, FAULT_THROTTLED, "",
+                     "the service '%s' has reached its on_demand.max_running of %u, and every "
+                     "worker is in use; raise the limit, or use fewer keys at once",
+                     service, state_key_table(state, service)->max_running);
+}
+
+uint64_t service_first_alarm_at_ms(const struct state *state, const char *service)
+{
+    const struct key_table *table = state_key_table(state, service);
+    const struct child_record *waiting = worker_places_first(table->places.alarms);
+    if (waiting != NULL && waiting->stored != NULL) return waiting->stored->alarm_at_ms;
+    const struct key_record *sleeper = key_table_first(table, KEYS_WITH_ALARM);
+    return sleeper != NULL ? sleeper->wake_at_ms : 0;
+}
+
+/* ------------------------------------------------------------------- memory */
+
+static bool needs_memory_on(const struct fit *fit, const struct node_record *node)
+{
+    struct node_load load = state_node_load(fit->state, node);
+    if (!fit_refusal(fit, &load).lacks_memory) return false;
+    EACH_CHILD (other, walk_assigned(fit->state, node->name, 0)) {
+        if (!other->is_worker) continue;
+        load.memory.assigned -= other->memory_bytes;
+        if (fit->memory_bytes <= memory_free_for(load.memory, fit->stored, fit->memory_bytes))
+            return true;
+    }
+    return false;
+}
+
+bool worker_needs_memory_on(const struct state *state, const struct child_record *worker,
+                            const struct node_record *node)
+{
+    g_auto(fit_scope) fit = fit_open(state, worker, worker);
+    return needs_memory_on(&fit, node);
+}
+
+bool worker_awaits_memory(const struct state *state, const struct child_record *worker)
+{
+    if (!worker->no_node_fits || worker->spec->memory_bytes == 0) return false;
+    g_auto(fit_scope) fit = fit_open(state, worker, worker);
+    EACH_NODE (node, state, NULL)
+        if (fit_allows(&fit, node) || needs_memory_on(&fit, node)) return true;
+    return false;
+}

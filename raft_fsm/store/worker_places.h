@@ -1,0 +1,65 @@
+/* worker_places.h — which workers have one of their service's max_running places, and which wait
+ * for one (docs/design/workers.md#the-cache). Pure; the state's lock guards it.
+ *
+ * Pointers are borrowed until the state changes. Times are steady times in milliseconds. */
+#ifndef BROOD_RAFT_FSM_STORE_WORKER_PLACES_H
+#define BROOD_RAFT_FSM_STORE_WORKER_PLACES_H
+
+#include "raft_fsm/store/state.h"
+
+#define REASON_AWAITS_PLACE "waiting for another worker to give way, because of max_running"
+/* If no worker has given way for this long, all are in use. This is less than the default timeout
+ * of a call, so that the caller learns the cause. */
+#define WORKER_STALL_MS 4000
+
+/* The indexes of one service's awake workers. The trees have child records as keys, in the order in
+ * which they were woken. */
+struct worker_places {
+    GTree *requested, *alarms; /* the two queues */
+    GTree *failing;            /* holders that are failing, or were so when they were stored */
+    GTree *unplaced;           /* holders with a memory limit, for which no node fits */
+    uint32_t holders;
+    uint32_t leavers;         /* they neither hold a place nor wait for one */
+    uint32_t starting_alarms; /* woken only for an alarm, and not serving yet */
+};
+void worker_places_init(struct worker_places *places);
+void worker_places_clear(struct worker_places *places);
+/* Adds a worker that is awake to the indexes, or takes it out. */
+void worker_places_count(struct worker_places *places, const struct child_record *worker,
+                         bool one_more);
+
+/* The worker that was woken first in one of the trees, or NULL. */
+const struct child_record *worker_places_first(GTree *index);
+
+/* Whether the worker is being stopped for good, and that cannot be cancelled. */
+bool worker_is_leaving(const struct child_record *worker);
+/* Whether the worker counts for max_running. One that is leaving or out of contact does not. */
+bool worker_holds_place(const struct child_record *worker);
+/* Whether one more worker of the on-demand service may hold a place. */
+bool service_has_free_place(const struct state *state, const char *service);
+/* How many workers of the on-demand service have to give way, so that none waits and the service
+ * is within max_running. */
+uint32_t service_place_shortage(const struct state *state, const char *service);
+/* Whether requests wait for a place, and none has become free for WORKER_STALL_MS. */
+bool service_is_saturated(const struct state *state, const char *service);
+/* Returns false with FAULT_THROTTLED in that case. */
+bool service_check_saturation(const struct state *state, const char *service, struct fault *fault);
+/* The date of the earliest alarm whose worker has no place; 0 if there is none. */
+uint64_t service_first_alarm_at_ms(const struct state *state, const char *service);
+
+/* The names of the services that have a queue, exceed max_running, or have a worker in `unplaced`.
+ * The caller unrefs the array. Cost: O(result). */
+GPtrArray *state_crowded_services(const struct state *state);
+/* Whether there is such a service. */
+bool state_has_crowded_service(const struct state *state);
+/* The indexes of an on-demand service. */
+const struct worker_places *service_places(const struct state *state, const char *service);
+
+/* Whether the node would fit the worker if the other workers there gave way, and only then. */
+bool worker_needs_memory_on(const struct state *state, const struct child_record *worker,
+                            const struct node_record *node);
+/* Whether no node has fitted the worker, but one does once workers have given way. Cost: O(nodes),
+ * and O(children) for each node that lacks only memory. */
+bool worker_awaits_memory(const struct state *state, const struct child_record *worker);
+
+#endif

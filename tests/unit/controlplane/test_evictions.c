@@ -1,0 +1,314 @@
+/* The queue for the places of max_running, and the choice of the workers that give way. */
+#include "controlplane/decide/evictions.h"
+#include "lib/base/message.h"
+#include "raft_fsm/child/worker_demand.h"
+#include "raft_fsm/commands/key_timers.h"
+#include "raft_fsm/store/worker_places.h"
+#include "tests/unit/raft_fsm/service_rig.h"
+#include <stdlib.h>
+
+#define GIB (UINT64_C(1) << 30)
+#define WITH_PLACES(count)                                                                         \
+    "'count':'on_demand','channel':true,'on_demand':{'max_running':" #count "}"
+#define WITH_MEMORY(bytes) "'count':'on_demand','limits':{'memory_bytes':" #bytes "}"
+
+static struct evictions *evictions;
+
+/* Each key is one letter. */
+static const char *name_of(char key)
+{
+    g_autofree char *name = worker_name("web", (char[]){key, '\0'});
+    return g_intern_string(name);
+}
+
+static const struct child_record *worker(char key)
+{
+    return state_child(state, name_of(key));
+}
+
+static Brood__Command *request(char key)
+{
+    return worker_request((char[]){key, '\0'}, false);
+}
+
+static void run_on(char key, const char *node)
+{
+    DO(request(key));
+    DO(assign(state, name_of(key), node));
+    bring_up(name_of(key));
+}
+
+/* Does what the leader would after that time. */
+static void wait_ms(uint64_t duration_ms)
+{
+    uint64_t at_ms = state_steady_ms(state) + duration_ms;
+    g_autoptr(GPtrArray) due = key_timers_due(state, at_ms, at_ms);
+    Brood__Command *command = due->len > 0 ? advance_keys("web") : sweep_command();
+    command->at_ms = at_ms;
+    DO(command);
+}
+
+/* The keys of the workers that wait for a place, in alphabetical order. */
+static const char *waiting(void)
+{
+    g_autoptr(GString) keys = g_string_new(NULL);
+    for (char key = 'a'; key <= 'z'; key++)
+        if (worker(key) != NULL && worker(key)->rare->awaits_place) g_string_append_c(keys, key);
+    return g_intern_string(keys->str);
+}
+
+static void sleep_with_alarm(char key)
+{
+    run_on(key, "n1");
+    Brood__Command *write = report_state(state, name_of(key), "7");
+    MESSAGE_SET(write->report->report->states[0]->change, alarm_at, state_steady_ms(state) + 1);
+    DO(write);
+    complete(name_of(key));
+}
+
+static void list_unused(char key, const char *node, uint64_t unused_ms, bool only_alarm)
+{
+    Brood__UnusedWorkers__Worker unused = BROOD__UNUSED_WORKERS__WORKER__INIT;
+    unused.name = (char *)name_of(key);
+    unused.epoch = worker(key)->epoch;
+    unused.unused_ms = unused_ms;
+    unused.only_alarm = only_alarm;
+    Brood__UnusedWorkers response = BROOD__UNUSED_WORKERS__INIT;
+    response.workers = (Brood__UnusedWorkers__Worker *[]){&unused};
+    response.n_workers = 1;
+    evictions_add_response(evictions, node, &response);
+}
+
+/* Runs a round in which these workers are unused, the first for the longest time. A capital letter
+ * is a worker that has only handled an alarm. Returns the chosen keys, or "-" without a query. */
+static const char *choose_among(const char *keys, uint64_t now_ms)
+{
+    g_autoptr(GArray) queries = evictions_begin(evictions, state, now_ms);
+    if (queries->len == 0) return "-";
+    for (size_t i = 0; keys[i] != '\0'; i++) {
+        char key = g_ascii_tolower(keys[i]);
+        list_unused(key, worker(key)->node, 100 - i, g_ascii_isupper(keys[i]));
+    }
+    g_autoptr(GPtrArray) chosen = evictions_choose(evictions, state, now_ms);
+    g_autoptr(GString) text = g_string_new(NULL);
+    EACH_POINTER (const struct child_record, child, chosen)
+        g_string_append(text, child_key(child));
+    return g_intern_string(text->str);
+}
+
+static void set_up_nodes(void)
+{
+    state = state_new();
+    evictions = evictions_new();
+    for (int i = 0; i < 2; i++) {
+        const char *name = i == 0 ? "n1" : "n2";
+        Brood__Command *command = register_node(name, name, "boot");
+        MESSAGE_SET(command->register_node->registration, memory_bytes, 2 * GIB);
+        DO(command);
+    }
+}
+
+static void tear_down_nodes(void)
+{
+    evictions_free(evictions);
+    tear_down();
+}
+
+/* ------------------------------------------------------------------ the queue */
+
+START_TEST(places_go_to_requests_in_order_of_arrival_and_then_to_alarms)
+{
+    deploy(web_with(1, WITH_PLACES(1)));
+    sleep_with_alarm('t');
+    run_on('a', "n1");
+    wait_ms(1);
+    DO(request('z'));
+    DO(request('b'));
+    DO(assign(state, name_of('z'), "n1"));
+    ck_assert_ptr_null(worker('z')->node);
+    static const char *const queues[] = {"btz", "bt", "t", ""};
+    for (int i = 0; i < 4; i++) {
+        ck_assert_str_eq(waiting(), queues[i]);
+        bring_up(name_of("azbt"[i]));
+        complete(name_of("azbt"[i]));
+    }
+}
+END_TEST
+
+START_TEST(a_request_takes_a_worker_out_of_the_queue_of_alarms)
+{
+    deploy(web_with(1, WITH_PLACES(1)));
+    sleep_with_alarm('t');
+    run_on('a', "n1");
+    wait_ms(1);
+    DO(request('t'));
+    DO(request('b'));
+    complete(name_of('a'));
+    ck_assert_str_eq(waiting(), "b");
+}
+END_TEST
+
+START_TEST(alarms_beyond_half_of_the_places_wait_as_sleepers)
+{
+    deploy(web_with(1, WITH_PLACES(4)));
+    for (const char *key = "tuv"; *key != '\0'; key++)
+        sleep_with_alarm(*key);
+    for (const char *key = "abcd"; *key != '\0'; key++)
+        run_on(*key, "n1");
+    uint64_t due_ms = state_steady_ms(state) + 1;
+    wait_ms(1);
+    ck_assert_uint_eq(strlen(waiting()), 2);
+    ck_assert_uint_eq(service_first_alarm_at_ms(state, "web"), due_ms);
+}
+END_TEST
+
+START_TEST(requests_are_refused_only_while_the_queue_does_not_move)
+{
+    deploy(web_with(1, WITH_PLACES(1)));
+    run_on('a', "n1");
+    DO(request('b'));
+    wait_ms(WORKER_STALL_MS - 1);
+    DO(request('c'));
+    complete(name_of('a'));
+    wait_ms(WORKER_STALL_MS - 1);
+    DO(request('d'));
+    wait_ms(1);
+    REFUSED(request('c'), THROTTLED);
+    REFUSED(request('e'), THROTTLED);
+    DO(request('b'));
+    bring_up(name_of('b'));
+    complete(name_of('b'));
+    DO(request('e'));
+}
+END_TEST
+
+START_TEST(a_key_that_leaves_the_queue_untried_has_not_failed)
+{
+    deploy(web_with(1, WITH_PLACES(1)));
+    run_on('a', "n1");
+    DO(request('b'));
+    ck_assert_uint_gt(worker_unwanted_at_ms(worker('b')), state_steady_ms(state) + WORKER_STALL_MS);
+    g_autofree char *text =
+        g_strdup_printf("{'items':[{'name':'%s','modify_index':%" G_GUINT64_FORMAT "}]}",
+                        name_of('b'), worker('b')->modify_index);
+    Brood__Command *command = sweep_command();
+    message_free(command->forget);
+    command->forget = message_of(&brood__forget__descriptor, text);
+    DO(command);
+    ck_assert_ptr_null(key_failure(state_sleeper(state, name_of('b'))));
+    ck_assert(!state_has_crowded_service(state));
+}
+END_TEST
+
+START_TEST(a_key_that_has_failed_before_gets_an_attempt_before_it_gives_way)
+{
+    deploy(web_with(1, WITH_PLACES(1)));
+    run_on('x', "n1");
+    DO(report(state, name_of('x'), BROOD__CHILD_STATE__FAILED, true));
+    DO(request('a'));
+    wait_ms(1000);
+    ck_assert_ptr_null(worker('x'));
+    DO(request('x'));
+    bring_up(name_of('a'));
+    complete(name_of('a'));
+    DO(request('b'));
+    wait_ms(1000);
+    DO(assign(state, name_of('x'), "n1"));
+    wait_ms(1000);
+    ck_assert_str_eq(waiting(), "b");
+    ck_assert(!worker('x')->want_down);
+}
+END_TEST
+
+/* ------------------------------------------------------------------ choices */
+
+START_TEST(as_many_workers_as_wait_give_way_after_those_that_were_woken_for_an_alarm)
+{
+    deploy(web_with(1, WITH_PLACES(4)));
+    for (const char *key = "abcd"; *key != '\0'; key++)
+        run_on(*key, *key < 'c' ? "n1" : "n2");
+    ck_assert_str_eq(choose_among("abcd", 0), "-");
+    for (const char *key = "xyz"; *key != '\0'; key++)
+        DO(request(*key));
+    ck_assert_str_eq(choose_among("cadB", 0), "bca");
+    complete(name_of('b'));
+    ck_assert_str_eq(choose_among("d", 0), "-");
+    evictions_record_refusal(evictions, name_of('c'));
+    ck_assert_str_eq(choose_among("adc", 1), "d");
+    ck_assert_str_eq(choose_among("c", EVICTION_PATIENCE_MS), "c");
+}
+END_TEST
+
+START_TEST(a_lower_limit_makes_workers_give_way)
+{
+    deploy(web_with(1, WITH_PLACES(2)));
+    run_on('a', "n1");
+    run_on('b', "n2");
+    deploy(web_with(1, WITH_PLACES(1)));
+    ck_assert_str_eq(choose_among("ba", 0), "b");
+}
+END_TEST
+
+START_TEST(a_node_cannot_offer_the_worker_of_another)
+{
+    deploy(web_with(1, WITH_PLACES(1)));
+    run_on('a', "n1");
+    DO(request('b'));
+    g_autoptr(GArray) queries = evictions_begin(evictions, state, 0);
+    list_unused('a', "n2", 1, false);
+    list_unused('b', "n2", 1, false);
+    g_autoptr(GPtrArray) chosen = evictions_choose(evictions, state, 0);
+    ck_assert_uint_eq(chosen->len, 0);
+}
+END_TEST
+
+START_TEST(workers_give_way_for_memory_once_for_each_that_waits)
+{
+    deploy(web_with(1, WITH_MEMORY(1073741824)));
+    for (const char *key = "abcd"; *key != '\0'; key++)
+        run_on(*key, *key < 'c' ? "n1" : "n2");
+    for (const char *key = "xy"; *key != '\0'; key++) {
+        DO(request(*key));
+        DO(assign(state, name_of(*key), NULL));
+        ck_assert(worker_awaits_memory(state, worker(*key)));
+    }
+    ck_assert_str_eq(choose_among("dacb", 0), "da");
+    ck_assert_str_eq(choose_among("cb", 0), "");
+}
+END_TEST
+
+START_TEST(no_worker_gives_way_to_one_that_would_not_fit_anyway)
+{
+    deploy(web_with(1, WITH_MEMORY(4294967296)));
+    DO(request('x'));
+    DO(assign(state, name_of('x'), NULL));
+    ck_assert(!worker_awaits_memory(state, worker('x')));
+    ck_assert_str_eq(choose_among("", 0), "-");
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("evictions");
+    TCase *tests = tcase_create("all");
+    tcase_add_checked_fixture(tests, set_up_nodes, tear_down_nodes);
+    tcase_set_timeout(tests, 60);
+    tcase_add_test(tests, places_go_to_requests_in_order_of_arrival_and_then_to_alarms);
+    tcase_add_test(tests, a_request_takes_a_worker_out_of_the_queue_of_alarms);
+    tcase_add_test(tests, alarms_beyond_half_of_the_places_wait_as_sleepers);
+    tcase_add_test(tests, requests_are_refused_only_while_the_queue_does_not_move);
+    tcase_add_test(tests, a_key_that_leaves_the_queue_untried_has_not_failed);
+    tcase_add_test(tests, a_key_that_has_failed_before_gets_an_attempt_before_it_gives_way);
+    tcase_add_test(tests,
+                   as_many_workers_as_wait_give_way_after_those_that_were_woken_for_an_alarm);
+    tcase_add_test(tests, a_lower_limit_makes_workers_give_way);
+    tcase_add_test(tests, a_node_cannot_offer_the_worker_of_another);
+    tcase_add_test(tests, workers_give_way_for_memory_once_for_each_that_waits);
+    tcase_add_test(tests, no_worker_gives_way_to_one_that_would_not_fit_anyway);
+    suite_add_tcase(suite, tests);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
