@@ -11,7 +11,6 @@
 #define STARTING_REPORT_MS 20
 #define BURST_REPORT_MS 50
 #define WAKING_REPORT_MS 250
-#define EXPOSED_REPORT_GAP_MS 25
 
 /* Report the end of an epoch only after it is on disk. The leader may place the child elsewhere
  * immediately, and with the old record the next agent would start it here too. */
@@ -64,7 +63,7 @@ static uint64_t pace_exposed_report(struct agent *agent)
 {
     uint64_t now_ms = clock_boot_ms();
     if (agent->exposed_report_ms <= now_ms)
-        agent->exposed_report_ms = MAX(now_ms, agent->exposed_report_ms + EXPOSED_REPORT_GAP_MS);
+        agent->exposed_report_ms = MAX(now_ms, agent->exposed_report_ms + BURST_REPORT_MS);
     return agent->exposed_report_ms - now_ms;
 }
 

@@ -26,7 +26,10 @@ static struct in6_addr map_ip4(const void *address)
     return mapped;
 }
 
-static bool send_request(int diag, int family, unsigned state, unsigned port)
+/* `flags` is NLM_F_DUMP for all sockets in `state` that have the id's local port, or 0 for the one
+ * socket that would receive a packet with this id. */
+static bool send_request(int diag, int family, unsigned state, struct inet_diag_sockid id,
+                         uint16_t flags)
 {
     struct {
         struct nlmsghdr header;
@@ -34,12 +37,12 @@ static bool send_request(int diag, int family, unsigned state, unsigned port)
     } request = {
         .header = {.nlmsg_len = sizeof request,
                    .nlmsg_type = SOCK_DIAG_BY_FAMILY,
-                   .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP},
+                   .nlmsg_flags = NLM_F_REQUEST | flags},
         .body = {.sdiag_family = (uint8_t)family,
                  .sdiag_protocol = IPPROTO_TCP,
                  .idiag_states = 1u << state,
                  .idiag_ext = state == TCP_ESTABLISHED ? 1 << (INET_DIAG_INFO - 1) : 0,
-                 .id.idiag_sport = htons((uint16_t)port)},
+                 .id = id},
     };
     return send(diag, &request, sizeof request, 0) == sizeof request;
 }
@@ -94,7 +97,8 @@ static GArray *find_sockets(unsigned state, unsigned port)
     GArray *sockets = g_array_new(FALSE, FALSE, sizeof(struct socket));
     int diag = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
     for (size_t i = 0; diag >= 0 && i < G_N_ELEMENTS(families); i++) {
-        bool more = send_request(diag, families[i], state, port);
+        struct inet_diag_sockid id = {.idiag_sport = htons((uint16_t)port)};
+        bool more = send_request(diag, families[i], state, id, NLM_F_DUMP);
         while (more)
             more = read_response(diag, sockets);
     }
@@ -147,6 +151,28 @@ static GArray *find_inodes(const struct sockaddr_storage *address)
     return exact->len > 0 ? g_steal_pointer(&exact) : g_steal_pointer(&any);
 }
 
+/* One of the sockets of find_inodes, or 0. It costs a look-up instead of a scan of all listeners,
+ * but misses one that is bound to a device. */
+static unsigned long look_up_inode(const struct sockaddr_storage *address)
+{
+    struct inet_diag_sockid id = {.idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}};
+    if (address->ss_family == AF_INET) {
+        const struct sockaddr_in *four = (const struct sockaddr_in *)address;
+        id.idiag_sport = four->sin_port;
+        memcpy(id.idiag_src, &four->sin_addr, sizeof four->sin_addr);
+    } else {
+        const struct sockaddr_in6 *six = (const struct sockaddr_in6 *)address;
+        id.idiag_sport = six->sin6_port;
+        memcpy(id.idiag_src, &six->sin6_addr, sizeof six->sin6_addr);
+    }
+    int diag = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
+    if (diag < 0) return 0;
+    g_autoptr(GArray) sockets = g_array_new(FALSE, FALSE, sizeof(struct socket));
+    if (send_request(diag, address->ss_family, TCP_LISTEN, id, 0)) read_response(diag, sockets);
+    close(diag);
+    return sockets->len > 0 ? g_array_index(sockets, struct socket, 0).inode : 0;
+}
+
 bool listener_exists(const struct sockaddr_storage *address)
 {
     g_autoptr(GArray) inodes = find_inodes(address);
@@ -190,13 +216,22 @@ static enum listener search_processes(const GArray *pids, const GArray *inodes)
     return found;
 }
 
+static bool has_socket(const GArray *pids, unsigned long inode)
+{
+    g_autoptr(GArray) inodes = g_array_new(FALSE, FALSE, sizeof(unsigned long));
+    g_array_append_val(inodes, inode);
+    return search_processes(pids, inodes) == LISTENER_OWN;
+}
+
 enum listener listener_of(const struct sockaddr_storage *address,
                           const struct process_owner *process_owner, unsigned long *inode)
 {
+    g_autoptr(GArray) pids = process_owner_pids(process_owner);
+    *inode = look_up_inode(address);
+    if (*inode != 0 && has_socket(pids, *inode)) return LISTENER_OWN;
     g_autoptr(GArray) inodes = find_inodes(address);
     if (inodes->len == 0) return LISTENER_UNKNOWN;
     *inode = g_array_index(inodes, unsigned long, 0);
-    g_autoptr(GArray) pids = process_owner_pids(process_owner);
     enum listener found = search_processes(pids, inodes);
     if (found != LISTENER_FOREIGN || process_owner->cgroup == NULL) return found;
     g_autoptr(GArray) with_escaped = process_owner_search(process_owner);

@@ -554,18 +554,26 @@ void raft_guard_campaign(struct raft_guard *guard)
     raft_guard_check(guard);
 }
 
-bool raft_guard_heartbeat(struct raft_guard *guard)
+bool raft_guard_announce_commit(struct raft_guard *guard)
 {
     struct raft *raft = guard->raft;
-    bool one_writes = false;
+    bool one_writes = false, one_is_due = false;
     if (!guard_is_in(guard, RAFT_LEADER)) return false;
-    EACH_IN (struct raft_progress, progress, raft->leader_state.progress, raft->configuration.n) {
-        if (progress->state != PIPELINING) continue;
+    for (unsigned i = 0; i < raft->configuration.n; i++) {
+        struct raft_progress *progress = &raft->leader_state.progress[i];
+        struct peer *peer = raft_guard_find_peer(guard, raft->configuration.servers[i].id);
+        if (progress->state != PIPELINING || peer == NULL) continue;
+        if (progress->match_index < raft->commit_index) one_writes = true;
+        raft_index usable = MIN(progress->match_index, raft->commit_index);
+        if (usable <= peer->announced) continue;
+        peer->announced = usable;
         progress->last_send = 0;
-        one_writes = one_writes || progress->match_index < raft->commit_index;
+        one_is_due = true;
     }
-    raft_guard_run_timers(guard);
-    raft_guard_check(guard);
+    if (one_is_due) {
+        raft_guard_run_timers(guard);
+        raft_guard_check(guard);
+    }
     return one_writes;
 }
 

@@ -57,9 +57,10 @@ int raft_guard_apply(struct raft_guard *guard, struct raft_apply *request,
 void raft_guard_forget_leader(struct raft_guard *guard);
 /* Expires the election timeout now, unless a disk write is in progress. */
 void raft_guard_campaign(struct raft_guard *guard);
-/* Sends a heartbeat now to each follower that keeps up. Returns true if one of them may still be
- * writing committed entries: a follower advances its commit index only as far as it has stored. */
-bool raft_guard_heartbeat(struct raft_guard *guard);
+/* Sends a heartbeat now to each follower that keeps up, and has stored committed entries since the
+ * last such heartbeat. Returns true if one may still be writing committed entries, and so needs
+ * another call: a follower advances its commit index only as far as it has stored. */
+bool raft_guard_announce_commit(struct raft_guard *guard);
 
 /* Sends the other following voters a no-op message, so that libraft connects to them. */
 void raft_guard_greet_voters(struct raft_guard *guard);

@@ -19,11 +19,12 @@ struct read {
 struct peer {
     raft_id id;
     raft_time heard_ms;
-    uint64_t echoed;    /* the latest round */
-    bool prompt;        /* among the first majority to respond since the last tick */
-    struct read read;   /* the read that it has requested */
-    uint64_t request;   /* the peer's number for that request */
-    raft_index applied; /* the peer's applied index at the time of the request */
+    uint64_t echoed;      /* the latest round */
+    bool prompt;          /* among the first majority to respond since the last tick */
+    struct read read;     /* the read that it has requested */
+    uint64_t request;     /* the peer's number for that request */
+    raft_index announced; /* how far raft_guard_announce_commit has let it commit */
+    raft_index applied;   /* the peer's applied index at the time of the request */
 };
 
 /* A follower's progress in catching up. */

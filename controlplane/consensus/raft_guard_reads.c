@@ -124,7 +124,10 @@ void raft_guard_reads_respond(struct raft_guard *guard)
         send_tag(guard, server->id, server->address, tag_of(TAG_RESPONSE, peer->request),
                  peer->read.index);
         peer->read.term = 0;
-        if (peer->applied < peer->read.index) raft_guard_heartbeat(guard);
+        if (peer->applied < peer->read.index) {
+            peer->announced = 0; /* the last announcement may have been lost */
+            raft_guard_announce_commit(guard);
+        }
     }
 }
 

@@ -126,14 +126,16 @@ struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node)
 
 #define IDLE_MS 2 /* a batch that follows within this time carries the commit index for free */
 
-/* Repeated with backoff for a follower that has a slower disk. */
+/* Repeated in each turn while a follower that has a slower disk is still writing. */
+static void notify_followers(struct raft_node *node)
+{
+    if (node->closing || node->batch != NULL) return;
+    node->awaits_follower = raft_guard_announce_commit(node->guard);
+}
+
 static void on_idle(uv_timer_t *timer)
 {
-    struct raft_node *node = timer->data;
-    if (node->closing || node->batch != NULL || !raft_guard_heartbeat(node->guard)) return;
-    if (node->announce_again_ms >= node->raft.heartbeat_timeout) return;
-    uv_timer_start(timer, on_idle, node->announce_again_ms, 0);
-    node->announce_again_ms *= 2;
+    notify_followers(timer->data);
 }
 
 static void announce_commit(struct raft_node *node, uint64_t in_ms)
@@ -141,7 +143,7 @@ static void announce_commit(struct raft_node *node, uint64_t in_ms)
     if (node->closing) return;
     uv_update_time(node->idle_timer.loop); /* applying the batch may have taken longer than that */
     uv_timer_start(&node->idle_timer, on_idle, in_ms, 0);
-    node->announce_again_ms = 1;
+    node->awaits_follower = false;
 }
 
 void raft_node_hasten_commit(struct raft_node *node)
@@ -472,6 +474,7 @@ void raft_node_call_hooks(struct raft_node *node)
     if (node->closing) return;
     node_finish_batch(node);
     node_finish_change(node);
+    if (node->awaits_follower) notify_followers(node);
     if (node->changed) {
         node->changed = false;
         if (node->hooks.changed) node->hooks.changed(node->hooks.data);

@@ -94,7 +94,7 @@ struct raft_node {
     uv_prepare_t prepare;
     uv_check_t check;
     uv_timer_t probe_timer, watchdog, election_timer, idle_timer;
-    unsigned announce_again_ms; /* the next pause of `idle_timer` */
+    bool awaits_follower; /* that could not yet be told of all that is committed */
     uv_work_t probe;
     bool trying, disk_works, recovery_reported;
 

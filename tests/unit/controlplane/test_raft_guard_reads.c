@@ -189,18 +189,18 @@ START_TEST(a_follower_does_not_campaign_early_while_it_writes)
 }
 END_TEST
 
-START_TEST(a_commit_must_be_announced_again_to_a_follower_that_was_writing)
+START_TEST(a_commit_is_announced_to_a_follower_once_it_has_written)
 {
     open_reading(3, 3);
     wires[1].hold_append = true;
     ck_assert_int_eq(write_value(0, 7, NULL), 0);
     ck_assert(raft_fixture_step_until_applied(&fixture, 0, raft_last_index(raft_of(0)), 500));
-    ck_assert(raft_guard_heartbeat(guards[0]));
+    ck_assert(raft_guard_announce_commit(guards[0]));
     pass(2 * ONE_WAY_MS);
     wire_end_append(1, 0);
     ck_assert_uint_eq(machines[1].count, 0);
     pass(2 * ONE_WAY_MS);
-    ck_assert(!raft_guard_heartbeat(guards[0]));
+    ck_assert(!raft_guard_announce_commit(guards[0]));
     pass(2 * ONE_WAY_MS);
     ck_assert_uint_eq(machines[1].count, 1);
     close_cluster();
@@ -221,6 +221,6 @@ void add_read_tests(Suite *suite)
     tcase_add_test(tests, a_follower_confirms_no_read_while_it_installs_a_snapshot);
     tcase_add_test(tests, a_leader_is_deposed_only_when_a_majority_has_given_it_up);
     tcase_add_test(tests, a_follower_does_not_campaign_early_while_it_writes);
-    tcase_add_test(tests, a_commit_must_be_announced_again_to_a_follower_that_was_writing);
+    tcase_add_test(tests, a_commit_is_announced_to_a_follower_once_it_has_written);
     suite_add_tcase(suite, tests);
 }
