@@ -96,6 +96,7 @@ RULES = {
     "external_names.failing": TREE_INDEX,
     "groups.by_name": TREE_INDEX,
     "key_record.name": "VISIT(text, $); VISIT(text, key_text(it));",
+    "key_table.blobs": HASH_INDEX,
     "key_table.by_home": TREE_INDEX,
     "key_table.by_node": HASH_INDEX,
     "key_table.claims": TREE_INDEX,
