@@ -342,6 +342,13 @@ static void report_child(const char *name, void *data)
     agent_report(data, name);
 }
 
+static void on_files_found(const char *name, void *data)
+{
+    struct agent *agent = data;
+    if (agent_refresh_data_mark(agent, name, false)) agent_save_or_retry(agent, name);
+    agent_report(agent, name);
+}
+
 static void on_exit_soon(void *data)
 {
     struct agent *agent = data;
@@ -598,7 +605,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->reports = reports_new();
     agent->starts = starts_new(agent, agent_finish_turn);
     agent->data_watch =
-        data_watch_open(&agent->loop, options->data_dir, agent->manager, report_child, agent);
+        data_watch_open(&agent->loop, options->data_dir, agent->manager, on_files_found, agent);
     http_hooks.files = agent->files = child_files_open(agent);
     open_usage(agent);
     notify_path_remove_stale();

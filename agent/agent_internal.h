@@ -119,6 +119,9 @@ size_t agent_save_batch(struct agent *agent, const char *const *names, size_t co
 bool agent_save_or_retry(struct agent *agent, const char *name);
 /* Leaves the record to the next batch or retry. */
 void agent_save_later(struct agent *agent, const char *name);
+/* Updates the record in memory with whether BROOD_DATA_DIR has files, if the program has run with a
+ * mark there. `may_be_emptied` is as in state_marks.h. Returns whether the record has changed. */
+bool agent_refresh_data_mark(struct agent *agent, const char *name, bool may_be_emptied);
 /* Removes the record, or schedules a retry. */
 void agent_forget_record(struct agent *agent, const char *name);
 

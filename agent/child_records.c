@@ -4,6 +4,11 @@
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
+#include "lib/base/files/directory_files.h"
+#include "lib/base/files/directory_mark.h"
+#include "lib/model/spec/data_marks.h"
+#include <fcntl.h>
+#include <unistd.h>
 
 #define SAVE_AGAIN_MS 1000
 #define UNSAVED_PER_BATCH (4 * STARTS_PER_BATCH)
@@ -83,6 +88,25 @@ void agent_save_later(struct agent *agent, const char *name)
     g_hash_table_add(agent->unsaved, g_strdup(name));
     deadline_set(&agent->save_again,
                  MIN(agent->save_again.due_ms, clock_boot_ms() + SAVE_AGAIN_MS));
+}
+
+bool agent_refresh_data_mark(struct agent *agent, const char *name, bool may_be_emptied)
+{
+    const Brood__ChildStatus *status = manager_status(agent->manager, name);
+    if (status == NULL || status->runner == NULL || status->runner->main_pid == 0) return false;
+    const Brood__DataMark *mark =
+        data_marks_find(status->marks, status->n_marks, data_marks_hash_of_data_dir());
+    if (mark == NULL || (mark->filled && !may_be_emptied)) return false;
+    g_autofree char *path = launch_data_directory(agent->launch, name);
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return false;
+    bool filled = mark->filled;
+    if (directory_has_mark(directory, mark->mark)) filled = directory_has_files(directory, ".");
+    close(directory);
+    if (filled == (mark->filled != 0)) return false;
+    manager_set_data_filled(agent->manager, name, filled);
+    if (!filled) data_watch_forget(agent->data_watch, name);
+    return true;
 }
 
 void agent_forget_record(struct agent *agent, const char *name)

@@ -277,6 +277,19 @@ static char *find_taken_port(struct agent *agent, const struct warden_exited *me
     return launch_find_taken_port(agent->launch, status);
 }
 
+/* A runner that outlives the program examines the directories itself. */
+static void refresh_data_mark(struct agent *agent, const struct warden_exited *message)
+{
+    const struct warden_identity *identity = &message->identity;
+    const Brood__ChildStatus *status = manager_status(agent->manager, identity->name);
+    if (status == NULL || !manager_is_alive(agent->manager, identity->name, identity->epoch) ||
+        status->incarnation != identity->incarnation)
+        return;
+    bool ended_well = message->stopped || message->code == 0;
+    agent_refresh_data_mark(agent, identity->name,
+                            ended_well && !status_has_runner_process(status));
+}
+
 static void on_empty(const struct warden_exited *message, void *data)
 {
     struct agent *agent = data;
@@ -293,6 +306,7 @@ static void on_empty(const struct warden_exited *message, void *data)
     event.exit.error_line = error_line;
     g_autofree char *taken_port = find_taken_port(agent, message);
     event.exit.taken_port = taken_port;
+    refresh_data_mark(agent, message);
     if (cleanups_hold_end(agent->cleanups, &event)) return;
     agent_feed(agent, &event);
     logs_notify(agent->logs, message->identity.name); /* live readers of its log may be done */

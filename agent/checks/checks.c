@@ -469,7 +469,7 @@ void child_checks_attach(struct child_checks *checks, const struct warden_identi
     }
     struct process_owner process_owner = process_owner_of(subject, &watched);
     subject->notify = notify_open(checks->loop, socket, &process_owner, on_notification, subject);
-    if (subject->notify != NULL && watched.status->runner != NULL)
+    if (subject->notify != NULL && status_has_runner_process(watched.status))
         notify_expect_runner(subject->notify, on_report);
 }
 

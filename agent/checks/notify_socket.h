@@ -16,7 +16,7 @@ struct notify *
 notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
             void (*on_notification)(const struct notify_message *message, void *data), void *data);
 /* Declares that the owner's main process is a runner. Its datagrams are then passed to `on_report`,
- * which borrows the report for the call. */
+ * which borrows the report for the call, until it has executed the program in its place. */
 void notify_expect_runner(struct notify *notify,
                           void (*on_report)(const Brood__RunnerReport *report, void *data));
 /* Handles the messages that are already in the socket. */

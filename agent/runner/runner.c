@@ -2,6 +2,7 @@
 #include "agent/runner/descendants.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -22,6 +23,13 @@ static void close_one(int *descriptor)
 {
     if (*descriptor >= 0) close(*descriptor);
     *descriptor = -1;
+}
+
+static void block_signals(void)
+{
+    sigset_t all;
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, NULL);
 }
 
 /* ---------------------------------------------------------------- tasks */
@@ -87,6 +95,14 @@ void runner_spawn(struct runner *runner, const Brood__Hook *hook)
     if (hook == NULL && runner->context.spec->channel) close(WARDEN_CHANNEL_FD);
 }
 
+struct start_failure runner_execute(struct runner *runner)
+{
+    if (runner->context.spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, 0);
+    struct start_failure failure = exec_context_execute(&runner->context, NULL, getppid(), 0);
+    block_signals();
+    return failure;
+}
+
 bool runner_adopt(struct runner *runner, pid_t pid)
 {
     int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
@@ -126,12 +142,20 @@ static void handle_request(struct runner *runner, enum runner_request request, i
     }
 }
 
+/* The warden signals a runner that works in place as it would the program. */
+static bool is_plain_stop(const struct runner *runner, int number)
+{
+    if (!runner->context.request->in_place) return false;
+    return number == SIGTERM || number == signal_from_name(runner->context.spec->stop_signal);
+}
+
 /* Other signals are dropped, such as those that a program sends to its process group. */
 static void read_signals(struct runner *runner)
 {
     struct signalfd_siginfo info;
     while (read(runner->signals, &info, sizeof info) == sizeof info) {
         if (info.ssi_signo == SIGTERM && runner->context.request->has_check_of) runner->kill = true;
+        if (is_plain_stop(runner, (int)info.ssi_signo)) runner->stop_signal = (int)info.ssi_signo;
         int request = (int)info.ssi_signo - SIGRTMIN;
         if (request >= 0 && request < RUNNER_REQUESTS && info.ssi_code == SI_QUEUE &&
             (pid_t)info.ssi_pid == getppid())
@@ -155,6 +179,26 @@ bool runner_send(const struct runner *runner, const Brood__RunnerReport *message
     size_t size;
     g_autofree uint8_t *bytes = message_pack(&message->base, &size);
     return send(runner->socket, bytes, size, MSG_DONTWAIT) >= 0 || errno != EAGAIN;
+}
+
+bool runner_send_with_descriptor(const struct runner *runner, const Brood__RunnerReport *message,
+                                 int descriptor)
+{
+    union {
+        struct cmsghdr header;
+        char space[CMSG_SPACE(sizeof descriptor)];
+    } control = {.space = {0}};
+    control.header = (struct cmsghdr){
+        .cmsg_len = CMSG_LEN(sizeof descriptor), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+    memcpy(CMSG_DATA(&control.header), &descriptor, sizeof descriptor);
+    size_t size;
+    g_autofree uint8_t *bytes = message_pack(&message->base, &size);
+    struct iovec part = {.iov_base = bytes, .iov_len = size};
+    struct msghdr datagram = {.msg_iov = &part,
+                              .msg_iovlen = 1,
+                              .msg_control = &control,
+                              .msg_controllen = sizeof control};
+    return sendmsg(runner->socket, &datagram, MSG_DONTWAIT) >= 0;
 }
 
 void runner_report(struct runner *runner)
@@ -215,7 +259,7 @@ bool runner_open(struct runner *runner, const Brood__RunnerRequest *request)
 {
     sigset_t all;
     sigfillset(&all);
-    sigprocmask(SIG_SETMASK, &all, NULL);
+    block_signals();
     *runner = (struct runner){.main = no_task,
                               .hook = no_task,
                               .socket = -1,

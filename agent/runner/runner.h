@@ -54,9 +54,14 @@ bool runner_wait(struct runner *runner, uint64_t until_ms);
 void runner_report(struct runner *runner);
 /* Sends one message to the agent. False if the socket has no room now. */
 bool runner_send(const struct runner *runner, const Brood__RunnerReport *message);
+/* The same, with a copy of `descriptor`. False if it could not be sent now. */
+bool runner_send_with_descriptor(const struct runner *runner, const Brood__RunnerReport *message,
+                                 int descriptor);
 
 /* Starts `hook` as runner->hook, or the program as runner->main if that is NULL. */
 void runner_spawn(struct runner *runner, const Brood__Hook *hook);
+/* Turns the runner into the program. Returns only if that fails, possibly as the child's user. */
+struct start_failure runner_execute(struct runner *runner);
 /* Makes a descendant the main process. False if it is gone. */
 bool runner_adopt(struct runner *runner, pid_t pid);
 void task_signal(const struct task *task, int number);

@@ -1,5 +1,6 @@
 /* brood-runner — runs one start of a child whose spec asks for more than an exec: directories,
- * sandbox, hooks, the program, reloads, the stop. Then it exits as the program did.
+ * sandbox, hooks, the program, reloads, the stop. Then it exits as the program did. If nothing is
+ * left to do after the start, it executes the program in its own place instead.
  *
  * The warden starts it in the child's cgroup, so the fence and the at-most-once guarantee cover all
  * of that, and whatever blocks here delays this child alone. See docs/design/processes.md.
@@ -26,11 +27,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define POLL_MS 20 /* for polling a pid file */
+#define POLL_MS 20 /* for a pid file, or for room in the socket */
 #define PID_FILE_BYTES 4096
 #define DATA_POLL_MS 500    /* for a state directory that is missing */
 #define DATA_ROUND_MS 20000 /* until other nodes are searched for a shared directory again */
-#define FILES_POLL_MS 2000  /* for the first file in BROOD_DATA_DIR */
 #define HOOKS(message, list) #list, (message)->list, (message)->n_##list
 
 static struct child_exit exit_of(const struct task *task)
@@ -278,6 +278,7 @@ static bool prepare(struct runner *runner)
     if (!make_context(runner, &failure)) return fail(runner, failure.class, failure.reason);
     if (!state_marks_take(&runner->context, &runner->report, &failure))
         return fail(runner, failure.class, failure.reason);
+    if (runner->context.request->in_place) return true;
     if (runner->report.n_marks > 0) runner_report(runner); /* before a hook writes there */
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), before_start), is_wanted))
         return false;
@@ -312,6 +313,37 @@ static bool await_daemon(struct runner *runner)
     return fail(runner, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT, why);
 }
 
+static bool fail_to_execute(struct runner *runner, const struct start_failure *failure)
+{
+    return fail(runner, failure->retry ? BROOD__CHILD_STATUS__FAILURE__CRASH : failure->class,
+                failure->reason);
+}
+
+/* Returns only if the program was not executed, and then false. Its start has to be reported
+ * beforehand, so the agent gets a pipe that shows the outcome: see runner_program.h. */
+static bool execute_in_place(struct runner *runner)
+{
+    struct start_failure failure;
+    int outcome[2];
+    if (pipe2(outcome, O_CLOEXEC) != 0) {
+        failure = start_failure_from_warden(runner->context.spec, WARDEN_STEP_CLONE, errno);
+        return fail_to_execute(runner, &failure);
+    }
+    Brood__RunnerReport started = runner->report;
+    MESSAGE_SET(&started, stage, BROOD__RUNNER_REPORT__STAGE__STARTED);
+    MESSAGE_SET(&started, executed_ms, clock_boot_ms());
+    MESSAGE_SET(&started, main_pid, getpid());
+    runner->report_unsent = false; /* this one replaces it */
+    while (!runner_send_with_descriptor(runner, &started, outcome[0])) {
+        runner_wait(runner, clock_boot_ms() + POLL_MS);
+        if (!is_wanted(runner)) return false;
+    }
+    failure = runner_execute(runner);
+    ssize_t ignored = write(outcome[1], "", 1);
+    (void)ignored; /* the pipe is empty, and we hold its other end */
+    return fail_to_execute(runner, &failure);
+}
+
 static bool execute(struct runner *runner)
 {
     const struct start_failure *failure = &runner->main.failure;
@@ -324,8 +356,7 @@ static bool execute(struct runner *runner)
     while (runner->main.outcome >= 0 && is_wanted(runner))
         runner_wait(runner, RUNNER_FOREVER);
     if (failure->class != BROOD__CHILD_STATUS__FAILURE__NONE)
-        return fail(runner, failure->retry ? BROOD__CHILD_STATUS__FAILURE__CRASH : failure->class,
-                    failure->reason);
+        return fail_to_execute(runner, failure);
     MESSAGE_SET(&runner->report, main_pid, pid);
     if (spec_process(runner->context.spec)->forking && !await_daemon(runner)) return false;
     enter(runner, BROOD__RUNNER_REPORT__STAGE__EXECUTING);
@@ -335,7 +366,9 @@ static bool execute(struct runner *runner)
 static bool start(struct runner *runner)
 {
     runner->main.status = W_EXITCODE(EXIT_FAILURE, 0); /* if it never runs */
-    if (!prepare(runner) || !execute(runner)) return false;
+    if (!prepare(runner)) return false;
+    if (runner->context.request->in_place) return execute_in_place(runner);
+    if (!execute(runner)) return false;
     while (!runner->ready && is_running(runner))
         runner_wait(runner, RUNNER_FOREVER);
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), after_start), is_running))
@@ -356,22 +389,14 @@ static void reload(struct runner *runner)
     g_free(runner->report.reload_error);
     runner->report.reload_error = why;
     MESSAGE_SET(&runner->report, reloaded, number);
+    state_marks_refresh(&runner->context, &runner->report, false); /* the agent may have done so */
     runner_report(runner);
-}
-
-static void watch_for_files(struct runner *runner)
-{
-    runner_wait(runner, clock_boot_ms() + FILES_POLL_MS);
-    state_marks_refresh(&runner->context, &runner->report, false);
-    if (!state_marks_await_files(&runner->context, &runner->report)) runner_report(runner);
 }
 
 static void serve(struct runner *runner)
 {
     while (is_running(runner))
         if (runner->reload != runner->report.reloaded) reload(runner);
-        else if (state_marks_await_files(&runner->context, &runner->report))
-            watch_for_files(runner);
         else runner_wait(runner, RUNNER_FOREVER);
 }
 
@@ -570,7 +595,10 @@ int main(void)
         exit_with_errno(EXIT_FAILURE, "set up signal handling and output pipes");
     if (request->attached) exit_as(attached_run(&runner));
     if (request->has_check_of && !request->weak) become_check(&runner.context, getppid());
-    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) exit_with_errno(EXIT_FAILURE, "become a subreaper");
+    if (!request->in_place) { /* the program would inherit this */
+        if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0)
+            exit_with_errno(EXIT_FAILURE, "become a subreaper");
+    }
     if (request->has_check_of) supervise_check(&runner);
     if (request->cleanup_only) clean_up_late(&runner);
     if (!runner_connect(&runner)) exit_with_errno(EXIT_FAILURE, "set up the notification sockets");

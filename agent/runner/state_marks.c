@@ -3,20 +3,14 @@
 #include "agent/runner/file_user.h"
 #include "lib/base/each.h"
 #include "lib/base/files/directory_files.h"
-#include "lib/base/files/mounts.h"
+#include "lib/base/files/directory_mark.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
-#include "lib/base/random.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
-
-#define ATTRIBUTE "user.brood.data"
-#define MARK_SIZE (2 * RANDOM_ID_BYTES)
 
 /* A directory that gets a mark. */
 struct place {
@@ -39,7 +33,7 @@ static size_t list_places(const Brood__ChildSpec *spec, struct place *places)
             places[count++] = (struct place){directory, hash_of_state(directory)};
     }
     if (count > 0 || spec_is_bound(spec))
-        places[count++] = (struct place){NULL, (uint32_t)hash_pair("data", "")};
+        places[count++] = (struct place){NULL, data_marks_hash_of_data_dir()};
     return count;
 }
 
@@ -77,17 +71,10 @@ static void place_close(const struct exec_context *context, int opened)
     close(opened);
 }
 
-static Brood__DataMark *find_mark(Brood__DataMark *const *marks, size_t count, uint32_t hash)
-{
-    for (size_t i = 0; i < count; i++)
-        if (marks[i]->path_hash == hash) return marks[i];
-    return NULL;
-}
-
 bool state_marks_include(const struct exec_context *context, const Brood__Directory *directory)
 {
     const Brood__RunnerRequest *request = context->request;
-    return find_mark(request->marks, request->n_marks, hash_of_state(directory)) != NULL;
+    return data_marks_find(request->marks, request->n_marks, hash_of_state(directory)) != NULL;
 }
 
 /* The mark that the directory must have; NULL if any directory will do. Every child has a
@@ -96,7 +83,7 @@ static const Brood__DataMark *required_mark(const struct exec_context *context,
                                             const struct place *place)
 {
     const Brood__RunnerRequest *request = context->request;
-    const Brood__DataMark *mark = find_mark(request->marks, request->n_marks, place->hash);
+    const Brood__DataMark *mark = data_marks_find(request->marks, request->n_marks, place->hash);
     if (place->state != NULL && place->state->shared) return mark;
     if (mark == NULL || !spec_is_bound(context->spec)) return NULL;
     return place->state != NULL || mark->filled ? mark : NULL;
@@ -104,42 +91,12 @@ static const Brood__DataMark *required_mark(const struct exec_context *context,
 
 /* ---------------------------------------------------------------- one directory */
 
-/* For g_free; NULL if there is none. The child's user can write anything there. */
-static char *read_attribute(int directory)
+/* For g_free. A mark that an earlier start has reported is on the disk already. */
+static char *take_mark(const Brood__RunnerRequest *request, const struct place *place, int opened)
 {
-    char text[MARK_SIZE + 1] = "";
-    bool valid = fgetxattr(directory, ATTRIBUTE, text, MARK_SIZE) == MARK_SIZE &&
-                 strspn(text, "0123456789abcdef") == MARK_SIZE;
-    return valid ? g_strdup(text) : NULL;
-}
-
-/* For g_free. The device number is left out, because it may change at a reboot. Whether a share
- * shows birth times depends on the kernel of each node. */
-static char *inode_mark(int directory)
-{
-    struct statx status = {0};
-    statx(directory, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &status);
-    bool has_birth = (status.stx_mask & STATX_BTIME) != 0 && !mount_is_remote(directory);
-    return g_strdup_printf("i%llx.%llx.%x", (unsigned long long)status.stx_ino,
-                           has_birth ? (unsigned long long)status.stx_btime.tv_sec : 0,
-                           has_birth ? status.stx_btime.tv_nsec : 0);
-}
-
-static bool has_mark(int directory, const char *mark)
-{
-    g_autofree char *found = mark[0] == 'i' ? inode_mark(directory) : read_attribute(directory);
-    return g_strcmp0(found, mark) == 0;
-}
-
-/* For g_free. An existing attribute is kept, because children may share the directory. It is synced
- * before it is reported: otherwise a power cut would leave the data unrecognised. */
-static char *make_mark(int directory)
-{
-    g_autofree char *random = random_id_new(NULL);
-    if (random != NULL) fsetxattr(directory, ATTRIBUTE, random, MARK_SIZE, XATTR_CREATE);
-    fsync(directory);
-    char *mark = read_attribute(directory);
-    return mark != NULL ? mark : inode_mark(directory);
+    const Brood__DataMark *known = data_marks_find(request->marks, request->n_marks, place->hash);
+    if (known != NULL && directory_has_mark(opened, known->mark)) return g_strdup(known->mark);
+    return directory_make_mark(opened);
 }
 
 /* What is wrong with the directory, for g_free; or NULL. */
@@ -151,7 +108,7 @@ static char *find_difference(const struct exec_context *context, const struct pl
         return errno == ENOENT ? g_strdup("does not exist")
                                : g_strdup_printf("cannot be opened: %s", g_strerror(errno));
     const char *difference = NULL;
-    if (!has_mark(opened, mark->mark))
+    if (!directory_has_mark(opened, mark->mark))
         difference = "is not the directory that the child used before";
     else if (mark->filled && !directory_has_files(opened, ".")) difference = "has been emptied";
     place_close(context, opened);
@@ -207,7 +164,7 @@ char *state_marks_find_missing(const struct exec_context *context)
 static void keep_former_marks(const Brood__RunnerRequest *request, Brood__RunnerReport *report)
 {
     for (size_t i = 0; i < request->n_marks && report->n_marks < DATA_MARKS_MAX; i++)
-        if (find_mark(report->marks, report->n_marks, request->marks[i]->path_hash) == NULL)
+        if (data_marks_find(report->marks, report->n_marks, request->marks[i]->path_hash) == NULL)
             report->marks[report->n_marks++] = message_copy(&request->marks[i]->base);
 }
 
@@ -217,13 +174,14 @@ static void record_storage(const struct exec_context *context, const struct plac
                            Brood__RunnerReport *report)
 {
     const Brood__RunnerRequest *request = context->request;
-    Brood__DataMark *mark = find_mark(report->marks, report->n_marks, place->hash);
+    Brood__DataMark *mark = data_marks_find(report->marks, report->n_marks, place->hash);
     if (place->state == NULL || mark == NULL) return;
     enum storage storage = directory_storage(context, place->state);
     MESSAGE_SET(mark, remote, storage == STORAGE_REMOTE);
     MESSAGE_SET(mark, mounted, storage == STORAGE_REMOTE || storage == STORAGE_MOUNTED);
     if (place->state->shared || report->storage_warning != NULL) return;
-    const Brood__DataMark *previous = find_mark(request->marks, request->n_marks, place->hash);
+    const Brood__DataMark *previous =
+        data_marks_find(request->marks, request->n_marks, place->hash);
     bool is_replaced = previous != NULL && strcmp(previous->mark, mark->mark) != 0;
     g_autofree char *shown = shown_path(context, place);
     if (mark->remote)
@@ -258,7 +216,7 @@ bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *r
         }
         Brood__DataMark *mark = message_new(&brood__data_mark__descriptor);
         mark->path_hash = place->hash;
-        mark->mark = make_mark(opened);
+        mark->mark = take_mark(context->request, place, opened);
         report->marks[report->n_marks++] = mark;
         place_close(context, opened);
     }
@@ -275,19 +233,11 @@ void state_marks_refresh(const struct exec_context *context, Brood__RunnerReport
     struct place places[DATA_MARKS_MAX];
     size_t count = list_places(context->spec, places);
     for (const struct place *place = places; place < places + count; place++) {
-        Brood__DataMark *mark = find_mark(report->marks, report->n_marks, place->hash);
+        Brood__DataMark *mark = data_marks_find(report->marks, report->n_marks, place->hash);
         if (mark == NULL || (mark->filled && !may_be_emptied)) continue;
         int opened = place_open(context, place);
         if (opened < 0) continue;
-        if (has_mark(opened, mark->mark)) mark->filled = directory_has_files(opened, ".");
+        if (directory_has_mark(opened, mark->mark)) mark->filled = directory_has_files(opened, ".");
         place_close(context, opened);
     }
-}
-
-bool state_marks_await_files(const struct exec_context *context, const Brood__RunnerReport *report)
-{
-    struct place places[DATA_MARKS_MAX];
-    if (list_places(context->spec, places) != 1 || places[0].state != NULL) return false;
-    const Brood__DataMark *mark = find_mark(report->marks, report->n_marks, places[0].hash);
-    return mark != NULL && !mark->filled;
 }

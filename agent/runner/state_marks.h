@@ -1,9 +1,5 @@
 /* state_marks.h — recognises a child's state directories and its BROOD_DATA_DIR from one start to
- * the next (docs/guides/data.md).
- *
- * A directory gets a random mark in an extended attribute. A marker file would not do, because
- * initdb and others refuse a directory that is not empty. Where the file system has no such
- * attributes, the mark is the directory's inode number and birth time. Any of this may block. */
+ * the next, by their marks (docs/guides/data.md). Any of this may block. */
 #ifndef BROOD_RUNNER_STATE_MARKS_H
 #define BROOD_RUNNER_STATE_MARKS_H
 
@@ -26,8 +22,5 @@ bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *r
  * cleanly and so emptied it on purpose. */
 void state_marks_refresh(const struct exec_context *context, Brood__RunnerReport *report,
                          bool may_be_emptied);
-/* Whether the child is bound, has no state directory, and has no files in BROOD_DATA_DIR so far.
- * Nothing protects its data until a refresh has seen some. */
-bool state_marks_await_files(const struct exec_context *context, const Brood__RunnerReport *report);
 
 #endif

@@ -31,6 +31,18 @@ uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec)
     return sum_ms;
 }
 
+/* A directory is locked for as long as the child runs, and other commands enter a sandbox through
+ * its runner. */
+static bool has_work_after_start(const Brood__ChildSpec *spec)
+{
+    const Brood__Process *process = spec_process(spec);
+    if (spec->hooks != NULL || spec_reload(spec)->n_commands > 0) return true;
+    if (process->forking || process->accept_main_pid) return true;
+    if (spec->stop_mode != BROOD__CHILD_SPEC__STOP_MODE__MAIN) return true;
+    return spec->n_directories > 0 || spec_sandbox(spec)->n_read_only > 0 ||
+           spec_needs_cleanup(spec);
+}
+
 static void imply_sandbox(Brood__ChildSpec *spec)
 {
     if (!spec->dynamic_user) return;
@@ -103,7 +115,12 @@ void runner_request_of_child(struct launch_request *request, const Brood__ChildS
     DATA_MARKS_COPY(inner, status);
     MESSAGE_SET(inner, create_index, request->create_index);
     if (request->key_index != 0) MESSAGE_SET(inner, key_index, request->key_index);
-    wrap_for_warden(request, inner, weak, cleanup_file);
+    if (has_work_after_start(spec)) {
+        wrap_for_warden(request, inner, weak, cleanup_file);
+    } else { /* the warden takes it for the program */
+        MESSAGE_SET(inner, in_place, true);
+        wrap(request, inner, weak);
+    }
     request->variables = g_environ_setenv(request->variables, "NOTIFY_SOCKET", socket, TRUE);
     start->notify = 1;
 }

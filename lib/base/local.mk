@@ -38,6 +38,7 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/files/tenancy.c lib/base/files/tenancy.h \
 	lib/base/files/folder.c lib/base/files/folder.h \
 	lib/base/files/directory_files.c lib/base/files/directory_files.h \
+	lib/base/files/directory_mark.c lib/base/files/directory_mark.h \
 	lib/base/files/mounts.c lib/base/files/mounts.h \
 	lib/base/files/ownership.c lib/base/files/ownership.h \
 	lib/base/files/memory_file.c lib/base/files/memory_file.h \

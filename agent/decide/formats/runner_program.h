@@ -7,6 +7,10 @@
 #define RUNNER_PROGRAM "brood-runner"
 #define RUNNER_REQUEST_VARIABLE "BROOD_RUNNER_REQUEST"
 
+/* A runner that executes the program in its own place sends its last report just before that, with
+ * its own pid as `main_pid` and with the reading end of a pipe. The report takes effect when the
+ * pipe is closed. If the pipe has data instead, the exec has failed, and the report is void. */
+
 /* The runner of an attached command (`brood exec`) gets two more descriptors. It exits with the
  * command's code, or with 128 plus the number of its signal. If it had to kill the command, it dies
  * of SIGKILL. */

@@ -2,6 +2,7 @@
 #include "agent/decide/manager/manager_internal.h"
 #include "lib/base/compare.h"
 #include "lib/base/error.h"
+#include "lib/model/spec/data_marks.h"
 #include <string.h>
 
 static gint compare_deadlines(gconstpointer a, gconstpointer b, gpointer data)
@@ -253,6 +254,19 @@ void manager_set_user(struct manager *manager, const char *name, const char *use
     if (child == NULL) return;
     g_free(child->status->user);
     child->status->user = g_strdup(user);
+}
+
+void manager_set_data_filled(struct manager *manager, const char *name, bool filled)
+{
+    const struct child *child = g_tree_lookup(manager->children, name);
+    const Brood__ChildStatus *status = child->status;
+    data_marks_find(status->marks, status->n_marks, data_marks_hash_of_data_dir())->filled = filled;
+}
+
+bool status_has_runner_process(const Brood__ChildStatus *status)
+{
+    if (status->runner == NULL) return false;
+    return status->runner->main_pid == 0 || status->runner->main_pid != status->pid;
 }
 
 void manager_set_ports(struct manager *manager, const char *name, Brood__PortEntry *const *ports,

@@ -162,6 +162,10 @@ struct manager_watched manager_watched(const struct manager *manager, const char
 uint8_t *manager_pack_record(const struct manager *manager, const char *name, size_t *size);
 /* Sets the user of the child's next process in its status. Copies `user`. */
 void manager_set_user(struct manager *manager, const char *name, const char *user);
+/* Records in the mark of the child's BROOD_DATA_DIR, which must exist, whether that has files. */
+void manager_set_data_filled(struct manager *manager, const char *name, bool filled);
+/* Whether the main process is a runner that has not executed the program in its own place. */
+bool status_has_runner_process(const Brood__ChildStatus *status);
 /* Sets the ports for the child's next process in its status. Copies `ports`. */
 void manager_set_ports(struct manager *manager, const char *name, Brood__PortEntry *const *ports,
                        size_t count);

@@ -1,5 +1,6 @@
 #include "agent/decide/manager/manager_child.h"
 #include "agent/decide/exit_reason.h"
+#include "agent/decide/manager/manager.h"
 #include "lib/base/message.h"
 #include "lib/model/manifest/replica.h"
 #include "lib/model/restart_policy.h"
@@ -205,7 +206,7 @@ struct child_exit child_exit_of_program(const struct child *child, const struct 
     const Brood__RunnerReport *runner = child->status->runner;
     const Brood__ChildSpec *spec = child->assignment->spec;
     struct child_exit result = *exit;
-    if (runner == NULL) return result;
+    if (!status_has_runner_process(child->status)) return result;
     /* hooks.after_stop may outlast the time to stop. */
     result.late = runner->late || (exit->late && exit->signal == SIGKILL);
     if (runner->late && !exit->late) {

@@ -1,4 +1,5 @@
 #include "lib/model/spec/data_marks.h"
+#include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include <glib.h>
@@ -31,4 +32,16 @@ bool data_marks_equal(Brood__DataMark *const *a, Brood__DataMark *const *b, size
     for (size_t i = 0; i < count; i++)
         if (!message_equal(&a[i]->base, &b[i]->base)) return false;
     return true;
+}
+
+Brood__DataMark *data_marks_find(Brood__DataMark *const *marks, size_t count, uint32_t path_hash)
+{
+    for (size_t i = 0; i < count; i++)
+        if (marks[i]->path_hash == path_hash) return marks[i];
+    return NULL;
+}
+
+uint32_t data_marks_hash_of_data_dir(void)
+{
+    return (uint32_t)hash_pair("data", "");
 }

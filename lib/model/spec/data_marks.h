@@ -12,6 +12,11 @@
 /* Whether a list from an agent is within the limits. */
 bool data_marks_are_valid(Brood__DataMark *const *marks, size_t count);
 
+/* The mark with this path_hash, borrowed; NULL if the list has none. */
+Brood__DataMark *data_marks_find(Brood__DataMark *const *marks, size_t count, uint32_t path_hash);
+/* The path_hash of BROOD_DATA_DIR. */
+uint32_t data_marks_hash_of_data_dir(void);
+
 /* For any two messages with a field `marks`. The copy replaces and frees those of `to`. */
 #define DATA_MARKS_COPY(to, from)                                                                  \
     data_marks_copy(&(to)->marks, &(to)->n_marks, (from)->marks, (from)->n_marks)

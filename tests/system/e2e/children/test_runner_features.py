@@ -809,3 +809,72 @@ def test_a_runner_explains_a_missing_interpreter_and_does_not_show_its_own_pid(c
     local = cluster.run("-o", "json", "agent", "status", "--data-dir", f"{cluster.data}/agent-n1")
     pids = {child["name"]: child.get("pid") for child in json.loads(local.stdout)["children"]}
     assert pids["web"] == web["pid"], "the pid in the agent's status"
+
+
+def parent_name(pid):
+    parent = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1]
+    return pathlib.Path(f"/proc/{parent}/comm").read_text().strip()
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_runner_without_later_work_executes_the_program_in_its_place(cluster):
+    bound = {"placement": {"bind_to_data": True}}
+    hooked = Child(cluster, "hooked").put("running", hooks={"stop": [hook("true")]}, **bound)
+    assert parent_name(hooked["pid"]) == "brood-runner"
+
+    # The main process itself announces its readiness, to an agent that has not seen its start.
+    notify = (
+        "import os, socket, time\n"
+        "while not os.path.exists('go'): time.sleep(0.02)\n"
+        "client = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)\n"
+        "client.sendto(b'READY=1', os.environ['NOTIFY_SOCKET'])\n"
+        "time.sleep(1000)"
+    )
+    web = Child(cluster, "web")
+    web.put(command=[sys.executable, "-c", notify], ready={"type": "notify"}, **bound)
+    wait_until("web is executed", lambda: web["started_at"])
+    replace_agent(cluster)
+    web.allow("go")
+    assert parent_name(web.becomes("running")["pid"]) == "brood-warden"
+    web.ask("stop")
+    assert web.becomes("stopped")["last_exit"]["signal"] == "SIGTERM"
+
+    # Only the exec itself shows that this file cannot be executed.
+    foreign = Child(cluster, "foreign")
+    (foreign.home / "program").write_bytes(b"\x7fELF" + bytes(100))
+    (foreign.home / "program").chmod(0o755)
+    foreign.put(command=["./program"], **bound)
+    assert not foreign.becomes("failed", "invalid executable format")["started_at"]
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_program_without_a_resident_runner_may_empty_its_data_directory_when_it_stops(cluster):
+    script = (
+        ': >"$BROOD_DATA_DIR/file"; '
+        "trap 'rm \"$BROOD_DATA_DIR/file\"; exit 0' TERM; "
+        'echo "$BROOD_DATA_DIR" >>diary; : >up; while :; do sleep 0.05; done'
+    )
+    spool = Child(cluster, "spool")
+    spool.put("running", command=sh(script), ready=IS_UP, placement={"bind_to_data": True})
+    file = pathlib.Path(spool.diary()[0], "file")
+
+    os.kill(spool["pid"], signal.SIGKILL)
+    wait_until("spool starts again", lambda: len(spool.diary()) == 2)
+    spool.becomes("running")
+    spool.ask("stop")
+    spool.becomes("stopped")
+    assert not file.exists()
+    (spool.home / "up").unlink()
+    spool.ask("start")
+    pid = spool.becomes("running")["pid"]
+
+    # A crash does not explain an empty directory. This needs a mark that shows the file.
+    os.kill(pid, signal.SIGKILL)
+    wait_until("spool starts again", lambda: spool["pid"] not in (None, pid) and file.exists())
+    pid = spool.becomes("running")["pid"]
+    wait_until("spool has written its file", lambda: len(spool.diary()) == 4)
+    file.unlink()
+    os.kill(pid, signal.SIGKILL)
+    wait_until("spool waits for its data", lambda: "has been emptied" in spool["reason"])
+    spool.ask("stop")
+    assert "killed" not in spool.becomes("stopped")["reason"]
